@@ -51,9 +51,7 @@ impl ArchivePlan {
         if request.revectorize
             && let Ok(contents) = precheck.summarise_objects(there).await
         {
-            let source = request
-                .reshape
-                .schema_with_renames_applied(archive.last_definition())?;
+            let source = precheck.renamed_schema()?;
             let computing = self.target.schemas_for_vector_computation(&source);
             let objects =
                 |names: &[String]| contents.describe_count_needing_vector(names, &computed);

@@ -29,7 +29,7 @@ use crate::error::Result;
 use crate::format::Shape;
 use crate::job;
 use crate::journal::StageProgress;
-use crate::model::Tenant;
+use crate::model::{Key, Tenant};
 use crate::sync::erased;
 use crate::weaviate::{Requirements, with_names};
 
@@ -112,6 +112,23 @@ impl CollectionRestore<'_> {
         }
         self.target.confirm_same_grpc_server().await?;
         Ok(source.only(self.archive_selection(facts)?))
+    }
+
+    /// A source of only these `objects`, with the properties and vectors that the job restores.
+    pub fn source_of_objects(
+        &self,
+        facts: &MemberFacts,
+        objects: BTreeSet<Key>,
+    ) -> Result<ArchiveSource> {
+        Ok(self.archive.source().only(Selection {
+            objects: Some(objects),
+            ..self.archive_selection(facts)?
+        }))
+    }
+
+    /// The keys of the objects of this collection that the job has rejected.
+    pub fn rejected_keys(&self) -> Result<BTreeSet<Key>> {
+        reconcile::read_rejected_keys(&self.target.folder, self.number)
     }
 
     /// Opens the list of the keys that the first pass has written. The list may lack some keys after a power failure,
@@ -285,7 +302,7 @@ impl CollectionRestore<'_> {
             visitor,
             ..target.deactivate_and_plan_reactivation().await?
         });
-        let mut rejected = reconcile::read_rejected_keys(&self.target.folder, self.number)?;
+        let mut rejected = self.rejected_keys()?;
         let missing = self.target.objects_recorded_as_missing()?.count;
         if missing > 0 {
             // An earlier comparison has taken the objects that are now excused for differences.

@@ -3,19 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::archive::Selection;
-use crate::commands::listing::pages::Pages;
-use crate::commands::listing::reconcile;
 use crate::commands::receiver::{DanglingReferenceFinder, Supplier};
+use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::error::Result;
 use crate::job::Job;
 use crate::model::{CollectionName, Tenant};
-use crate::pipe::{Budget, Source};
-
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// The number of rejected objects of `member` that lack only references to objects which the source did not have
 /// either.
@@ -89,14 +84,11 @@ pub(super) async fn count_provably_dangling_rejects(
     is_whole: &(dyn Fn(&CollectionName, &Tenant) -> bool + Sync),
 ) -> Result<u64> {
     let (target, policy) = (&member.target, member.session.context().policy);
-    let rejected = reconcile::read_rejected_keys(&target.folder, member.number)?;
+    let rejected = member.rejected_keys()?;
     if rejected.is_empty() || !target.definition.has_tenants()? {
         return Ok(0);
     }
-    let source = member.archive.source().only(Selection {
-        objects: Some(rejected),
-        ..member.archive_selection(facts)?
-    });
+    let source = member.source_of_objects(facts, rejected)?;
     let (existing, mut count) = (
         member
             .sink_factory(facts)?
@@ -105,7 +97,7 @@ pub(super) async fn count_provably_dangling_rejects(
     );
     let mut dangling =
         DanglingReferenceFinder::new(&target.client, &policy, target.renames.clone(), is_whole);
-    let mut pages = Pages::new(&policy, "read the archive", &source, source.lanes(), PAGE);
+    let mut pages = archive_pages(&policy, &source);
     while let Some(page) = pages.next().await? {
         for tenant in BTreeSet::from_iter(page.keys.iter().map(|key| key.tenant.clone())) {
             member.session.stop.check()?;

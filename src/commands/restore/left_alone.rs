@@ -50,14 +50,12 @@ impl ExistingTenants {
     ) -> Self {
         let policy = Some(request.on_conflict).filter(|_| is_return && !request.replace);
         ExistingTenants {
-            unread: Vec::new(),
-            offloaded: 0,
-            address: String::new(),
             keeps_newer: matches!(policy, Some(ConflictPolicy::Skip | ConflictPolicy::Newer)),
             adds_to_all: policy == Some(ConflictPolicy::Skip) && request.tenants.is_empty(),
             lacks_half: is_half_or_more_lost(listed, present),
             is_of_everything: request.everything.is_some(),
             states,
+            ..Self::default()
         }
     }
 

@@ -5,6 +5,7 @@
 //! has the job's stages.
 
 mod already_done;
+mod archive_pages;
 mod archive_plan;
 mod awaited_tenants;
 mod cautions;

@@ -127,9 +127,7 @@ pub(super) async fn describe_unconfirmed_vector_cost(
         return Ok(None);
     }
     let precheck = planned.new_precheck(session);
-    let source = request
-        .reshape
-        .schema_with_renames_applied(planned.archive.last_definition())?;
+    let source = precheck.renamed_schema()?;
     let computing = planned.target.schemas_for_vector_computation(&source);
     let cost = |contents: &Contents, outdated| {
         computing.describe_computed_vectors("would compute", |names| {

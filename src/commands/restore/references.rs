@@ -4,7 +4,6 @@
 //! one bit per object in the order of its lanes, so both passes must use the same lanes.
 
 use crate::archive::ArchiveSource;
-use crate::commands::listing::reconcile;
 use crate::commands::receiver::{FirstPassOutcome, SecondPassMember};
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
@@ -28,7 +27,7 @@ impl CollectionRestore<'_> {
         let is_own = |lane: &&Lane| lane.pass == Pass::Objects && lane.member == self.number;
         let lanes = job.lanes.iter().filter(is_own);
         let lanes = Vec::from_iter(lanes.map(|lane| WrittenLane::from_receipts(job, lane)));
-        let rejected = reconcile::read_rejected_keys(&self.target.folder, self.number)?;
+        let rejected = self.rejected_keys()?;
         Ok(SecondPassMember {
             sinks: self.sink_factory(facts)?,
             source: ReferenceSource {

@@ -5,24 +5,22 @@ use std::collections::BTreeSet;
 
 use tokio::sync::OnceCell;
 
-use crate::archive::{Selection, Training};
+use crate::archive::Training;
 use crate::commands::compare::diff::Comparison;
-use crate::commands::listing::pages::Pages;
-use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::receiver::{IndexStageJob, Supplier, TargetFacts};
+use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::session::OperationFuture;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
 use crate::model::{Key, Tenant};
-use crate::pipe::{Budget, Sink, Source};
+use crate::pipe::Sink;
 use crate::weaviate::Quantizers;
 
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// The name of the note that holds how many objects the target had when an attempt last looked for missing objects.
 const LAST_COUNT: &str = "count";
 
@@ -98,7 +96,7 @@ impl CollectionRestore<'_> {
         if !self.has_objects() || self.target.has_run_search_stage() {
             return Ok(());
         }
-        let (target, keys) = (&self.target, OnceCell::new());
+        let target = &self.target;
         target
             .inactive
             .set_expected_object_counts(facts.expected_counts_by_tenant()?);
@@ -106,7 +104,7 @@ impl CollectionRestore<'_> {
             member: self,
             facts,
             accepted: job.tally_of(self.number).accepted,
-            keys,
+            keys: OnceCell::new(),
         };
         if target.has_replicas() {
             target.guard.require_same_collection().await?;
@@ -189,7 +187,7 @@ impl RestoredObjects<'_> {
     /// The keys that the job has written. The archive is read once more only if the stored list lacks some of them.
     async fn load_or_rebuild_keys(&self) -> Result<Versions> {
         let (member, policy) = (self.member, self.member.session.context().policy);
-        let rejected = reconcile::read_rejected_keys(&member.target.folder, member.number)?;
+        let rejected = member.rejected_keys()?;
         let (keys, taken) = (
             member.open_written_keys_file()?,
             self.facts.selected_archive_part()?,
@@ -201,7 +199,7 @@ impl RestoredObjects<'_> {
             .archive
             .source()
             .only(member.archive_selection(self.facts)?);
-        let mut pages = Pages::new(&policy, "read the archive", &source, source.lanes(), PAGE);
+        let mut pages = archive_pages(&policy, &source);
         while let Some(mut page) = pages.next().await? {
             member.session.stop.check()?;
             page.keys.retain(|key| !rejected.contains(key));
@@ -247,10 +245,7 @@ impl IndexStageJob for RestoredObjects<'_> {
     fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             let (member, policy) = (self.member, self.member.session.context().policy);
-            let source = member.archive.source().only(Selection {
-                objects: Some(keys.iter().cloned().collect()),
-                ..member.archive_selection(self.facts)?
-            });
+            let source = member.source_of_objects(self.facts, keys.iter().cloned().collect())?;
             let sinks = member.sink_factory(self.facts)?;
             let (objects, references) = (
                 sinks.object_sink_without_references()?,
@@ -260,8 +255,7 @@ impl IndexStageJob for RestoredObjects<'_> {
             let mut passes = vec![None];
             passes.extend(member.has_references().then_some(Some(&references)));
             for references in passes {
-                let mut pages =
-                    Pages::new(&policy, "read the archive", &source, source.lanes(), PAGE);
+                let mut pages = archive_pages(&policy, &source);
                 while let Some(page) = pages.next().await? {
                     if page.keys.is_empty() {
                         continue;

@@ -15,17 +15,14 @@ use crate::archive::Archive;
 use crate::catalog::{CatalogArchive, TenantHash};
 use crate::commands::inventory::points::TenantRestore;
 use crate::commands::inventory::{DestinationContents, format_to_minute};
-use crate::commands::listing::pages::Pages;
 use crate::commands::request::{LeftOut, RestoreOptions};
+use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::model::{matches_glob, selected_by};
-use crate::pipe::{Budget, Source as _};
 use crate::printed::{self, Flag};
-
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// The difference in start times beyond which an archive counts as much older than another. It then cannot show which
 /// tenants existed at the time of the newer archive.
@@ -119,11 +116,7 @@ impl OpenedArchives {
         let own = misfit.archive.header();
         let refers = |from: &Archive, to: &Archive| {
             let targets = from.last_definition().referred_collections()?;
-            Ok::<_, Error>(
-                targets
-                    .iter()
-                    .any(|it| it.as_str() == to.header().collection.as_str()),
-            )
+            Ok::<_, Error>(targets.contains(&to.header().collection))
         };
         for newer in self.requests.iter().filter_map(|it| it.opened.as_ref()) {
             let theirs = newer.header();
@@ -187,7 +180,7 @@ async fn tenants_of_archive(
     let mut names = BTreeSet::from_iter(archive.tenants().iter().map(|it| it.name.clone()));
     if !archive.is_ours() {
         let (source, policy) = (archive.source(), session.context().policy);
-        let mut pages = Pages::new(&policy, "read the archive", &source, source.lanes(), PAGE);
+        let mut pages = archive_pages(&policy, &source);
         while let Some(page) = pages.next().await? {
             session.stop.check()?;
             let keys = page

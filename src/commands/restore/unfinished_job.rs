@@ -3,18 +3,15 @@
 use crate::archive::Selection;
 use crate::commands::compare::diff;
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::listing::pages::Pages;
 use crate::commands::live::identity::{is_at_job_address, read_witnesses_across_tenants};
+use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::shares::PLANNED;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::model::Definition;
-use crate::pipe::{Budget, Source};
 use crate::printed;
-
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 pub(super) async fn decide_whether_job_continues(
     session: &Session,
@@ -82,13 +79,7 @@ async fn is_target_empty_or_overlapping(
         objects: Some(first.into_iter().map(|it| it.key).collect()),
         ..planned.selection.clone()
     });
-    let mut pages = Pages::new(
-        &live.policy,
-        "read the archive",
-        &source,
-        source.lanes(),
-        PAGE,
-    );
+    let mut pages = archive_pages(&live.policy, &source);
     while let Some(page) = pages.next().await? {
         session.stop.check()?;
         if !page.keys.is_empty() {

@@ -9,8 +9,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::archive::ArchiveSource;
 use crate::archive::encryption::keyring;
-use crate::archive::{ArchiveSource, Selection};
 use crate::commands::listing::archive_scan::ArchiveScan;
 use crate::commands::receiver::TargetFacts;
 use crate::commands::restore::collection_restore::CollectionRestore;
@@ -155,10 +155,7 @@ async fn reread_sampled_vectors(
     if lacking.is_empty() {
         return Ok(());
     }
-    let source = member.archive.source().only(Selection {
-        objects: Some(lacking),
-        ..member.archive_selection(facts)?
-    });
+    let source = member.source_of_objects(facts, lacking)?;
     let mut scan =
         ArchiveScan::without_recording_progress(&member.session.context().policy, &source)?;
     while let Some(page) = scan.next().await? {

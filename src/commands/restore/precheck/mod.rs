@@ -83,14 +83,23 @@ impl Precheck<'_> {
         })
     }
 
+    /// The part of the archive that the options select, before any object is read.
+    fn requested_selection(&self) -> Result<Selection> {
+        build_archive_selection(self.request, self.archive, self.definition)
+    }
+
+    /// The archived schema, with the new names of its properties.
+    pub fn renamed_schema(&self) -> Result<Definition> {
+        self.request
+            .reshape
+            .schema_with_renames_applied(self.archive.last_definition())
+    }
+
     /// The archived schema with the new names of its properties. `None` unless the archive is an unedited one of this
     /// program, because only then has a server accepted every object under that schema.
     fn renamed_schema_if_unedited(&self) -> Result<Option<Definition>> {
         let unedited = self.archive.trailer().filter(|it| !it.is_edited());
-        let archived = self.archive.last_definition();
-        unedited
-            .map(|_| self.request.reshape.schema_with_renames_applied(archived))
-            .transpose()
+        unedited.map(|_| self.renamed_schema()).transpose()
     }
 
     /// Counts the restored objects that have already expired under the time to live of the schema `target`, by the
@@ -99,7 +108,7 @@ impl Precheck<'_> {
         if !TimeToLiveRule::expires_by_date_property(target)? {
             return Ok(0);
         }
-        let mut restored = build_archive_selection(self.request, self.archive, self.definition)?;
+        let mut restored = self.requested_selection()?;
         self.check_and_select_tenants(found, &mut restored)?;
         let now = self.recall_or_record_start_time().await?;
         let target = self
@@ -135,7 +144,7 @@ impl Precheck<'_> {
     /// The summary of the archived objects. Reads the archive only once, and only if its table of contents does not
     /// tell. So a plan can ask for the summary, and leave the checksums to the job, which records its progress.
     pub async fn summarise_objects(&self, there: Option<&Definition>) -> Result<&Contents> {
-        let selection = build_archive_selection(self.request, self.archive, self.definition)?;
+        let selection = self.requested_selection()?;
         let read = async || {
             let (accepted, policy) = (
                 self.renamed_schema_if_unedited()?,
@@ -174,7 +183,7 @@ impl Precheck<'_> {
     async fn verify_checksums(&self, contents: &Contents) -> Result<()> {
         let check = async || {
             self.announce_check();
-            let selection = build_archive_selection(self.request, self.archive, self.definition)?;
+            let selection = self.requested_selection()?;
             let count = |passed| self.report_progress_or_stop(passed);
             checksums::verify_unit_checksums(self.archive, &selection, &self.progress, count).await
         };

@@ -32,7 +32,7 @@ impl Precheck<'_> {
     pub(in crate::commands::restore) async fn check_and_select_objects(
         &self,
     ) -> Result<SelectedPart> {
-        let mut selection = build_archive_selection(self.request, self.archive, self.definition)?;
+        let mut selection = self.requested_selection()?;
         let retry = self.request.retry.as_ref();
         let mut left_out = match retry {
             None => creatable(self.definition)?.left_out,
@@ -328,12 +328,7 @@ fn reference_property_names(
     ];
     let mut names = BTreeSet::new();
     for definition in definitions.into_iter().flatten() {
-        names.extend(
-            definition
-                .references()?
-                .into_iter()
-                .map(|property| property.name),
-        );
+        names.extend(definition.reference_names()?);
     }
     Ok(names)
 }

@@ -59,7 +59,6 @@ fn summary_from_trailer(
     };
     let mut reader = ObjectChecker::new(measure, false)?;
     let archived = archive.definition().properties()?;
-    let selection = measure.selection;
     let mut selected = archived
         .iter()
         .filter(|one| selection.has_property(&one.name));

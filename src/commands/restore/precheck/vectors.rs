@@ -8,7 +8,6 @@ use crate::commands::receiver::{
 };
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
-use crate::commands::restore::precheck::selection::build_archive_selection;
 use crate::commands::restore::precheck::summary::vector_counts_from_trailer;
 use crate::error::Result;
 use crate::model::Definition;
@@ -25,10 +24,7 @@ impl Precheck<'_> {
         if is_undefined || !self.request.restores_vectors(self.archive) {
             return Ok(Vec::new());
         }
-        let source = self
-            .request
-            .reshape
-            .schema_with_renames_applied(self.archive.last_definition())?;
+        let source = self.renamed_schema()?;
         let is_edited = self.archive.trailer().is_some_and(Trailer::is_edited);
         VectorModelChange::find_all(&source, self.definition, there, is_edited)
     }
@@ -43,7 +39,7 @@ impl Precheck<'_> {
         {
             return Ok(None);
         }
-        let selection = build_archive_selection(self.request, self.archive, self.definition)?;
+        let selection = self.requested_selection()?;
         Ok(vector_counts_from_trailer(self.archive, &selection))
     }
 

@@ -55,12 +55,9 @@ impl<'a> ReplaceStart<'a> {
         let mut start = ReplaceStart {
             planned,
             survey,
-            live: CollectionHandle::new(
-                driver.session,
-                &planned.target.client,
-                &planned.target.name,
-                found,
-            ),
+            live: planned
+                .target
+                .existing_collection_handle(driver.session, found),
             marks: IdentityMarks::from_shard_names(survey.shards.clone()),
             overwrite_until: survey.seen_until,
             safety_archive: None,

@@ -160,7 +160,7 @@ impl ArchivePlan {
                 Vec::new(),
             ),
             Some(new) => {
-                let live = CollectionHandle::new(session, &client, &name, &found);
+                let live = self.target.existing_collection_handle(session, &found);
                 let mut activation =
                     Activation::in_earlier_or_provisional_job(&live, &inactive, &hot, earlier, new)
                         .await?;
