@@ -364,10 +364,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Gives the tenants of a target their final states, except for those that others have deleted.
     pub(super) async fn set_final_tenant_states(&self, member: &M, facts: &M::Facts) -> Result<()> {
-        let (mut tenants, deleted) = (
-            member.tenants_to_create(facts)?,
-            &facts.common_facts().deleted_tenants,
-        );
+        let mut tenants = member.tenants_to_create(facts)?;
+        let deleted = &facts.common_facts().deleted_tenants;
         tenants.retain(|it| !deleted.contains(&Tenant::named(&it.name)));
         let made = facts.result_of_create_stage()?;
         member.target().set_final_tenant_states(made, tenants).await

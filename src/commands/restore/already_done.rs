@@ -159,14 +159,12 @@ async fn compare_finished_target(
 ) -> Result<Comparison> {
     let folder = session.state.open_job(&state.job)?;
     let rejected = reconcile::read_rejected_keys(&folder, planned.target.member)?;
-    let (target, mut selection) = (
-        &planned.target,
-        planned
-            .new_precheck(session)
-            .check_and_select_objects()
-            .await?
-            .selection,
-    );
+    let target = &planned.target;
+    let mut selection = planned
+        .new_precheck(session)
+        .check_and_select_objects()
+        .await?
+        .selection;
     if let Collection::Found(found) = &target.current_collection {
         selection.left_out_properties.extend(
             target

@@ -153,9 +153,8 @@ impl ArchivePlan {
             .check_server_and_permissions(session, &request.tenants, writes, deletes)
             .await?;
         if !self.is_known_readable {
-            let (policy, look) = (session.context().policy, || {
-                request.check_read_permission(client, name)
-            });
+            let policy = session.context().policy;
+            let look = || request.check_read_permission(client, name);
             policy.run("check the permissions of the key", look).await?;
         }
         if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::will_be_resumed)
@@ -202,10 +201,8 @@ impl ArchivePlan {
                 .filter(|it| it.count > 0)
                 .map(|it| it.tenant.clone()),
         );
-        let (precheck, writes) = (
-            self.new_precheck(session),
-            request.restores_objects(archive),
-        );
+        let precheck = self.new_precheck(session);
+        let writes = request.restores_objects(archive);
         // The job reports an archive that cannot be read, and continues with the others.
         if writes
             && (!archive.is_ours() || request.subset.selects_objects())

@@ -29,10 +29,8 @@ impl ArchivePlan {
         if !request.restores_objects(archive) || request.retry.is_some() {
             return Ok(all);
         }
-        let (precheck, there) = (
-            self.new_precheck(session),
-            self.target.schema_to_merge_into(),
-        );
+        let precheck = self.new_precheck(session);
+        let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
         all.extend(rules.lost_ref2vec_warning(target)?);
         all.extend(
@@ -40,10 +38,8 @@ impl ArchivePlan {
                 .new_timestamps_warning(target)?
                 .filter(|_| !is_scratch_collection(&self.target.name)),
         );
-        let (computed, models) = (
-            precheck.vector_names_to_recompute(there)?,
-            precheck.vectors_with_changed_model(there)?,
-        );
+        let computed = precheck.vector_names_to_recompute(there)?;
+        let models = precheck.vectors_with_changed_model(there)?;
         for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
             all.push(model.old_vectors_kept_warning("--revectorize"));
         }

@@ -88,10 +88,8 @@ pub(crate) fn apply_use_archive_flag(
         request.is_restore_point |= replacements.contains(&request.archive);
     }
     let folder = session.state.open_job(id)?;
-    let (job, mut identity) = (
-        folder.state()?,
-        Group::open_archives(session, all)?.identity,
-    );
+    let job = folder.state()?;
+    let mut identity = Group::open_archives(session, all)?.identity;
     if !replaces_only_damaged_archives(&job, &identity) {
         if session.unfinished != Unfinished::Restart {
             let message =

@@ -89,12 +89,10 @@ pub(super) async fn count_provably_dangling_rejects(
         return Ok(0);
     }
     let source = member.source_of_objects(facts, rejected)?;
-    let (existing, mut count) = (
-        member
-            .sink_factory(facts)?
-            .existing_objects_reader(target.rules.with_vectors)?,
-        0,
-    );
+    let existing = member
+        .sink_factory(facts)?
+        .existing_objects_reader(target.rules.with_vectors)?;
+    let mut count = 0;
     let mut dangling =
         DanglingReferenceFinder::new(&target.client, &policy, target.renames.clone(), is_whole);
     let mut pages = archive_pages(&policy, &source);

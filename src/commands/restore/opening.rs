@@ -47,8 +47,9 @@ impl CommonRestoreOptions<'_> {
         session: &Session,
         chosen: &ChosenArchives,
     ) -> Result<OpenedArchives> {
-        let (mut all, mut archived, mut files) =
-            (OpenedArchives::default(), Vec::new(), Vec::new());
+        let mut all = OpenedArchives::default();
+        let mut archived = Vec::new();
+        let mut files = Vec::new();
         for path in &chosen.paths {
             files.extend(Archive::all_at(path, &hurried())?);
         }
@@ -310,10 +311,8 @@ impl OpenedArchives {
     pub async fn warn_of_shrunk_archives(&mut self, session: &Session) -> Result<()> {
         let is_ours = |it: &&RestoreOptions| it.opened.as_ref().is_some_and(Archive::is_ours);
         let ours = self.requests.iter().filter(is_ours);
-        let (paths, session) = (
-            Vec::from_iter(ours.map(|it| it.archive.clone())),
-            session.clone(),
-        );
+        let paths = Vec::from_iter(ours.map(|it| it.archive.clone()));
+        let session = session.clone();
         let outdated =
             run_on_blocking_thread(move || Ok(warn_of_earlier_unaccepted_losses(&session, &paths)))
                 .await?;

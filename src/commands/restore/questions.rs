@@ -67,10 +67,8 @@ pub(super) fn empty_archives_question(
             halving,
         }) = &planned.request.emptied
         {
-            let (count, time) = (
-                counted(halving.before, halving.noun),
-                format_to_minute(earlier.timestamp),
-            );
+            let count = counted(halving.before, halving.noun);
+            let time = format_to_minute(earlier.timestamp);
             plan.words(&later.collection, format!("0 objects; {count} on {time}"));
             flags.push(format!("--use-archive {}", quoted(&earlier.file)));
         }

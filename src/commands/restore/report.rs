@@ -211,11 +211,9 @@ impl CollectionRestore<'_> {
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let (accepted, rejected) = (tally.accepted, tally.rejected);
-        let (taken, made, after) = (
-            facts.selected_archive_part()?,
-            facts.result_of_create_stage()?,
-            facts.final_object_count()?,
-        );
+        let taken = facts.selected_archive_part()?;
+        let made = facts.result_of_create_stage()?;
+        let after = facts.final_object_count()?;
         let was_empty = made.before == 0 && made.inactive.is_empty();
         let absent = self.target.objects_recorded_as_missing()?.count;
         let stored = accepted.saturating_sub(taken.repeated + absent);

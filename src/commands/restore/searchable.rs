@@ -49,10 +49,8 @@ impl CollectionRestore<'_> {
         if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
             return Ok(None);
         }
-        let (source, mut tenants) = (
-            self.archived_compression_training()?,
-            self.tenants_with_objects(facts)?,
-        );
+        let source = self.archived_compression_training()?;
+        let mut tenants = self.tenants_with_objects(facts)?;
         tenants.insert(Tenant::NONE);
         let was_trained = tenants
             .iter()
@@ -70,19 +68,15 @@ impl CollectionRestore<'_> {
         job: &Job,
         facts: &MemberFacts,
     ) -> Result<impl Sink + use<>> {
-        let (sinks, totals) = (
-            self.sink_factory(facts)?,
-            facts.expected_counts_by_tenant()?,
-        );
+        let sinks = self.sink_factory(facts)?;
+        let totals = facts.expected_counts_by_tenant()?;
         let sink = sinks.first_pass_sink(
             job,
             Some(facts.selected_archive_part()?.expected),
             self.has_references(),
         )?;
-        let (sink, source) = (
-            sink.recording_accepted_keys_in(self.open_written_keys_file()?),
-            self.archived_compression_training()?,
-        );
+        let sink = sink.recording_accepted_keys_in(self.open_written_keys_file()?);
+        let source = self.archived_compression_training()?;
         let source = Box::new(move || Ok(source.clone()));
         Ok(self
             .target
@@ -138,10 +132,8 @@ impl CollectionRestore<'_> {
         job: &Job,
         facts: &MemberFacts,
     ) -> Result<()> {
-        let (tally, absent) = (
-            job.tally_of(self.number),
-            self.target.objects_recorded_as_missing()?.count,
-        );
+        let tally = job.tally_of(self.number);
+        let absent = self.target.objects_recorded_as_missing()?.count;
         let in_tenants: u64 = facts.shortfalls.iter().map(|it| it.1).sum();
         let is_short = in_tenants > tally.rejected + absent
             || facts.final_object_count()? + facts.selected_archive_part()?.repeated + absent
@@ -155,10 +147,8 @@ impl CollectionRestore<'_> {
             accepted: tally.accepted,
             keys: OnceCell::new(),
         };
-        let (made, written) = (
-            &facts.result_of_create_stage()?.definition,
-            restored.written_keys().await?,
-        );
+        let made = &facts.result_of_create_stage()?.definition;
+        let written = restored.written_keys().await?;
         let tenants = facts.selected_archive_part()?.tenants.len();
         let progress = self
             .target
@@ -188,10 +178,8 @@ impl RestoredObjects<'_> {
     async fn load_or_rebuild_keys(&self) -> Result<Versions> {
         let (member, policy) = (self.member, self.member.session.context().policy);
         let rejected = member.rejected_keys()?;
-        let (keys, taken) = (
-            member.open_written_keys_file()?,
-            self.facts.selected_archive_part()?,
-        );
+        let keys = member.open_written_keys_file()?;
+        let taken = self.facts.selected_archive_part()?;
         if keys.count().await? + taken.repeated >= self.accepted {
             return Ok(keys);
         }
@@ -247,10 +235,8 @@ impl IndexStageJob for RestoredObjects<'_> {
             let (member, policy) = (self.member, self.member.session.context().policy);
             let source = member.source_of_objects(self.facts, keys.iter().cloned().collect())?;
             let sinks = member.sink_factory(self.facts)?;
-            let (objects, references) = (
-                sinks.object_sink_without_references()?,
-                sinks.reference_sink()?,
-            );
+            let objects = sinks.object_sink_without_references()?;
+            let references = sinks.reference_sink()?;
             // All objects come first, because they may refer to each other.
             let mut passes = vec![None];
             passes.extend(member.has_references().then_some(Some(&references)));

@@ -13,10 +13,8 @@ use crate::printed;
 /// A view of `archive` that has only the tenant which the request moves, under its new name. If the request moves no
 /// tenant, the archive is returned as it is.
 pub(super) fn renamed_tenant_view(request: &RestoreOptions, archive: Archive) -> Result<Archive> {
-    let (definition, name) = (
-        archive.last_definition(),
-        request.reading.tenant_for_all.as_deref(),
-    );
+    let definition = archive.last_definition();
+    let name = request.reading.tenant_for_all.as_deref();
     if name.is_none() && !request.reshape.disables_multi_tenancy() {
         return Ok(archive);
     }

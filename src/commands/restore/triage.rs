@@ -245,10 +245,8 @@ impl RestoreOperation<'_> {
             .iter()
             .filter_map(|it| Some((it, it.options_if_same_archive(planned)?)));
         let own = Vec::from_iter(own.filter(|it| has_same_objects_and_schema(it.1, request)));
-        let (mut change, mut unmerged) = (
-            None,
-            request.selected_tenants_archive_omits(&planned.stored),
-        );
+        let mut change = None;
+        let mut unmerged = request.selected_tenants_archive_omits(&planned.stored);
         // If the archive has left out every tenant, the merges that name them are the whole restore.
         let is_all_in_holders =
             !unmerged.is_empty() && unmerged.len() == planned.stored.tenants().len();

@@ -291,10 +291,8 @@ impl Verb for Restore<'_> {
         let (state, mut of_shares) = (self.receiver.folder.state()?, None::<Vec<_>>);
         for (member, facts) in open {
             let source = member.open_archive_source(facts).await;
-            let (source, objects) = (
-                source.map_err(|it| attribute_error_to_collection(member, it))?,
-                facts.selected_archive_part()?.expected,
-            );
+            let source = source.map_err(|it| attribute_error_to_collection(member, it))?;
+            let objects = facts.selected_archive_part()?.expected;
             if let Some((lanes, _)) =
                 choose_lane_and_share_counts(&state, &member.session.tuning, objects)?
             {

@@ -51,10 +51,8 @@ impl Target<'_> {
         }
         if tenants.iter().any(|it| !counts.contains_key(it)) {
             let progress = self.open_count_progress(tenants.len()).await?;
-            let (mut recorded, doubted) = (
-                progress.recorded_tenant_counts()?,
-                self.tenants_found_active()?,
-            );
+            let mut recorded = progress.recorded_tenant_counts()?;
+            let doubted = self.tenants_found_active()?;
             recorded.retain(|it| !doubted.contains(&it.0));
             counts.extend(recorded);
             let is_earlier = |it: &&Tenant| counts.contains_key(it) && !counted_now.contains(it);

@@ -174,11 +174,9 @@ async fn send_searches(
     facts: &MemberFacts,
     indexes: &mut IndexesByName,
 ) -> Result<()> {
-    let (session, target, taken) = (
-        member.session,
-        &member.target,
-        facts.selected_archive_part()?,
-    );
+    let session = member.session;
+    let target = &member.target;
+    let taken = facts.selected_archive_part()?;
     let collection = facts.result_of_create_stage()?.definition.name()?;
     let policy = session.context().policy;
     let progress = target.open_stage_progress("recall", taken.expected, taken.tenants.len());

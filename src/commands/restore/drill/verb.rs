@@ -121,10 +121,8 @@ impl Drill<'_> {
         for (((member, restored), vectors), own) in members.zip(recalls).zip(&facts.restore.members)
         {
             let (mut verdict, mut notes) = (restored.verdict, restored.notes.clone());
-            let (tally, references) = (
-                job.tally_of(member.number),
-                job.references.get(&member.number),
-            );
+            let tally = job.tally_of(member.number);
+            let references = job.references.get(&member.number);
             // Refused objects make a restore merely incomplete, but they make a drill fail.
             if tally.rejected > 0 || references.is_some_and(|it| it.rejected > own.dangling) {
                 verdict = Verdict::Different;
@@ -141,10 +139,8 @@ impl Drill<'_> {
                     verdict = Verdict::Different;
                 }
             }
-            let (asked, made) = (
-                &member.target.definition,
-                &own.result_of_create_stage()?.definition,
-            );
+            let asked = &member.target.definition;
+            let made = &own.result_of_create_stage()?.definition;
             notes.extend(describe_schema_changes(
                 member.archive.last_definition(),
                 asked,

@@ -121,7 +121,8 @@ impl Precheck<'_> {
         let Some(expired) = TimeToLiveRule::select_already_expired(restored, &target, now)? else {
             return Ok(0);
         };
-        let (policy, stop) = (self.session.context().policy, || self.session.stop.check());
+        let policy = self.session.context().policy;
+        let stop = || self.session.stop.check();
         summary::count_selected_objects(&policy, self.archive, expired, &progress, stop).await
     }
 
@@ -146,10 +147,8 @@ impl Precheck<'_> {
     pub async fn summarise_objects(&self, there: Option<&Definition>) -> Result<&Contents> {
         let selection = self.requested_selection()?;
         let read = async || {
-            let (accepted, policy) = (
-                self.renamed_schema_if_unedited()?,
-                self.session.context().policy,
-            );
+            let accepted = self.renamed_schema_if_unedited()?;
+            let policy = self.session.context().policy;
             let measure = CheckCriteria {
                 accepted: accepted.as_ref(),
                 definition: self.definition,

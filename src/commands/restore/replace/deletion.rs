@@ -97,10 +97,8 @@ impl Deletion<'_> {
             readable = active_tenants_among(&tenants);
         }
         let source = live.new_object_source(Fields::Keys, readable);
-        let (mut keys, mut doomed) = (
-            Keys::of(&live.policy.apart(), &source),
-            surplus.reader_for_range(None, None),
-        );
+        let mut keys = Keys::of(&live.policy.apart(), &source);
+        let mut doomed = surplus.reader_for_range(None, None);
         let mut staying = Vec::new();
         while staying.len() < MAX_FIRST_WITNESSES
             && let Some((key, Times { created, .. })) = keys.next().await?

@@ -165,10 +165,8 @@ impl ArchivePlan {
                     Activation::in_earlier_or_provisional_job(&live, &inactive, &hot, earlier, new)
                         .await?;
                 let compared = Box::pin(async {
-                    let (first, files) = (
-                        &inactive[..inactive.len().min(TENANTS_PER_WINDOW)],
-                        files.as_ref(),
-                    );
+                    let first = &inactive[..inactive.len().min(TENANTS_PER_WINDOW)];
+                    let files = files.as_ref();
                     let others = Some(activation.activate_witness_tenants(first).await?);
                     let seen = self
                         .count_differences_from_target(session, selection, files, others)
@@ -319,10 +317,8 @@ impl ArchivePlan {
                 ),
             );
         }
-        let (inactive, mut were_active) = (
-            BTreeSet::from_iter(inactive.iter().map(Tenant::as_str)),
-            Vec::new(),
-        );
+        let inactive = BTreeSet::from_iter(inactive.iter().map(Tenant::as_str));
+        let mut were_active = Vec::new();
         for tenant in self.archive.tenants() {
             if inactive.contains(tenant.name.as_str())
                 && parse_tenant_status(&tenant.status)? == TenantStatus::Hot

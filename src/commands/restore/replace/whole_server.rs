@@ -26,10 +26,8 @@ impl OpenedArchives {
         warn_of_items_beyond_backup(session, &group, excluded).await?;
         let (mut errors, mut collections) = (Vec::new(), Vec::new());
         for (place, planned) in group.iter().enumerate() {
-            let (target, mut checked) = (
-                &planned.target,
-                planned.refuse_moved_aliases(session, true).await,
-            );
+            let target = &planned.target;
+            let mut checked = planned.refuse_moved_aliases(session, true).await;
             let mut referred = target.fitted.definition.referred_collections()?;
             if let Some(found) = target.schema_to_merge_into() {
                 referred.extend(found.referred_collections()?);
