@@ -52,7 +52,7 @@ impl Holdings {
         let timeline = Timeline::new(&dated, &runs, now);
         let mut places = Vec::from_iter(0..archives.len());
         places.retain(|at| archives[*at].could_be_opened() && !timeline.is_dated_in_future(*at));
-        places.sort_by_key(|at| timeline.chronological_sort_key_of_archive(*at));
+        timeline.sort_oldest_first(&mut places);
         let sizes = histories::measure_restore_points(&archives, &timeline);
         let steps = places.iter().map(|&place| ArchiveInHistory {
             place,

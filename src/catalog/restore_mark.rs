@@ -195,7 +195,7 @@ impl Holdings {
             let archive = &self.archives[*at];
             archive.condition == Condition::Good && archive.entry.has_objects()
         });
-        places.sort_by_key(|at| self.timeline.chronological_sort_key_of_archive(*at));
+        self.timeline.sort_oldest_first(&mut places);
         let keyed = places
             .into_iter()
             .map(|at| (HistoryKey::of(self.entry_of_archive(at)), at));

@@ -65,9 +65,7 @@ impl Holdings {
                 && key.may_take_tenants_from(&archive.entry)
                 && archive.entry.has_objects()
         });
-        all.sort_by_key(|at| {
-            std::cmp::Reverse(self.timeline.chronological_sort_key_of_archive(*at))
-        });
+        self.timeline.sort_newest_first(&mut all);
         all
     }
 

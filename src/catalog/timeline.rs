@@ -125,6 +125,17 @@ impl Timeline {
         (it.moment, it.follows, archive)
     }
 
+    /// Sorts the indexes of archives of one collection, oldest first.
+    pub fn sort_oldest_first(&self, archives: &mut [usize]) {
+        archives.sort_by_key(|at| self.chronological_sort_key_of_archive(*at));
+    }
+
+    /// Sorts the indexes of archives of one collection, newest first.
+    pub fn sort_newest_first(&self, archives: &mut [usize]) {
+        self.sort_oldest_first(archives);
+        archives.reverse();
+    }
+
     /// A key that sorts archives of different collections, oldest first. Within one second and run, the end of the
     /// backup decides.
     pub fn sort_key_across_collections(&self, archive: usize) -> impl Ord + Copy + use<> {

@@ -46,11 +46,7 @@ impl<'a> Choice<'a> {
             own.chain(self.series.get(name).into_iter().flatten())
                 .copied(),
         );
-        all.sort_by_key(|at| {
-            self.holdings
-                .timeline
-                .chronological_sort_key_of_archive(*at)
-        });
+        self.holdings.timeline.sort_oldest_first(&mut all);
         all
     }
 
@@ -101,8 +97,7 @@ impl<'a> Choice<'a> {
     /// True if the last backup of this collection named it by an alias that now points to another collection, or if its
     /// own name now means another collection.
     pub fn has_name_moved(&self, chosen: &CollectionChoice<'_>) -> bool {
-        let last = chosen.newest.or(chosen.archives.last().copied());
-        let alias = last.and_then(|at| self.holdings.entry_of_archive(at).alias_used_for_backup());
+        let alias = self.alias_of_last_backup(chosen);
         let mut names = alias.into_iter().chain([chosen.collection]);
         names.any(|name| {
             self.collection_by_name_or_alias(name)

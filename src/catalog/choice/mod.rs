@@ -155,7 +155,7 @@ impl<'a> Choice<'a> {
         } = self.holdings;
         let mut places = Vec::from_iter(0..archives.len());
         places.retain(|at| counts_for_cluster(&archives[*at].entry.cluster, self.server));
-        places.sort_by_key(|at| timeline.chronological_sort_key_of_archive(*at));
+        timeline.sort_oldest_first(&mut places);
         for place in places {
             let entry = &archives[place].entry;
             self.get_or_add_collection(&entry.collection)
@@ -170,6 +170,12 @@ impl<'a> Choice<'a> {
             chosen.newest = own.rfind(|at| archives[*at].is_usable_for_restore());
             chosen.archive = chosen.newest;
         }
+    }
+
+    /// The alias by which the newest usable archive of this collection was saved, or else its last archive.
+    fn alias_of_last_backup(&self, chosen: &CollectionChoice<'_>) -> Option<&'a str> {
+        let last = chosen.newest.or(chosen.archives.last().copied())?;
+        self.holdings.entry_of_archive(last).alias_used_for_backup()
     }
 
     /// The decision for `collection`, which is added as an empty one if there is none yet.
@@ -242,9 +248,7 @@ impl<'a> Choice<'a> {
         let mut found = BTreeMap::new();
         for chosen in self.collections.values() {
             let own = chosen.collection;
-            let last = chosen.newest.or(chosen.archives.last().copied());
-            let alias =
-                last.and_then(|at| self.holdings.entry_of_archive(at).alias_used_for_backup());
+            let alias = self.alias_of_last_backup(chosen);
             let is_excluded = |name: &str| is_among(&selector.exclude, name);
             if is_excluded(own) || alias.is_some_and(is_excluded) {
                 continue;
@@ -358,7 +362,7 @@ impl<'a> Choice<'a> {
         };
         let all = chosen.archives.iter().chain(series.into_iter().flatten());
         let mut all = Vec::from_iter(all.copied().filter(is_newer));
-        all.sort_by_key(|at| std::cmp::Reverse(timeline.chronological_sort_key_of_archive(*at)));
+        timeline.sort_newest_first(&mut all);
         all.dedup();
         all
     }

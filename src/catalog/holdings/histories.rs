@@ -45,7 +45,7 @@ pub fn histories_with_left_out_tenants(
     }
     let mut histories = Vec::new();
     for mut group in groups.into_values() {
-        group.sort_by_key(|at| std::cmp::Reverse(timeline.chronological_sort_key_of_archive(*at)));
+        timeline.sort_newest_first(&mut group);
         let entries = group.iter().map(|at| &archives[*at].entry);
         let with_gaps = entries.filter(|it| it.has_left_out_tenants());
         for key in BTreeSet::from_iter(with_gaps.map(HistoryKey::of)) {

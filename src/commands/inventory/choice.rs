@@ -313,11 +313,7 @@ impl Chooser<'_> {
     fn add_archive_choice_hint(&self, error: Error, name: &str) -> Error {
         let with_last = |it: &Choice<'_>| it.collection_by_name_or_alias(name)?.newest;
         let mut last = Vec::from_iter(self.choices.iter().filter_map(with_last));
-        last.sort_by_key(|at| {
-            self.holdings
-                .timeline
-                .chronological_sort_key_of_archive(*at)
-        });
+        self.holdings.timeline.sort_oldest_first(&mut last);
         let cluster = |at: usize| &self.holdings.entry_of_archive(at).cluster;
         match (error.kind(), &last[..]) {
             (Kind::NotFound, _) => error.with_hint(format!(

@@ -155,8 +155,7 @@ pub(super) fn outdated_archives(holdings: &Holdings, paths: &[PathBuf]) -> BTree
     );
     let (timeline, mut saved) = (&holdings.timeline, BTreeSet::new());
     let mut newest_first = Vec::from_iter(0..holdings.archives.len());
-    newest_first
-        .sort_by_key(|at| std::cmp::Reverse(timeline.chronological_sort_key_of_archive(*at)));
+    timeline.sort_newest_first(&mut newest_first);
     let mut outdated = BTreeSet::new();
     for at in newest_first {
         let archive = &holdings.archives[at];
@@ -166,10 +165,7 @@ pub(super) fn outdated_archives(holdings: &Holdings, paths: &[PathBuf]) -> BTree
             path.filter(|_| saved.contains(&history))
                 .map(|it| (*it).clone()),
         );
-        if archive.is_unfiltered_backup()
-            && archive.is_usable_for_restore()
-            && !timeline.is_dated_in_future(at)
-        {
+        if archive.is_usable_for_restore() && !timeline.is_dated_in_future(at) {
             saved.insert(history);
         }
     }
