@@ -258,13 +258,12 @@ impl StatusContext<'_> {
                     "`{place}` can restore {}: {objects}, at most {age} old",
                     join_first_few_names(&names)
                 );
-                Finding {
-                    remedy: Some(format!(
+                Finding::good_news("destination", message)
+                    .with_collections(&names)
+                    .with_remedy(format!(
                         "after a disaster, run {}",
                         self.recovery.suggested_restore_all_command()
-                    )),
-                    ..Finding::good_news("destination", message).with_collections(&names)
-                }
+                    ))
             }
             None if self.overview.is_none() => {
                 Finding::neutral_note("destination", format!("`{place}` does not exist"))

@@ -222,8 +222,6 @@ fn many_inactive_tenants_note(inactive: u64) -> Option<Finding> {
     );
     let remedy = "with `activate_every = \"7d\"` in the profile, a backup reads only those that may have \
         changed; but a tenant that wakes, changes and sleeps between two backups then waits for up to 7 days";
-    (inactive > MANY_INACTIVE).then(|| Finding {
-        remedy: Some(remedy.to_owned()),
-        ..Finding::neutral_note("tenants", message)
-    })
+    (inactive > MANY_INACTIVE)
+        .then(|| Finding::neutral_note("tenants", message).with_remedy(remedy))
 }

@@ -106,6 +106,19 @@ impl<'a> StatusContext<'a> {
         self.choice.holdings.entry_of_archive(place)
     }
 
+    /// The name of the collection in the archive at index `place`.
+    pub fn collection_at(&self, place: usize) -> &'a str {
+        &self.catalog_entry_at(place).collection
+    }
+
+    /// The names of the tenants of the collection `name` that are inactive on the server, but not offloaded.
+    pub fn inactive_tenants(&self, name: &str) -> Vec<&'a str> {
+        let states = self.server.and_then(|it| it.tenants.get(name));
+        let all = states.into_iter().flatten();
+        let inactive = all.filter(|it| *it.1 == TenantStatus::Cold);
+        inactive.map(|it| it.0.as_str()).collect()
+    }
+
     /// True if an unfinished restore or copy writes to the collection `name`, or to the collection behind the alias
     /// `name`.
     pub fn is_unfinished_job_target(&self, name: &str) -> bool {

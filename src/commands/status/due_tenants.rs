@@ -11,7 +11,6 @@ use crate::archive::short_name;
 use crate::catalog::{CatalogArchive, DroppedBackup, PointRecord, RestoreMark, TenantHash};
 use crate::count::counted;
 use crate::printed::{Flag, PrintedCommand};
-use crate::weaviate::TenantStatus;
 
 /// The value of `--activate-every` in a suggested backup command, if the profile has no `activate_every`. The interval
 /// is long, so that the backup reads only the tenants that are due for another reason than their age.
@@ -129,10 +128,8 @@ impl StatusContext<'_> {
             );
             findings.push(match is_skipping {
                 true => Finding::problem("backups", message, self.due_tenants_backup_command()),
-                false => Finding {
-                    is_always_shown: true,
-                    ..Finding::neutral_note("backups", message + "; the next backup will")
-                },
+                false => Finding::neutral_note("backups", message + "; the next backup will")
+                    .always_shown(),
             });
         }
         let counts = |mark: &&RestoreMark| {
@@ -149,12 +146,11 @@ impl StatusContext<'_> {
                 other.address
             );
             let backup = self.due_tenants_backup_command();
-            findings.push(Finding {
-                remedy: Some(format!(
+            findings.push(
+                Finding::neutral_note("backups", message).with_remedy(format!(
                     "only if that is another address of this server, run {backup}"
                 )),
-                ..Finding::neutral_note("backups", message)
-            });
+            );
         }
         findings
     }
@@ -166,14 +162,7 @@ impl StatusContext<'_> {
         newest: &CatalogArchive,
         marks: &[RestoreMark],
     ) -> Vec<&str> {
-        let states = self
-            .server
-            .and_then(|it| it.tenants.get(&newest.entry.collection));
-        let inactive = states
-            .into_iter()
-            .flatten()
-            .filter(|it| *it.1 == TenantStatus::Cold);
-        let mut names = Vec::from_iter(inactive.map(|it| it.0.as_str()));
+        let mut names = self.inactive_tenants(&newest.entry.collection);
         let mut next = PointRecord {
             tenants: names
                 .iter()

@@ -98,6 +98,18 @@ impl Finding {
         Finding::problem(topic, error.to_string(), error.hint().unwrap_or(remedy))
     }
 
+    /// Sets the remedy of a finding that is no problem.
+    pub(super) fn with_remedy(mut self, remedy: impl Into<String>) -> Self {
+        self.remedy = Some(remedy.into());
+        self
+    }
+
+    /// Makes a note appear however many other findings its topic has.
+    pub(super) fn always_shown(mut self) -> Self {
+        self.is_always_shown = true;
+        self
+    }
+
     /// Sets the names of the collections that the finding is about.
     pub(super) fn with_collections(mut self, collections: &[&str]) -> Self {
         self.collections = collections.iter().map(|it| (*it).to_owned()).collect();

@@ -91,11 +91,7 @@ impl StatusContext<'_> {
         let name = entry.collection.as_str();
         let traits = &archives[place].traits;
         let last = &archives[self.choice.collections.get(name)?.newest?];
-        let count = self
-            .server?
-            .counts
-            .get(name)
-            .and_then(|it| *it.as_ref().ok()?);
+        let count = self.server?.object_count(name);
         let is_other = if last.entry == *entry {
             count.is_some_and(|it| it < entry.object_count)
         } else {

@@ -82,9 +82,8 @@ impl StatusContext<'_> {
     /// The indexes of the archives that one merge must restore together: `place`, followed by an archive for each
     /// collection that is tied to its collection by references and has also lost data.
     pub(super) fn archives_to_merge_together(&self, place: usize) -> Vec<usize> {
-        let collection_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
         reachable_from(place, |at| {
-            let (first, own) = (collection_at(place), collection_at(at));
+            let (first, own) = (self.collection_at(place), self.collection_at(at));
             let linked = self.choice.collections.keys().filter(|other| {
                 ![first, own].contains(other) && self.are_collections_linked(own, other)
             });
@@ -97,14 +96,13 @@ impl StatusContext<'_> {
     /// An archive for each collection that is linked with the archive at index `place`, that its merge leaves out, and whose
     /// last backup has left tenants out. It is from the same run, or else the newest.
     pub(super) fn linked_archives_with_unread_tenants(&self, place: usize) -> Vec<usize> {
-        let collection_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
         let merged = self.archives_to_merge_together(place);
         let mut found = Vec::new();
         for (other, chosen) in &self.choice.collections {
             if let Some(newest) = chosen.newest
                 && self.catalog_entry_at(newest).has_left_out_tenants()
-                && self.are_collections_linked(collection_at(place), other)
-                && merged.iter().all(|at| collection_at(*at) != *other)
+                && self.are_collections_linked(self.collection_at(place), other)
+                && merged.iter().all(|at| self.collection_at(*at) != *other)
             {
                 found.push(self.archive_of_same_run(other, place).unwrap_or(newest));
             }

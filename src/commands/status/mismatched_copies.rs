@@ -105,11 +105,9 @@ impl StatusContext<'_> {
         let backup = self
             .suggested_backup_command()
             .with([Flag::ActivateTenants]);
-        let note = Finding {
-            remedy: Some(format!("to save both together, run `{backup}`")),
-            is_always_shown: true,
-            ..Finding::neutral_note("destination", message)
-        };
+        let note = Finding::neutral_note("destination", message)
+            .with_remedy(format!("to save both together, run `{backup}`"))
+            .always_shown();
         note.with_collections(&[name, target])
     }
 

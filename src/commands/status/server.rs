@@ -135,10 +135,19 @@ impl ServerState {
         Ok(())
     }
 
+    /// The collection behind the alias `name`, or `name` itself if it is no alias.
+    pub fn resolve_alias<'a>(&'a self, name: &'a str) -> &'a str {
+        self.aliases.get(name).map_or(name, String::as_str)
+    }
+
+    /// The number of objects in the collection or alias `name`; `None` unless it was counted exactly.
+    pub fn object_count(&self, name: &str) -> Option<u64> {
+        *self.counts.get(name)?.as_ref().ok()?
+    }
+
     /// True if the server has a collection called `name`, or an alias of that name whose collection exists.
     pub fn has_collection_or_alias(&self, name: &str) -> bool {
-        self.collections
-            .contains(self.aliases.get(name).map_or(name, String::as_str))
+        self.collections.contains(self.resolve_alias(name))
     }
 
     /// Reads all aliases of the server into `aliases`. If the API key may not list them, looks up each of `names` that
@@ -170,7 +179,7 @@ impl ServerState {
         mut all: Vec<(&str, usize)>,
     ) {
         let is_unloaded = |name: &str| {
-            let real = self.aliases.get(name).map_or(name, String::as_str);
+            let real = self.resolve_alias(name);
             self.unloaded.contains_key(real)
         };
         all.retain(|it| self.has_collection_or_alias(it.0) && !is_unloaded(it.0));
@@ -184,8 +193,8 @@ impl ServerState {
             .await;
         for ((name, _), found) in all.iter().zip(found) {
             let count = found.map(|(count, tenants)| {
-                let real = self.aliases.get(*name).map_or(*name, String::as_str);
-                self.tenants.extend(tenants.map(|it| (real.to_owned(), it)));
+                let real = self.resolve_alias(name).to_owned();
+                self.tenants.extend(tenants.map(|it| (real, it)));
                 self.halvings
                     .extend(count.halving.map(|it| ((*name).to_owned(), it)));
                 count.objects
@@ -207,7 +216,7 @@ impl ServerState {
         name: &str,
         last: (&DestinationContents, usize),
     ) -> Result<(LiveCount, Option<TenantStates>)> {
-        let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
+        let name = CollectionName::parse(self.resolve_alias(name))?;
         let tenants = self.read_tenant_states(client, &name).await?;
         let count = compare_count_with_archive(client, &name, tenants.as_ref(), last).await?;
         Ok((count, tenants))

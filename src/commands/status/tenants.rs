@@ -45,14 +45,14 @@ impl StatusContext<'_> {
                  will exit with 3",
                 counted(point.sources.unconfirmed, "inactive tenant")
             );
-            findings.push(Finding {
-                remedy: Some(format!(
-                    "to save them, run {}",
-                    self.due_tenants_backup_command()
-                )),
-                is_always_shown: true,
-                ..Finding::neutral_note("destination", message)
-            });
+            findings.push(
+                Finding::neutral_note("destination", message)
+                    .with_remedy(format!(
+                        "to save them, run {}",
+                        self.due_tenants_backup_command()
+                    ))
+                    .always_shown(),
+            );
         }
         for Gap { cause, tenants } in &point.sources.gaps {
             let mut which = counted(tenants.len() as u64, "inactive or offloaded tenant");
@@ -75,11 +75,11 @@ impl StatusContext<'_> {
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
             let backup = self.due_tenants_backup_command();
             findings.push(match cause {
-                GapCause::NoCopy if !self.should_have_saved_any_tenant(name, tenants) => Finding {
-                    remedy: Some(format!("to save the inactive ones, run {backup}")),
-                    is_always_shown: true,
-                    ..Finding::neutral_note("destination", message)
-                },
+                GapCause::NoCopy if !self.should_have_saved_any_tenant(name, tenants) => {
+                    Finding::neutral_note("destination", message)
+                        .with_remedy(format!("to save the inactive ones, run {backup}"))
+                        .always_shown()
+                }
                 GapCause::NoCopy | GapCause::ChangedByRestore => {
                     Finding::problem("backups", message, backup)
                 }
@@ -99,12 +99,8 @@ impl StatusContext<'_> {
     /// True if the profile's backups should have saved at least one of these `tenants` of the collection `name`: the
     /// tenant is inactive but not offloaded, and the profile does not skip inactive tenants.
     fn should_have_saved_any_tenant(&self, name: &str, tenants: &[String]) -> bool {
-        let states = self.server.and_then(|it| it.tenants.get(name));
-        let inactive = states
-            .into_iter()
-            .flatten()
-            .filter(|it| *it.1 == TenantStatus::Cold);
-        let inactive = BTreeSet::from_iter(inactive.map(|it| TenantHash::from_name(it.0)));
+        let inactive = self.inactive_tenants(name).into_iter();
+        let inactive = BTreeSet::from_iter(inactive.map(TenantHash::from_name));
         // Without the key, a tenant is named by its hash.
         let is_inactive = |it: &String| {
             inactive.contains(&TenantHash::from_name(it))

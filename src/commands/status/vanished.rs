@@ -134,10 +134,7 @@ impl StatusContext<'_> {
             message += &format!(": {}", join_first_few_names(&names));
             format!("only if that was not intended, bring {which} back with {commands}")
         };
-        let note = Finding {
-            remedy: Some(remedy),
-            ..Finding::neutral_note("tenants", message)
-        };
+        let note = Finding::neutral_note("tenants", message).with_remedy(remedy);
         Some(note.with_collections(&collections))
     }
 }

@@ -194,8 +194,8 @@ impl StatusContext<'_> {
         accept: &str,
     ) -> Option<Finding> {
         let server = self.server?;
-        let now = *server.counts.get(name)?.as_ref().ok()?.as_ref()?;
-        let behind = server.aliases.get(name).map_or(name, String::as_str);
+        let now = server.object_count(name)?;
+        let behind = server.resolve_alias(name);
         let is_back = now >= self.choice.holdings.point_size(loss.before).at_most
             && behind == self.catalog_entry_at(loss.before).collection
             && loss.unexplained > 0;
@@ -230,7 +230,7 @@ impl StatusContext<'_> {
                 self.choice
                     .archives_of_collections_deleted_together(last)
                     .into_iter()
-                    .map(|at| self.catalog_entry_at(at).collection.as_str()),
+                    .map(|at| self.collection_at(at)),
             );
             reported.extend(names.iter().copied());
             let mut gone = names.clone();

@@ -72,32 +72,26 @@ impl StatusContext<'_> {
             self.shrunken_tenants_note(&shrunk, &merges, &time),
             self.hidden_counts_note(&Vec::from_iter(hidden), &time),
         ];
-        let shown = |note: Finding| Finding {
-            is_always_shown: true,
-            ..note
-        };
         let unread = unread.into_iter().map(|at| self.unread_tenants_note(at));
         notes
             .into_iter()
             .flatten()
             .chain(unread)
-            .map(shown)
+            .map(Finding::always_shown)
             .collect()
     }
 
     /// The note that the loss may include the collection of the archive at index `place`.
     fn unread_tenants_note(&self, place: usize) -> Finding {
-        let name = self.catalog_entry_at(place).collection.as_str();
+        let name = self.collection_at(place);
         let message = format!(
             "the lost objects are linked with `{name}`, whose inactive tenants the last backup has not read"
         );
-        let note = Finding {
-            remedy: Some(format!(
-                "only if they have lost objects too, first run {}; this also undoes deliberate deletions in `{name}`",
-                self.merge_command_for_archive(place)
-            )),
-            ..Finding::neutral_note("shrunk", message)
-        };
+        let remedy = format!(
+            "only if they have lost objects too, first run {}; this also undoes deliberate deletions in `{name}`",
+            self.merge_command_for_archive(place)
+        );
+        let note = Finding::neutral_note("shrunk", message).with_remedy(remedy);
         note.with_collections(&[name])
     }
 
@@ -108,15 +102,17 @@ impl StatusContext<'_> {
         places: &BTreeSet<usize>,
         references: &ReferenceGraph<&'a str>,
     ) -> BTreeMap<&'a str, usize> {
-        let name_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
         let linked = references
-            .groups(places.iter().map(|at| name_at(*at)))
+            .groups(places.iter().map(|at| self.collection_at(*at)))
             .concat();
         let newest = linked
             .into_iter()
             .filter_map(|it| self.choice.collections.get(it)?.newest);
         let merged = places.iter().flat_map(|at| self.archives_of_merge(*at));
-        newest.chain(merged).map(|at| (name_at(at), at)).collect()
+        newest
+            .chain(merged)
+            .map(|at| (self.collection_at(at), at))
+            .collect()
     }
 
     /// The merges that bring back the `shrunk` tenants, in the order in which they must run. Where the same tenant of a
@@ -128,16 +124,18 @@ impl StatusContext<'_> {
         repaired: &BTreeMap<&str, usize>,
         references: &ReferenceGraph<&'a str>,
     ) -> Vec<Vec<TenantRestore>> {
-        let name_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
-        let needed_by = |at: usize| references.needs(&[name_at(at)]);
+        let needed_by = |at: usize| references.needs(&[self.collection_at(at)]);
         let mut all = shrunk.clone();
         for (place, tenants) in shrunk {
             for &point in needed_by(*place)
                 .iter()
                 .filter_map(|it| repaired.get(it.collection))
             {
-                let own =
-                    Vec::from_iter(shrunk.iter().filter(|it| name_at(*it.0) == name_at(point)));
+                let own = Vec::from_iter(
+                    shrunk
+                        .iter()
+                        .filter(|it| self.collection_at(*it.0) == self.collection_at(point)),
+                );
                 let others = tenants
                     .iter()
                     .filter(|it| own.iter().all(|own| !own.1.contains(it)));
@@ -189,12 +187,10 @@ impl StatusContext<'_> {
             join_first_few_names(&collections),
             join_first_few_names(&Vec::from_iter(names))
         );
-        let note = Finding {
-            remedy: Some(format!(
-                "only if that was not intended, first run {commands}; this also undoes deliberate deletions in these tenants"
-            )),
-            ..Finding::neutral_note("shrunk", message)
-        };
+        let remedy = format!(
+            "only if that was not intended, first run {commands}; this also undoes deliberate deletions in these tenants"
+        );
+        let note = Finding::neutral_note("shrunk", message).with_remedy(remedy);
         Some(note.with_collections(&collections))
     }
 
@@ -210,13 +206,11 @@ impl StatusContext<'_> {
             .with(self.request.remedy_flags.from.clone())
             .with([Flag::Open("at", "TIME"), Flag::Open("tenant", "NAME")])
             .with(self.flags_for_onset_merge(collections));
-        let note = Finding {
-            remedy: Some(format!(
-                "if a tenant still lacks objects after the merge, add them from another backup with `{restore}` \
-                 and the key of the archives, before you accept the loss"
-            )),
-            ..Finding::neutral_note("shrunk", message)
-        };
+        let remedy = format!(
+            "if a tenant still lacks objects after the merge, add them from another backup with `{restore}` \
+             and the key of the archives, before you accept the loss"
+        );
+        let note = Finding::neutral_note("shrunk", message).with_remedy(remedy);
         Some(note.with_collections(collections))
     }
 

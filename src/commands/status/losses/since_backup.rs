@@ -22,13 +22,6 @@ pub(super) struct ArchivedCollection<'a> {
     size: PointSize,
 }
 
-impl ArchivedCollection<'_> {
-    /// The number of objects that the collection has on the `server`, if it was counted.
-    fn object_count_on_server(&self, server: &ServerState) -> Option<u64> {
-        *server.counts.get(self.name)?.as_ref().ok()?
-    }
-}
-
 impl<'a> StatusContext<'a> {
     /// The selected collections that have a usable archive, except those that an unfinished job writes to.
     pub(super) fn selected_collections_with_usable_archive(&self) -> Vec<ArchivedCollection<'a>> {
@@ -128,7 +121,7 @@ impl<'a> StatusContext<'a> {
                 );
                 let loss = self.count_loss_by_cause(
                     it.place,
-                    it.object_count_on_server(server),
+                    server.object_count(it.name),
                     Timestamp::MAX,
                 );
                 findings.push(self.build_finding_advising_backup(|backup| {
@@ -162,7 +155,7 @@ impl<'a> StatusContext<'a> {
                 .any(is_in_the_way)
             && there
                 .iter()
-                .all(|it| it.object_count_on_server(server) == Some(0))
+                .all(|it| server.object_count(it.name) == Some(0))
             && (!lost.is_empty() || there.len() > 1)
             && (there.is_empty() || there.iter().chain(lost).any(|it| it.size.at_most > 0))
     }
@@ -212,7 +205,8 @@ impl<'a> StatusContext<'a> {
                 .fold(0, u64::saturating_add)
         };
         let left = there.iter().map(|it| {
-            it.object_count_on_server(server)
+            server
+                .object_count(it.name)
                 .unwrap_or(u64::MAX)
                 .min(it.size.estimate)
         });
