@@ -69,8 +69,7 @@ impl Destination {
             && let Some(scheme) = scheme(path.trim_start())
         {
             let message = format!("there is white space before `{scheme}`");
-            return Err(Error::new(Kind::Usage, message)
-                .with_kept("nothing was changed")
+            return Err(usage_error(message)
                 .with_hint("remove it; otherwise the address would name a local folder"));
         }
         if let Some(address) = address(typed) {
@@ -80,11 +79,7 @@ impl Destination {
             });
         }
         if let Some(scheme) = scheme(path) {
-            return Err(Error::new(
-                Kind::Usage,
-                format!("archives at `{scheme}` are not supported"),
-            )
-            .with_kept("nothing was changed")
+            return Err(usage_error(format!("archives at `{scheme}` are not supported"))
             .with_hint(format!(
                 "write a path, or an address such as `s3://bucket/backups`; `./{scheme}` is a file or folder of that name"
             )));
@@ -246,11 +241,9 @@ fn address(text: &str) -> Option<Result<Address>> {
             prefix: prefix.to_owned(),
         }),
         // The invalid part may be a key or a password, so the message does not repeat it.
-        false => Err(Error::new(
-            Kind::Usage,
-            format!("this is not an address of the form `{scheme}://bucket/folder`"),
-        )
-        .with_kept("nothing was changed")
+        false => Err(usage_error(format!(
+            "this is not an address of the form `{scheme}://bucket/folder`"
+        ))
         .with_hint(format!(
             "name the bucket and a folder in it; credentials come from the environment, such as {}",
             service.credentials()
@@ -284,9 +277,11 @@ fn scheme(path: &str) -> Option<String> {
 }
 
 fn refused(typed: &str, why: &str, hint: &str) -> Error {
-    Error::new(Kind::Usage, format!("`{typed}` {why}"))
-        .with_kept("nothing was changed")
-        .with_hint(hint)
+    usage_error(format!("`{typed}` {why}")).with_hint(hint)
+}
+
+fn usage_error(message: String) -> Error {
+    Error::new(Kind::Usage, message).with_kept("nothing was changed")
 }
 
 #[cfg(test)]

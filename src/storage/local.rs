@@ -4,7 +4,7 @@
 mod names;
 
 use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::disk;
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::sync::Mutex;
-use names::Names;
+use names::{Names, unless_missing};
 
 /// A local folder.
 #[derive(Clone, Debug)]
@@ -57,10 +57,10 @@ impl Local {
     }
 
     /// Opens the file `path` with `open`, which makes it private.
-    fn writable(&self, path: &Path, open: fn(&Path) -> std::io::Result<File>) -> Result<LocalFile> {
+    fn writable(&self, path: &Path, open: fn(&Path) -> io::Result<File>) -> Result<LocalFile> {
         let file = opened(path, open(path))?;
         if self.is_group_readable {
-            let doing = || format!("cannot let the group read `{}`", path.display());
+            let doing = cannot("let the group read", path);
             disk::share_with_group(&file.file).doing(doing)?;
         }
         Ok(file)
@@ -88,10 +88,6 @@ impl Local {
         filled.and_then(|()| sync_folder(&self.parent(key)))
     }
 
-    fn cannot(&self, what: &str, key: &str) -> String {
-        format!("cannot {what} `{}`", self.path(key).display())
-    }
-
     fn parent(&self, key: &str) -> PathBuf {
         match key.rsplit_once('/') {
             Some((folder, _)) => self.path(folder),
@@ -100,8 +96,8 @@ impl Local {
     }
 }
 
-fn opened(path: &Path, file: std::io::Result<File>) -> Result<LocalFile> {
-    let file = file.doing(|| format!("cannot open `{}`", path.display()))?;
+fn opened(path: &Path, file: io::Result<File>) -> Result<LocalFile> {
+    let file = file.doing(cannot("open", path))?;
     Ok(LocalFile {
         file,
         path: path.to_owned(),
@@ -115,12 +111,12 @@ impl Storage for Local {
             true => disk::make_group_folders(&path),
             false => disk::make_folders(&path),
         };
-        made.doing(|| format!("cannot create the folder `{}`", path.display()))
+        made.doing(cannot("create the folder", &path))
     }
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         self.put_by(key, bytes, |temporary, path| {
-            fs::rename(temporary, path).doing(|| format!("cannot write `{}`", path.display()))
+            fs::rename(temporary, path).doing(cannot("write", path))
         })
     }
 
@@ -156,12 +152,8 @@ impl Storage for Local {
     fn exists(&self, key: &str) -> Result<bool> {
         let path = self.path(key);
         // A dangling symbolic link also occupies the name.
-        match fs::symlink_metadata(&path).map_err(|cause| (cause.kind(), cause)) {
-            Ok(_) => Ok(true),
-            // Nothing can exist below a file.
-            Err((ErrorKind::NotFound | ErrorKind::NotADirectory, _)) => Ok(false),
-            Err((_, cause)) => Err(cause).doing(|| format!("cannot access `{}`", path.display())),
-        }
+        let about = unless_missing(fs::symlink_metadata(&path));
+        Ok(about.doing(cannot("access", &path))?.is_some())
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
@@ -170,21 +162,15 @@ impl Storage for Local {
 
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
         let path = self.path(folder);
-        let entries = match fs::read_dir(&path) {
-            Err(cause)
-                if matches!(cause.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
-            {
-                return Ok(Vec::new());
-            }
-            entries => entries.doing(|| format!("cannot list `{}`", path.display()))?,
-        };
+        let doing = cannot("list", &path);
+        let entries = unless_missing(fs::read_dir(&path)).doing(doing)?;
         let mut found = Vec::new();
-        for entry in entries {
-            let entry = entry.doing(|| format!("cannot list `{}`", path.display()))?;
+        for entry in entries.into_iter().flatten() {
+            let entry = entry.doing(doing)?;
             let about = match entry.metadata() {
                 // Another process removed this file during the listing.
                 Err(cause) if cause.kind() == ErrorKind::NotFound => continue,
-                about => about.doing(|| format!("cannot list `{}`", path.display()))?,
+                about => about.doing(doing)?,
             };
             found.push((
                 entry.file_name().to_string_lossy().into_owned(),
@@ -196,8 +182,9 @@ impl Storage for Local {
     }
 
     fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
-        let found = self.names.lock().starting(&self.path(""), start);
-        found.doing(|| self.cannot("list", ""))
+        let root = self.path("");
+        let found = self.names.lock().starting(&root, start);
+        found.doing(cannot("list", &root))
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
@@ -220,7 +207,7 @@ impl Storage for Local {
         };
         match outcome {
             Err(cause) if cause.kind() == ErrorKind::NotFound => Ok(()),
-            outcome => outcome.doing(|| format!("cannot remove `{}`", path.display())),
+            outcome => outcome.doing(cannot("remove", &path)),
         }
     }
 
@@ -235,7 +222,7 @@ impl Storage for Local {
             {
                 Ok(())
             }
-            outcome => outcome.doing(|| format!("cannot remove `{}`", path.display())),
+            outcome => outcome.doing(cannot("remove", &path)),
         }
     }
 
@@ -244,24 +231,22 @@ impl Storage for Local {
     }
 
     fn check_permitted(&self) -> Result<()> {
-        let path = std::path::absolute(&self.root)
-            .doing(|| format!("cannot use `{}`", self.root.display()))?;
+        let path = std::path::absolute(&self.root).doing(cannot("use", &self.root))?;
         let there = path.ancestors().find(|folder| folder.exists());
         let there = there.unwrap_or(Path::new("/"));
-        let doing = || format!("cannot write into `{}`", there.display());
+        let doing = cannot("write into", there);
         if !there.is_dir() {
-            return Err(std::io::Error::from(ErrorKind::NotADirectory)).doing(doing);
+            return Err(io::Error::from(ErrorKind::NotADirectory)).doing(doing);
         }
         let wanted = Access::WRITE_OK | Access::EXEC_OK;
-        access(there, wanted)
-            .map_err(std::io::Error::from)
-            .doing(doing)
+        access(there, wanted).map_err(io::Error::from).doing(doing)
     }
 
     fn check_writable(&self) -> Result<Option<String>> {
         self.check_permitted()?;
         self.make_folder("")?;
-        let (root, doing) = (self.path(""), || self.cannot("write into", ""));
+        let root = self.path("");
+        let doing = cannot("write into", &root);
         disk::probe(&root, |file| file.sync_contents().doing(doing))?;
         let can_sync = disk::sync_folder(&root).doing(doing)?;
         Ok((!can_sync).then(|| disk::unsynced_folder(&root)))
@@ -269,9 +254,8 @@ impl Storage for Local {
 
     fn free_bytes(&self) -> Result<u64> {
         let root = self.path("");
-        let about = rustix::fs::statvfs(&root).map_err(std::io::Error::from);
-        let about =
-            about.doing(|| format!("cannot read the free space of `{}`", root.display()))?;
+        let about = rustix::fs::statvfs(&root).map_err(io::Error::from);
+        let about = about.doing(cannot("read the free space of", &root))?;
         Ok(about.f_bavail.saturating_mul(about.f_frsize))
     }
 
@@ -301,9 +285,14 @@ fn rename_without_replacing(from: &Path, to: &Path) -> Result<()> {
             Err(_) => fs::rename(from, to).doing(|| cannot_rename(from, to)),
         },
         outcome => outcome
-            .map_err(std::io::Error::from)
+            .map_err(io::Error::from)
             .doing(|| cannot_rename(from, to)),
     }
+}
+
+/// The start of an error message about `path`, which is only built if the call fails.
+fn cannot(what: &str, path: &Path) -> impl Fn() -> String + Copy {
+    move || format!("cannot {what} `{}`", path.display())
 }
 
 fn cannot_rename(from: &Path, to: &Path) -> String {
@@ -334,32 +323,30 @@ impl Handle for LocalFile {
                     offset + buffer.len() as u64
                 ),
             )),
-            outcome => outcome.doing(|| format!("cannot read `{}`", self.path.display())),
+            outcome => outcome.doing(cannot("read", &self.path)),
         }
     }
 
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> std::io::Result<usize> {
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         self.file.read_at(buffer, offset)
     }
 
     fn length(&self) -> Result<u64> {
         let about = self.file.metadata();
-        Ok(about
-            .doing(|| format!("cannot read the size of `{}`", self.path.display()))?
-            .len())
+        Ok(about.doing(cannot("read the size of", &self.path))?.len())
     }
 }
 
 impl AppendFile for LocalFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
         let outcome = self.file.write_all_at(bytes, offset);
-        outcome.doing(|| format!("cannot write `{}`", self.path.display()))
+        outcome.doing(cannot("write", &self.path))
     }
 
     fn truncate(&self, length: u64) -> Result<()> {
         self.file
             .set_len(length)
-            .doing(|| format!("cannot truncate `{}`", self.path.display()))
+            .doing(cannot("truncate", &self.path))
     }
 
     fn sync(&self) -> Result<()> {

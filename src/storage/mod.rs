@@ -30,7 +30,7 @@ pub(crate) use remote::meaning::{is_cold, is_locked};
 pub(crate) use staging::MANIFEST;
 pub use staging::{Staging, maybe_unfinished};
 
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -200,7 +200,7 @@ pub trait Handle: Send + Sync {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()>;
 
     /// Reads at most the length of `buffer` from `offset`; returns 0 at the end.
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> std::io::Result<usize>;
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 
     /// The length of the object, in bytes.
     fn length(&self) -> Result<u64>;
@@ -237,13 +237,13 @@ impl Written for Durable {
 const LONGEST_TEXT: u64 = 64 << 20;
 
 /// Reads a small file of the user. Fails if it is too long or endless.
-pub fn read_small(path: &Path) -> std::io::Result<Vec<u8>> {
+pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
     file.take(LONGEST_TEXT + 1).read_to_end(&mut bytes)?;
     match bytes.len() as u64 > LONGEST_TEXT {
-        true => Err(std::io::Error::new(
-            std::io::ErrorKind::InvalidData,
+        true => Err(io::Error::new(
+            io::ErrorKind::InvalidData,
             format!("it is longer than {LONGEST_TEXT} bytes"),
         )),
         false => Ok(bytes),
@@ -252,15 +252,13 @@ pub fn read_small(path: &Path) -> std::io::Result<Vec<u8>> {
 
 /// Like [`read_small`], for text as editors save it: UTF-8, or UTF-16 with a byte order mark. The result has no such
 /// mark, and its lines end with a line feed.
-pub fn read_small_text(path: &Path) -> std::io::Result<String> {
+pub fn read_small_text(path: &Path) -> io::Result<String> {
     decode_text(&read_small(path)?)
-        .ok_or_else(|| std::io::Error::new(std::io::ErrorKind::InvalidData, "it is not UTF-8"))
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8"))
 }
 
 /// The lines of a file of any length. Only a small one may be UTF-16 or have lines that end with a carriage return.
-pub(crate) fn text_lines(
-    path: &Path,
-) -> std::io::Result<std::io::Lines<impl std::io::BufRead + use<>>> {
+pub(crate) fn text_lines(path: &Path) -> io::Result<io::Lines<impl io::BufRead + use<>>> {
     let (mut file, mut start) = (std::fs::File::open(path)?, Vec::new());
     let is_whole =
         file.by_ref().take(LONGEST_TEXT).read_to_end(&mut start)? < LONGEST_TEXT as usize;
@@ -270,8 +268,8 @@ pub(crate) fn text_lines(
         start.drain(..3);
     }
     let rest = file.take(if is_whole { 0 } else { u64::MAX });
-    let text = std::io::BufReader::new(std::io::Cursor::new(start).chain(rest));
-    Ok(std::io::BufRead::lines(text))
+    let text = io::BufReader::new(io::Cursor::new(start).chain(rest));
+    Ok(io::BufRead::lines(text))
 }
 
 /// The text of a small file, as [`read_small_text`] returns it; `None` if the bytes are no text.
@@ -307,11 +305,19 @@ impl Stream {
     }
 }
 
-impl std::io::Read for Stream {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+impl io::Read for Stream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.handle.read_at(buffer, self.offset)?;
         self.offset += count as u64;
         Ok(count)
+    }
+}
+
+/// Converts the error "not found" to `None`.
+pub(crate) fn if_found<T>(outcome: Result<T>) -> Result<Option<T>> {
+    match outcome {
+        Err(error) if error.kind() == Kind::NotFound => Ok(None),
+        outcome => outcome.map(Some),
     }
 }
 

@@ -6,9 +6,9 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use object_store::Error as Cause;
 use object_store::client::{HttpError, HttpErrorKind};
 
-use super::reply::{Reply, Trouble};
+use super::reply::{Reply, Trouble, causes};
 use super::service::Service;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind};
 
 /// What the words of a refused certificate begin with; its type does not get through.
 const WRONG_CERTIFICATE: &str = "invalid peer certificate";
@@ -173,21 +173,18 @@ fn unanswered(cause: Cause, doing: &str) -> Error {
 
 /// True if no complete reply arrived.
 fn is_of_the_network(cause: &Cause) -> bool {
-    let mut chain = std::iter::successors(cause.source(), |error| (*error).source());
-    chain.any(|error| error.is::<HttpError>() || error.is::<std::io::Error>())
+    causes(cause).any(|error| error.is::<HttpError>() || error.is::<std::io::Error>())
 }
 
 /// True if a request was under way when its connection broke or its time was up.
 pub(super) fn is_cut(error: &Error) -> bool {
-    let chain = std::iter::successors(error.source(), |error| (*error).source());
-    let mut of_http = chain.filter_map(|error| error.downcast_ref::<HttpError>());
+    let mut of_http = causes(error).filter_map(|error| error.downcast_ref::<HttpError>());
     error.is_transient() && of_http.any(|it| it.kind() != HttpErrorKind::Connect)
 }
 
 /// A short reason. The full chain is available as the cause.
 pub(super) fn innermost(cause: &Cause) -> String {
-    let chain = std::iter::successors(cause.source(), |error| (*error).source());
-    chain.last().unwrap_or(cause).to_string()
+    causes(cause).last().unwrap_or(cause).to_string()
 }
 
 /// True if the store refused to change an object because it has locked it.
@@ -202,14 +199,6 @@ pub(crate) fn is_cold(error: &Error) -> bool {
 
 fn trouble_of(error: &Error) -> Option<Trouble> {
     error.source()?.downcast_ref().map(Reply::trouble)
-}
-
-/// Converts the error "not found" to `None`.
-pub(super) fn found<T>(outcome: Result<T>) -> Result<Option<T>> {
-    match outcome {
-        Err(error) if error.kind() == Kind::NotFound => Ok(None),
-        outcome => outcome.map(Some),
-    }
 }
 
 #[cfg(test)]

@@ -39,11 +39,11 @@ use self::address::Address;
 use self::client::Client;
 use self::download::Wanted;
 use self::kept::Kept;
-use self::meaning::{Action, found};
+use self::meaning::Action;
 use self::reply::Reply;
 use self::requests::Requests;
 use self::transport::{InArchiveTier, Lock};
-use super::{AppendFile, Durable, Handle, Storage, Swapped, Written, too_long};
+use super::{AppendFile, Durable, Handle, Storage, Swapped, Written, if_found, too_long};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
 use crate::sync::Mutex;
@@ -383,7 +383,7 @@ impl Storage for Remote {
         let about = self.look(key, |store, location| async move {
             head(&*store, &location).await.map(drop)
         });
-        Ok(found(about)?.is_some())
+        Ok(if_found(about)?.is_some())
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
@@ -463,7 +463,7 @@ impl Storage for Remote {
             let about = head(&*store, &location).await?;
             Ok(about.extensions.get::<Lock>().map(|lock| lock.0))
         });
-        Ok(found(lock)?.flatten())
+        Ok(if_found(lock)?.flatten())
     }
 
     fn remove_empty(&self, _: &str) -> Result<()> {

@@ -3,7 +3,7 @@
 //! The client provides status and body only in the text of its errors, so this module reads that text; nothing else does.
 //! Only the code and the first line of the message are ever shown, because a body may repeat the session token.
 
-use std::error::Error as _;
+use std::error::Error;
 use std::fmt;
 
 use object_store::Error as Cause;
@@ -136,8 +136,7 @@ const PHRASES: [(Trouble, &[&str]); 6] = [
 impl Reply {
     /// `None` if the store did not answer.
     pub fn of(cause: &Cause) -> Option<Reply> {
-        let mut chain = std::iter::successors(cause.source(), |error| (*error).source());
-        let typed = chain.find_map(|error| error.downcast_ref::<Reply>());
+        let typed = causes(cause).find_map(|error| error.downcast_ref::<Reply>());
         typed.cloned().or_else(|| Reply::parse(&cause.to_string()))
     }
 
@@ -231,7 +230,12 @@ impl fmt::Display for Reply {
     }
 }
 
-impl std::error::Error for Reply {}
+impl Error for Reply {}
+
+/// The causes of `error`, from the outermost to the innermost.
+pub(super) fn causes(error: &dyn Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
+    std::iter::successors(error.source(), |error| (*error).source())
+}
 
 #[cfg(test)]
 mod tests {
