@@ -4,7 +4,8 @@
 //! are ready. [`Codec::stored`] wraps text without compressing it, so the length of the result depends only on the
 //! length of the text. A header can therefore be replaced in place, and a seal can be found from the end of the file.
 
-use std::io::Write;
+use std::io::{self, Write};
+use std::mem;
 
 use crate::error::{Error, Kind, Result};
 
@@ -194,7 +195,7 @@ impl Encoder {
         self.add(text, out).map_err(cannot_compress)
     }
 
-    fn add(&mut self, text: &[u8], out: &mut Vec<u8>) -> std::io::Result<()> {
+    fn add(&mut self, text: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
         self.has_begun = true;
         match &mut self.inner {
             Inner::None => out.extend_from_slice(text),
@@ -202,16 +203,16 @@ impl Encoder {
             // These encoders own their output, so `out` is swapped in during the call to avoid a copy.
             Inner::Gzip(encoder) => {
                 let encoder = encoder.get_or_insert_with(gzip_encoder);
-                std::mem::swap(encoder.get_mut(), out);
+                mem::swap(encoder.get_mut(), out);
                 let written = encoder.write_all(text);
-                std::mem::swap(encoder.get_mut(), out);
+                mem::swap(encoder.get_mut(), out);
                 written?;
             }
             Inner::Lz4(encoder) => {
                 let encoder = encoder.get_or_insert_with(lz4_encoder);
-                std::mem::swap(encoder.get_mut(), out);
+                mem::swap(encoder.get_mut(), out);
                 let written = encoder.write_all(text);
-                std::mem::swap(encoder.get_mut(), out);
+                mem::swap(encoder.get_mut(), out);
                 written?;
             }
         }
@@ -223,8 +224,8 @@ impl Encoder {
         self.end(out).map_err(cannot_compress)
     }
 
-    fn end(&mut self, out: &mut Vec<u8>) -> std::io::Result<()> {
-        if !std::mem::take(&mut self.has_begun) {
+    fn end(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
+        if !mem::take(&mut self.has_begun) {
             // Without a write, lz4 would not start a frame.
             self.add(b"", out)?;
             self.has_begun = false;
@@ -233,13 +234,13 @@ impl Encoder {
             Inner::None | Inner::Zstd(_) => {}
             Inner::Gzip(encoder) => {
                 if let Some(mut encoder) = encoder.take() {
-                    std::mem::swap(encoder.get_mut(), out);
+                    mem::swap(encoder.get_mut(), out);
                     *out = encoder.finish()?;
                 }
             }
             Inner::Lz4(encoder) => {
                 if let Some(mut encoder) = encoder.take() {
-                    std::mem::swap(encoder.get_mut(), out);
+                    mem::swap(encoder.get_mut(), out);
                     *out = encoder.finish()?;
                 }
             }
@@ -264,7 +265,7 @@ fn lz4_encoder() -> Box<lz4_flex::frame::FrameEncoder<Vec<u8>>> {
 }
 
 /// Level 1 is smaller and faster than level 3 for vectors written as text.
-fn zstd_context() -> std::io::Result<zstd::bulk::Compressor<'static>> {
+fn zstd_context() -> io::Result<zstd::bulk::Compressor<'static>> {
     let mut context = zstd::bulk::Compressor::new(1)?;
     context.include_checksum(true)?;
     Ok(context)
@@ -275,10 +276,10 @@ fn add_zstd(
     context: &mut zstd::bulk::Compressor<'static>,
     text: &[u8],
     out: &mut Vec<u8>,
-) -> std::io::Result<()> {
+) -> io::Result<()> {
     out.reserve(zstd::zstd_safe::compress_bound(text.len()));
     let end = out.len() as u64;
-    let mut behind = std::io::Cursor::new(std::mem::take(out));
+    let mut behind = io::Cursor::new(mem::take(out));
     behind.set_position(end);
     let compressed = context.compress_to_buffer(text, &mut behind);
     *out = behind.into_inner();
@@ -288,6 +289,6 @@ fn add_zstd(
     compressed.map(|_| ())
 }
 
-fn cannot_compress(cause: std::io::Error) -> Error {
+fn cannot_compress(cause: io::Error) -> Error {
     Error::new(Kind::Failed, "cannot compress").with_cause(cause)
 }

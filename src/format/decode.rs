@@ -4,7 +4,7 @@
 //! text. lz4_flex reports an end both after a complete frame and at a truncation. So its frames are read one by one,
 //! and a wrapper records whether the input ended.
 
-use std::io::{BufRead, ErrorKind, Read};
+use std::io::{self, BufRead, ErrorKind, Read};
 
 use super::codec::Codec;
 use super::damaged;
@@ -38,7 +38,7 @@ impl<R: BufRead> Decoder<R> {
 }
 
 impl<R: BufRead> Read for Decoder<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
             Decoder::None(input) => input.read(buffer),
             Decoder::Gzip(decoder) => decoder.read(buffer),
@@ -93,8 +93,8 @@ pub fn decode_damaged(codec: Codec, stored: &[u8], limit: usize) -> (Vec<u8>, Op
 fn read_frame<T>(
     codec: Codec,
     rest: &mut &[u8],
-    read: impl FnOnce(&mut dyn Read) -> std::io::Result<T>,
-) -> std::io::Result<T> {
+    read: impl FnOnce(&mut dyn Read) -> io::Result<T>,
+) -> io::Result<T> {
     match codec {
         Codec::None => read(rest),
         Codec::Gzip => read(&mut flate2::bufread::GzDecoder::new(rest)),
@@ -102,11 +102,11 @@ fn read_frame<T>(
             let decoder = zstd::stream::read::Decoder::with_buffer(rest)?;
             read(&mut decoder.single_frame())
         }
-        Codec::Lz4 => read(&mut lz4_frame(rest)?),
+        Codec::Lz4 => read(&mut lz4_frame(rest)),
     }
 }
 
-fn cannot_read(cause: std::io::Error, codec: Codec) -> Error {
+fn cannot_read(cause: io::Error, codec: Codec) -> Error {
     damaged(format!(
         "the {} data are damaged or truncated: {cause}",
         codec.name()
@@ -114,10 +114,10 @@ fn cannot_read(cause: std::io::Error, codec: Codec) -> Error {
     .with_cause(cause)
 }
 
-fn lz4_frame<R: BufRead>(input: R) -> std::io::Result<Lz4Frames<R>> {
+fn lz4_frame<R: BufRead>(input: R) -> Lz4Frames<R> {
     let mut frames = Lz4Frames::new(input);
     frames.only_one = true;
-    Ok(frames)
+    frames
 }
 
 /// Consecutive lz4 frames.
@@ -138,7 +138,7 @@ struct Watched<R> {
 }
 
 impl<R: Read> Read for Watched<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.input.read(buffer)?;
         self.saw_end |= count == 0 && !buffer.is_empty();
         Ok(count)
@@ -155,7 +155,7 @@ impl<R: BufRead> Lz4Frames<R> {
 }
 
 impl<R: BufRead> Read for Lz4Frames<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             match std::mem::replace(&mut self.state, Lz4State::Over) {
                 Lz4State::Over => return Ok(0),

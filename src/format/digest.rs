@@ -15,8 +15,7 @@ use super::tally::{Digest, Tallies, place_of};
 use crate::error::{Error, Kind, Result};
 use crate::job::VectorTally;
 use crate::model::{Centroids, Definition, Key, Renames, Times};
-use crate::pipe::decode_vector;
-use crate::pipe::{Vector, Visit};
+use crate::pipe::{Vector, Visit, decode_vector};
 
 /// The part of a definition that a digest needs. Created once and shared.
 #[derive(Debug)]

@@ -9,8 +9,7 @@ use serde_json::ser::{CompactFormatter, Formatter};
 use super::vector::{write_base64_vector, write_decimal_vector};
 use crate::error::{Error, Kind, Result};
 use crate::model::{Key, Times};
-use crate::pipe::decode_vector;
-use crate::pipe::{Vector, Visit};
+use crate::pipe::{Vector, Visit, decode_vector};
 
 /// How vectors are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -40,6 +40,7 @@ pub use vector::{write_base64_vector, write_decimal_vector};
 
 use crate::error::{Error, Kind};
 
+/// The error for stored data that are not what they should be.
 pub(crate) fn damaged(message: impl Into<String>) -> Error {
     Error::new(Kind::Difference, message)
 }
