@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use super::features::Base;
-use super::header::Header;
+use super::header::{Header, other_version_error};
 use super::layout::document::{self, Document};
 use super::layout::folder::Folder;
-use super::layout::folder::manifest::{Head, read_head};
+use super::layout::folder::manifest::{Head, not_an_archive, read_head};
 use super::layout::folder::version_2::{Envelope, Unlocked};
 use super::layout::foreign::{self, FileOptions};
 use super::layout::jsonl::JsonLines;
 use super::layout::parquet::Parquet;
 use super::layout::{Layout, LayoutContents, Location};
 use crate::error::{Error, Kind, Result};
-use crate::format::Codec;
-use crate::storage::{Staging, Storage};
+use crate::format::{Codec, damaged};
+use crate::storage::{Staging, Storage, if_found};
 
 /// The layout of an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -67,11 +67,9 @@ pub(super) fn folder_layout_of(header: &Header) -> Result<Folder> {
     match options.format.as_str() {
         "jsonl" => Ok(Folder(Arc::new(JsonLines(codec)))),
         "parquet" => Ok(Folder(Arc::new(Parquet(codec)))),
-        other => Err(Error::new(
-            Kind::Incompatible,
-            format!("folders of format `{other}` cannot be read"),
-        )
-        .with_hint("use the version of elysiactl that wrote it, or a newer one")),
+        other => Err(other_version_error(format!(
+            "folders of format `{other}` cannot be read"
+        ))),
     }
 }
 
@@ -104,17 +102,15 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<LayoutContents>> {
     if !is_finished || !staging.is_published_with(&entries) && staging.is_unfinished()? {
         return Ok(None);
     }
-    match read_head(at) {
-        Ok(Some(head)) if head.features.is_some() => {
-            Ok(Some(envelope(at, head)?.whole()?.into_contents()))
-        }
-        Ok(Some(head)) => folder_layout_of(&head.header)?
-            .open_with(at, head)
-            .map(Some),
-        Ok(None) => Ok(None),
-        Err(error) if error.kind() == Kind::NotFound => Ok(None),
-        Err(error) => Err(error),
+    let Some(head) = if_found(read_head(at))?.flatten() else {
+        return Ok(None);
+    };
+    if head.features.is_some() {
+        return Ok(Some(envelope(at, head)?.whole()?.into_contents()));
     }
+    folder_layout_of(&head.header)?
+        .open_with(at, head)
+        .map(Some)
 }
 
 /// Opens an archive of any layout.
@@ -132,10 +128,7 @@ pub(super) fn open(at: &Location, file_options: &FileOptions) -> Result<LayoutCo
         Ok(Some(head)) if head.features.is_some() => open_version_2(at, head),
         Ok(Some(head)) => folder_layout_of(&head.header)?.open_with(at, head),
         Ok(None) if foreign::is_data_set(at)? => foreign::open_document(at, file_options),
-        Ok(None) => Err(Error::new(
-            Kind::Difference,
-            "`metadata.json` does not describe an archive",
-        )),
+        Ok(None) => Err(not_an_archive()),
         Err(error) if error.kind() == Kind::NotFound => foreign::open_document(at, file_options),
         Err(error) => Err(error),
     }
@@ -164,18 +157,14 @@ fn open_version_2(at: &Location, head: Head) -> Result<LayoutContents> {
 pub(super) fn envelope_of_base(at: &Location, base: &Base) -> Result<Envelope> {
     let lost = |what: &str| {
         let message = format!("it is a differential, and its base `{}` {what}", base.name);
-        Error::new(Kind::Difference, message)
-            .with_hint("put the base back beside it, or choose another archive")
+        damaged(message).with_hint("put the base back beside it, or choose another archive")
     };
     let at = Location::new(&at.storage, &base.name);
     let is_name = !base.name.contains('/') && !base.name.starts_with('.');
     if !is_name || !at.storage.exists(&at.within("manifest.json"))? {
         return Err(lost("is missing"));
     }
-    let head = match read_head(&at) {
-        Err(error) if error.kind() == Kind::NotFound => None,
-        head => head?,
-    };
+    let head = if_found(read_head(&at))?.flatten();
     let head = head.ok_or_else(|| lost("is damaged"))?;
     if !head.features.as_ref().is_some_and(|it| it.is_base()) {
         return Err(lost("was replaced by another archive"));

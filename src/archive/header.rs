@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::{Error, Kind, Result};
+use crate::format::{Codec, damaged};
 use crate::model::{CollectionName, Definition};
 
 /// The version of the archive format for files and folders.
@@ -182,6 +183,14 @@ impl Header {
         }
     }
 
+    /// The header with which an archive of this format and compression starts.
+    pub(super) fn for_new_archive(&self, format: &str, codec: Codec) -> Header {
+        let mut header = self.before_completion();
+        header.options.format = format.to_owned();
+        header.options.compression = codec.name().to_owned();
+        header
+    }
+
     /// The hash that identifies this archive from the start: blake3 of the initial metadata and definition.
     pub fn hash(&self) -> String {
         blake3::hash(self.before_completion().text(false).as_bytes())
@@ -259,9 +268,8 @@ impl Header {
         definition: Definition,
         versions: &[&str],
     ) -> Result<Self> {
-        let found: Value = serde_json::from_str(metadata).map_err(|cause| {
-            Error::new(Kind::Difference, "the metadata are not JSON").with_cause(cause)
-        })?;
+        let found: Value = serde_json::from_str(metadata)
+            .map_err(|cause| damaged("the metadata are not JSON").with_cause(cause))?;
         check_version(&found, versions)?;
         let text = |name: &str| found.get(name).and_then(Value::as_str);
         let number = |name: &str| found.get(name).and_then(Value::as_u64).unwrap_or(0);
@@ -375,14 +383,10 @@ fn check_version(metadata: &Value, versions: &[&str]) -> Result<()> {
     match metadata.get("version") {
         None => Ok(()),
         Some(Value::String(version)) if versions.contains(&version.as_str()) => Ok(()),
-        Some(version) => Err(Error::new(
-            Kind::Incompatible,
-            format!(
-                "the archive has version `{}`; this program reads versions {VERSION} and {STREAMED}, and folders of version {VERSION_2}",
-                unquoted(version)
-            ),
-        )
-        .with_hint("use the version of elysiactl that wrote it, or a newer one")),
+        Some(version) => Err(other_version_error(format!(
+            "the archive has version `{}`; this program reads versions {VERSION} and {STREAMED}, and folders of version {VERSION_2}",
+            unquoted(version)
+        ))),
     }
 }
 
@@ -397,13 +401,10 @@ fn check_collection(named: Option<&str>, definition: &Definition) -> Result<Coll
     match named.map(CollectionName::parse).transpose() {
         Ok(None) => Ok(defined),
         Ok(Some(named)) if named == defined => Ok(defined),
-        _ => Err(Error::new(
-            Kind::Difference,
-            format!(
-                "the metadata belong to collection `{}`, but the schema to `{defined}`",
-                named.unwrap_or_default()
-            ),
-        )),
+        _ => Err(damaged(format!(
+            "the metadata belong to collection `{}`, but the schema to `{defined}`",
+            named.unwrap_or_default()
+        ))),
     }
 }
 
@@ -426,9 +427,7 @@ fn parse_time(text: &str) -> Result<Timestamp> {
             let civil: jiff::civil::DateTime = text.parse()?;
             Ok(civil.to_zoned(jiff::tz::TimeZone::UTC)?.timestamp())
         })
-        .map_err(|cause: jiff::Error| {
-            Error::new(Kind::Difference, format!("`{text}` is not a time")).with_cause(cause)
-        })
+        .map_err(|cause: jiff::Error| damaged(format!("`{text}` is not a time")).with_cause(cause))
 }
 
 pub(super) fn format_time(time: &Timestamp) -> String {
@@ -437,6 +436,12 @@ pub(super) fn format_time(time: &Timestamp) -> String {
 
 fn quoted(text: &str) -> String {
     Value::from(text).to_string()
+}
+
+/// The error for an archive that only another version of this program can read.
+pub(super) fn other_version_error(message: impl Into<String>) -> Error {
+    Error::new(Kind::Incompatible, message)
+        .with_hint("use the version of elysiactl that wrote it, or a newer one")
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::trailer::KeyText;
-use crate::error::{Error, Kind, Result};
-use crate::format::{Digester, PackedKeys};
+use crate::error::Result;
+use crate::format::{Digester, PackedKeys, damaged};
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit};
 
@@ -97,8 +97,7 @@ impl Index {
         let of_file = move |at: usize| {
             let name = &index.files[at].name;
             let entries = (index.load)(name).and_then(|bytes| {
-                let damaged = || Error::new(Kind::Difference, format!("`{name}` is damaged"));
-                decode(&bytes).ok_or_else(damaged)
+                decode(&bytes).ok_or_else(|| damaged(format!("`{name}` is damaged")))
             });
             match entries {
                 Ok(entries) => entries.into_iter().map(Ok).collect(),
@@ -212,6 +211,7 @@ fn decode(bytes: &[u8]) -> Option<Vec<Indexed>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::Kind;
     use crate::model::{ObjectId, Tenant};
 
     #[test]

@@ -20,7 +20,7 @@ use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
 use super::view::{MovedTenant, View};
 use crate::error::{Error, Kind, Result};
-use crate::format::Conversion;
+use crate::format::{Conversion, damaged};
 use crate::model::{CollectionName, Definition};
 use crate::pipe::TenantMove;
 use crate::printed::{self, PrintedCommand, Verb};
@@ -61,6 +61,12 @@ impl Opened {
     pub(crate) fn frame(&self, index: u64) -> Option<&Frame> {
         let trailer = self.trailer.as_ref()?;
         trailer.integrity.frames.get(index as usize)
+    }
+
+    /// Checks the stored bytes of a unit; an error names the damaged frame.
+    pub(super) fn check(&self, index: u64) -> Result<()> {
+        let checked = self.units.check(index);
+        checked.map_err(|error| self.blame(error, index))
     }
 
     /// If an error means that a unit is damaged, remembers that, and adds the unit and a hint to the error.
@@ -219,11 +225,8 @@ impl Archive {
     /// read further. Of an archive of version 2.0, only what needs neither a key nor a base is opened: no objects.
     pub fn find_ours(storage: &Arc<dyn Storage>, key: &str) -> Result<Option<Self>> {
         let at = Location::new(storage, key);
-        match formats::open_ours(&at) {
-            Ok(None) => Ok(None),
-            Ok(Some(found)) => Archive::of(&at, Ok(found)).map(Some),
-            Err(error) => Archive::of(&at, Err(error)).map(Some),
-        }
+        let found = formats::open_ours(&at).transpose();
+        found.map(|found| Archive::of(&at, found)).transpose()
     }
 
     /// The cluster of an archive that cannot be opened, if its header is left.
@@ -302,7 +305,7 @@ impl Archive {
     /// The index of a base: from the folder `copy` if that has it, otherwise from the archive. Without a key for it, the
     /// error is of kind `Unauthorised`.
     pub(crate) fn index(&self, copy: &Path) -> Result<BaseIndex> {
-        let missing = || Error::new(Kind::Difference, "it has no index");
+        let missing = || damaged("it has no index");
         self.envelope().ok_or_else(missing)?.clone().index(copy)
     }
 

@@ -23,6 +23,7 @@ use super::unfinished::UnfinishedArchive;
 use crate::archive::Trailer;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::format::damaged;
 use crate::job::{Bounds, Cursor, Lane, Receipt};
 use crate::model::Definition;
 use crate::pipe::{Budget, Page, Sink as _};
@@ -126,13 +127,8 @@ impl Copy {
             }
         }
         let page = Page {
-            keys: taken.keys,
-            bytes: taken.bytes,
-            objects: taken.objects,
             unreadable: Vec::new(),
-            unselected: Vec::new(),
-            end: Cursor::Start,
-            is_last: false,
+            ..taken.into_page(Cursor::Start, false)
         };
         let mut batch = self.sink.begin(&only_lane(self.receipts.len() as u64));
         self.sink.append(&mut batch, &page)?;
@@ -182,9 +178,8 @@ fn read_current_ending(header: &Header, members: &Value) -> Result<Ending> {
     fn read<T: serde::de::DeserializeOwned + Default>(members: &Value, name: &str) -> Result<T> {
         match members.get(name) {
             None | Some(Value::Null) => Ok(T::default()),
-            Some(value) => serde_json::from_value(value.clone()).map_err(|cause| {
-                Error::new(Kind::Difference, format!("`{name}` is invalid")).with_cause(cause)
-            }),
+            Some(value) => serde_json::from_value(value.clone())
+                .map_err(|cause| damaged(format!("`{name}` is invalid")).with_cause(cause)),
         }
     }
     let definition: Option<Value> = read(members, "definition_at_end")?;
@@ -220,13 +215,11 @@ fn read_current_ending(header: &Header, members: &Value) -> Result<Ending> {
 fn reseal_folder(at: &Location) -> Result<Sealed> {
     let text = |file: &str| -> Result<String> {
         let bytes = read_all(at, file)?;
-        String::from_utf8(bytes)
-            .map_err(|_| Error::new(Kind::Difference, format!("`{file}` is not UTF-8")))
+        String::from_utf8(bytes).map_err(|_| damaged(format!("`{file}` is not UTF-8")))
     };
     let json = |file: &str| -> Result<Value> {
-        serde_json::from_str(&text(file)?).map_err(|cause| {
-            Error::new(Kind::Difference, format!("`{file}` is not JSON")).with_cause(cause)
-        })
+        serde_json::from_str(&text(file)?)
+            .map_err(|cause| damaged(format!("`{file}` is not JSON")).with_cause(cause))
     };
     let head = json("metadata.json")?;
     if head.get("features").is_some() {
@@ -239,10 +232,7 @@ fn reseal_folder(at: &Location) -> Result<Sealed> {
     let metadata = head.get("metadata").cloned().unwrap_or_default();
     let metadata = metadata.to_string();
     if mark(&metadata) != Some(true) {
-        return Err(Error::new(
-            Kind::Difference,
-            "the backup was never finished",
-        ));
+        return Err(damaged("the backup was never finished"));
     }
     let header = Header::parse(&metadata, Definition::parse(text("schema.json")?)?)?;
     let ending = read_current_ending(&header, &json("manifest.json")?)?;

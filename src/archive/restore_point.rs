@@ -19,6 +19,7 @@ use super::open::Archive;
 use super::trailer::{Frame, KeyText, TenantEntry, TenantState, Trailer};
 use super::training::Training;
 use crate::error::{Error, Kind, Restart, Result};
+use crate::format::damaged;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::Selection;
 use crate::sync::Mutex;
@@ -82,8 +83,7 @@ impl HeldTenants {
     pub fn check(&mut self, archive: &Archive, stop: impl Fn() -> Result<()>) -> Result<()> {
         for (index, _) in &self.units {
             stop()?;
-            let checked = archive.0.units.check(*index);
-            checked.map_err(|error| archive.0.blame(error, *index))?;
+            archive.0.check(*index)?;
         }
         self.is_checked = true;
         Ok(())
@@ -272,7 +272,7 @@ pub(crate) fn open_holder(newest: &Archive, name: &str, seal: &str) -> Result<Ar
     let holder = Archive::open_in(newest.place().0.clone(), name).map_err(lost_holder)?;
     if holder.hash() != seal {
         let message = format!("`{}` was replaced", holder.path().display());
-        return Err(lost_holder(Error::new(Kind::Difference, message)));
+        return Err(lost_holder(damaged(message)));
     }
     Ok(holder)
 }

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use super::header::Options;
 use super::trailer::{TenantState, Trailer};
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
+use crate::format::damaged;
 use crate::model::selected_by;
 
 /// In the table of contents: the status of a tenant that was left out because it was deactivated after the header was
@@ -44,8 +45,7 @@ pub(super) fn narrow_to_selected_tenants(
         "" => match_again(&options.tenants, Arc::make_mut(trailer)),
         hash if hash == hash_of(&trailer.tenants) => {}
         _ => {
-            return Err(Error::new(
-                Kind::Difference,
+            return Err(damaged(
                 "the tenants at the end of the archive differ from those at its beginning",
             ));
         }
@@ -82,6 +82,7 @@ pub(super) fn of_foreign(options: &Options) -> Option<BTreeSet<String>> {
 mod tests {
     use super::*;
     use crate::archive::Ending;
+    use crate::error::Kind;
     use crate::format::Tallies;
 
     fn trailer(names: &[&str]) -> Arc<Trailer> {

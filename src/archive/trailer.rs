@@ -7,10 +7,10 @@ use std::io::{BufReader, Read as _};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::header::{Contents, Header};
+use super::header::{Contents, Header, other_version_error};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::format::{Digest, Tallies};
+use crate::format::{Digest, Tallies, damaged};
 use crate::job::{Receipt, TenantTally, VectorTally};
 use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::pipe::Selection;
@@ -206,9 +206,19 @@ impl Frame {
             blake3: Hex(receipt.hash),
         }
     }
-}
+    /// The entry of a whole file with these bytes, without objects.
+    pub(super) fn of_file(path: String, stored: &[u8]) -> Self {
+        Frame {
+            path,
+            offset: 0,
+            length: stored.len() as u64,
+            count: 0,
+            first: None,
+            last: None,
+            blake3: Hex(*blake3::hash(stored).as_bytes()),
+        }
+    }
 
-impl Frame {
     /// False if its keys show that nothing in it is selected.
     pub(super) fn is_touched_by(&self, selection: &Selection) -> bool {
         match (&self.first, &self.last) {
@@ -334,16 +344,13 @@ impl Trailer {
     /// Refuses a table of contents that readers cannot work with.
     pub(super) fn checked(self) -> Result<Self> {
         match self.integrity.version {
-            1 if !self.is_countable() => Err(Error::new(
-                Kind::Difference,
-                "the table of contents has invalid counts or sizes",
-            )),
+            1 if !self.is_countable() => {
+                Err(damaged("the table of contents has invalid counts or sizes"))
+            }
             1 => Ok(self),
-            other => Err(Error::new(
-                Kind::Incompatible,
-                format!("the checksums have version {other}; this program reads version 1"),
-            )
-            .with_hint("use the version of elysiactl that wrote it, or a newer one")),
+            other => Err(other_version_error(format!(
+                "the checksums have version {other}; this program reads version 1"
+            ))),
         }
     }
 
@@ -390,7 +397,7 @@ impl Trailer {
 }
 
 fn damaged_contents_error(cause: serde_json::Error) -> Error {
-    Error::new(Kind::Difference, "the table of contents is damaged").with_cause(cause)
+    damaged("the table of contents is damaged").with_cause(cause)
 }
 
 /// Adds to the header of a streamed document what only its trailer says.
@@ -419,7 +426,7 @@ pub(super) fn broken_seal() -> Error {
 
 /// The error for an archive whose checksums cannot be trusted, with the ways to salvage or reseal it.
 pub(super) fn damaged_or_edited(message: &str) -> Error {
-    Error::new(Kind::Difference, message).with_salvage_hint(format!(
+    damaged(message).with_salvage_hint(format!(
         "use an undamaged copy, or save what is intact with `{}`; if you edited it on \
              purpose, run `{}`",
         printed::verify_salvage(),

@@ -7,15 +7,15 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::archive::ends::sink::{ArchiveSink, SinkOptions};
-use crate::archive::formats::{Format, find_unfinished, folder_layout_of};
-use crate::archive::header::{Contents, Header};
-use crate::archive::layout::folder::manifest::read_head;
-use crate::archive::layout::folder::version_2::{Opening, Version2};
-use crate::archive::layout::{End, Layout, Location, Sealed};
-use crate::archive::open::Archive;
-use crate::archive::trailer::Ending;
-use crate::archive::workspace::Workspace;
+use super::ends::sink::{ArchiveSink, SinkOptions};
+use super::formats::{Format, find_unfinished, folder_layout_of};
+use super::header::{Contents, Header};
+use super::layout::folder::manifest::read_head;
+use super::layout::folder::version_2::{Opening, Version2};
+use super::layout::{End, Layout, Location, Sealed};
+use super::open::Archive;
+use super::trailer::Ending;
+use super::workspace::Workspace;
 use crate::disk;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::format::Codec;
@@ -45,9 +45,7 @@ impl UnfinishedArchive {
         header: Header,
         layout: Arc<dyn Layout>,
     ) -> Self {
-        let mut header = header.before_completion();
-        header.options.format = layout.name().to_owned();
-        header.options.compression = layout.codec().name().to_owned();
+        let header = header.for_new_archive(layout.name(), layout.codec());
         UnfinishedArchive {
             name: file_name(&header, &*layout, 1),
             is_held: false,

@@ -9,8 +9,8 @@ use std::thread;
 use super::open::Archive;
 use super::trailer::{Frame, Hex, Trailer};
 use crate::archive::ends::unit::Unit;
-use crate::error::{Error, IoContext as _, Kind, Result};
-use crate::format::{Digest, Digester, Shape, Tallies};
+use crate::error::{Error, IoContext as _, Result};
+use crate::format::{Digest, Digester, Shape, Tallies, damaged};
 use crate::job::TenantTally;
 use crate::pipe::{Budget, Selection};
 
@@ -101,8 +101,7 @@ impl Archive {
             let read = self.0.read_whole.lock().clone();
             for index in (0..self.0.units.count()).filter(|it| !read.contains(it)) {
                 stop()?;
-                let intact = self.0.units.check(index);
-                intact.map_err(|error| self.0.blame(error, index))?;
+                self.0.check(index)?;
             }
             return self.check_files();
         }
@@ -214,8 +213,7 @@ impl Archive {
     /// Like [`Archive::check_stored`], for one unit. Returns the number of its objects, selected or not.
     pub(crate) fn check_unit(&self, index: u64, selection: &Selection) -> Result<u64> {
         if self.1.touches(index, self.0.frame(index), selection) {
-            let checked = self.0.units.check(index);
-            checked.map_err(|error| self.0.blame(error, index))?;
+            self.0.check(index)?;
         }
         Ok(self.0.units.objects(index).unwrap_or(0))
     }
@@ -275,7 +273,7 @@ fn check_tallies(trailer: &Trailer, tenants: &[TenantTally]) -> Result<()> {
                 .is_some_and(|digest| digest != Hex(found.digest))
     });
     if let Some((found, _)) = differing {
-        return Err(mismatch_error(match found.tenant.name() {
+        return Err(damaged(match found.tenant.name() {
             Some(tenant) => {
                 format!("the objects of tenant `{tenant}` differ from the archive's own digest")
             }
@@ -288,12 +286,6 @@ fn check_tallies(trailer: &Trailer, tenants: &[TenantTally]) -> Result<()> {
     let total = trailer.integrity.digest.is_none_or(|digest| digest == sum);
     match total && tenants.len() == said.len() && count == trailer.object_count {
         true => Ok(()),
-        false => Err(mismatch_error(
-            "the objects differ from the archive's own counts".to_owned(),
-        )),
+        false => Err(damaged("the objects differ from the archive's own counts")),
     }
-}
-
-fn mismatch_error(message: String) -> Error {
-    Error::new(Kind::Difference, message)
 }

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::format::Lines;
+use crate::format::{Lines, damaged};
 use crate::model::CollectionName;
 use crate::pipe::Reject;
 
@@ -143,9 +143,8 @@ pub(super) fn class_of(object: &str) -> Result<Option<String>> {
         #[serde(borrow)]
         class: Option<&'a RawValue>,
     }
-    let named: Named<'_> = serde_json::from_str(object).map_err(|cause| {
-        Error::new(Kind::Difference, format!("it is not an object: {cause}")).with_cause(cause)
-    })?;
+    let named: Named<'_> = serde_json::from_str(object)
+        .map_err(|cause| damaged(format!("it is not an object: {cause}")).with_cause(cause))?;
     let class = named.class.map(|class| {
         // If the class is not a string, it is shown as it is.
         serde_json::from_str(class.get()).unwrap_or_else(|_| class.get().to_owned())

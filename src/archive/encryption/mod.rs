@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::tenants::tenants_hash;
 use crate::error::{Error, Kind, Result};
+use crate::format::damaged;
 use crate::sync::Mutex;
 
 /// The ending of an encrypted file.
@@ -157,9 +158,8 @@ impl PrivateKey {
 
     /// Appends the content of an age file to `plain`. After an error, `plain` has the part before the damage.
     pub fn decrypt(&self, stored: &[u8], plain: &mut Vec<u8>) -> Result<()> {
-        decrypt(&self.0, stored, plain).map_err(|cause| {
-            Error::new(Kind::Difference, "it cannot be decrypted").with_cause(cause)
-        })
+        decrypt(&self.0, stored, plain)
+            .map_err(|cause| damaged("it cannot be decrypted").with_cause(cause))
     }
 }
 

@@ -92,14 +92,10 @@ impl Pieces {
         let passed = self
             .unreadable
             .extract_if(.., |it| left == 0 || it.key <= *last);
+        let (unreadable, end) = (passed.collect(), Cursor::After(last.clone()));
         Ok(Page {
-            unreadable: passed.collect(),
-            end: Cursor::After(last.clone()),
-            keys: taken.keys,
-            objects: taken.objects,
-            unselected: Vec::new(),
-            bytes: taken.bytes,
-            is_last: left == 0,
+            unreadable,
+            ..taken.into_page(end, left == 0)
         })
     }
 }

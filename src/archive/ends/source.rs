@@ -189,15 +189,7 @@ impl ArchiveSource {
 }
 
 fn page(taken: Taken, (frame, ordinal): (u64, u64), is_last: bool) -> Page {
-    Page {
-        keys: taken.keys,
-        bytes: taken.bytes,
-        objects: taken.objects,
-        unreadable: taken.unreadable,
-        unselected: Vec::new(),
-        end: Cursor::At { frame, ordinal },
-        is_last,
-    }
+    taken.into_page(Cursor::At { frame, ordinal }, is_last)
 }
 
 /// A page without objects, before the unit `next`.

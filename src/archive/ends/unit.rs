@@ -4,6 +4,7 @@ use crate::archive::layout::{Taken, UnitReader, Units};
 use crate::archive::trailer::Frame;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::format::damaged;
 use crate::model::Key;
 use crate::pipe::Budget;
 
@@ -50,10 +51,9 @@ impl Unit {
         self.ordinal += taken.len();
         if taken.len() == 0 || self.ordinal > self.count {
             let count = counted(self.count, "object");
-            return Err(Error::new(
-                Kind::Difference,
-                format!("it does not have the {count} that the table of contents lists"),
-            ));
+            return Err(damaged(format!(
+                "it does not have the {count} that the table of contents lists"
+            )));
         }
         if self.is_over() {
             self.reader.take(Budget::of(1, 1)).and_then(require_empty)?;
@@ -71,10 +71,7 @@ impl Unit {
         let said = [&frame.first, &frame.last].map(|key| key.as_ref().map(|key| &key.0));
         match found.unzip() == said.into() {
             true => Ok(()),
-            false => Err(Error::new(
-                Kind::Difference,
-                "its ids differ from the table of contents",
-            )),
+            false => Err(damaged("its ids differ from the table of contents")),
         }
     }
 
@@ -91,9 +88,6 @@ impl Unit {
 fn require_empty(taken: Taken) -> Result<Taken> {
     match taken.len() {
         0 => Ok(taken),
-        _ => Err(Error::new(
-            Kind::Difference,
-            "it holds more objects than expected",
-        )),
+        _ => Err(damaged("it holds more objects than expected")),
     }
 }

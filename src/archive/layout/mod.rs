@@ -31,9 +31,9 @@ use crate::archive::index::Indexed;
 use crate::archive::trailer::{Ending, Trailer};
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
-use crate::job::{LaneId, Place, Receipt};
+use crate::job::{Cursor, LaneId, Place, Receipt};
 use crate::model::Key;
-use crate::pipe::{Budget, Reject, Selection, Visit, Walk};
+use crate::pipe::{Budget, Page, Reject, Selection, Visit, Walk};
 use crate::storage::Storage;
 
 /// The disk space that a backup leaves free.
@@ -315,5 +315,18 @@ impl Taken {
     /// The number of objects, including unreadable ones.
     pub fn len(&self) -> u64 {
         (self.keys.len() + self.unreadable.len()) as u64
+    }
+
+    /// The objects as a page that ends at `end`.
+    pub fn into_page(self, end: Cursor, is_last: bool) -> Page {
+        Page {
+            keys: self.keys,
+            bytes: self.bytes,
+            objects: self.objects,
+            unreadable: self.unreadable,
+            unselected: Vec::new(),
+            end,
+            is_last,
+        }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{Location, UnitReader, Units};
 use crate::archive::trailer::{Frame, Trailer};
 use crate::error::{Error, Kind, Result};
+use crate::format::damaged;
 use crate::pipe::{Buffer, Buffers};
 
 /// A unit is read as a whole. This program writes no larger one, so a larger one is refused.
@@ -59,13 +60,13 @@ impl SealedUnits {
         };
         let handle = self.at.storage.read(&key)?;
         if offset.saturating_add(frame.length) > handle.length()? {
-            return Err(Error::new(Kind::Difference, "the file is truncated"));
+            return Err(damaged("the file is truncated"));
         }
         if frame.length > MAX_UNIT {
-            return Err(Error::new(
-                Kind::Difference,
-                format!("it has {} bytes, more than any frame has", frame.length),
-            ));
+            return Err(damaged(format!(
+                "it has {} bytes, more than any frame has",
+                frame.length
+            )));
         }
         let mut bytes = self.buffers.take_filled(frame.length as usize);
         handle.read_exact_at(&mut bytes, offset)?;
@@ -75,14 +76,11 @@ impl SealedUnits {
 
 fn wrong_hash(hash: &blake3::Hash, frame: &Frame) -> Error {
     let said = blake3::Hash::from_bytes(frame.blake3.0).to_hex();
-    Error::new(
-        Kind::Difference,
-        format!(
-            "its checksum is {}.., expected {}..",
-            &hash.to_hex()[..6],
-            &said[..6]
-        ),
-    )
+    damaged(format!(
+        "its checksum is {}.., expected {}..",
+        &hash.to_hex()[..6],
+        &said[..6]
+    ))
 }
 
 impl Units for SealedUnits {

@@ -11,10 +11,11 @@ use crate::archive::formats::folder_layout_of;
 use crate::archive::header::Header;
 use crate::archive::layout::{Location, Taken, taken};
 use crate::archive::trailer::Frame;
-use crate::error::{Kind, Result};
+use crate::error::Result;
 use crate::format::{Codec, Digester, Framing, LineWriter, Lines, Shape, Vectors, decode_damaged};
 use crate::model::{Definition, Key};
 use crate::pipe::{Budget, Buffers, Walk as _};
+use crate::storage::if_found;
 
 /// No block of this program has more bytes, stored or as text.
 pub(super) const LONGEST: usize = 256 << 20;
@@ -236,9 +237,8 @@ pub(super) fn read_remaining_bytes(at: &Location, frame: &Frame) -> Result<Vec<u
 
 /// The bytes of a file in this range; none if the file is missing.
 pub(super) fn read_range(at: &Location, key: &str, range: std::ops::Range<u64>) -> Result<Vec<u8>> {
-    let file = match at.storage.read(key) {
-        Err(error) if error.kind() == Kind::NotFound => return Ok(Vec::new()),
-        file => file?,
+    let Some(file) = if_found(at.storage.read(key))? else {
+        return Ok(Vec::new());
     };
     let end = range.end.min(file.length()?);
     let length = end.saturating_sub(range.start).min(LONGEST as u64);

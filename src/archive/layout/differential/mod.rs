@@ -16,7 +16,8 @@ pub(in crate::archive) use streams::{Rescue, SortedParts};
 
 use super::{Taken, UnitReader, Units};
 use crate::archive::trailer::{Frame, Trailer};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result};
+use crate::format::damaged;
 use crate::model::Key;
 use crate::pipe::Budget;
 use crate::sync::Mutex;
@@ -75,7 +76,7 @@ impl Differential {
     fn range(&self, index: u64) -> Result<Range> {
         let range = self.frame(index).and_then(streams::range_of);
         let range = range.map(|(first, last)| first.clone()..=last.clone());
-        range.ok_or_else(|| Error::new(Kind::Difference, "the table of contents lacks its keys"))
+        range.ok_or_else(|| damaged("the table of contents lacks its keys"))
     }
 }
 

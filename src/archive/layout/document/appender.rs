@@ -10,6 +10,7 @@
 
 use std::ops::Range;
 
+use crate::archive::header::Header;
 use crate::archive::layout::lines::{Limit, LineEncoder};
 use crate::archive::layout::{Encoder, Location, Placed, UnitWriter};
 use crate::error::Result;
@@ -43,14 +44,15 @@ impl Appender {
     pub fn new(
         at: &Location,
         file: Box<dyn AppendFile>,
-        (class, codec): (String, Codec),
+        header: &Header,
+        codec: Codec,
         written: Range<u64>,
         frames: u64,
     ) -> Self {
         Appender {
             at: at.clone(),
             file,
-            class,
+            class: header.collection.to_string(),
             codec,
             start: written.start,
             state: Mutex::new(AppendPosition {

@@ -8,9 +8,9 @@ use std::borrow::Cow;
 use std::io::{BufRead, BufReader};
 
 use crate::archive::header::{self, Header, mark};
-use crate::archive::trailer::{MAX_CONTENTS, Trailer, broken_seal, damaged_or_edited, seal};
+use crate::archive::trailer::{MAX_CONTENTS, Trailer, broken_seal, damaged_or_edited, hex, seal};
 use crate::error::{Error, Kind, Result};
-use crate::format::{Codec, Decoder, Scanner, decode_exact};
+use crate::format::{Codec, Decoder, Scanner, damaged, decode_exact};
 use crate::model::Definition;
 use crate::printed;
 use crate::storage::{Handle, Storage, Stream};
@@ -44,7 +44,7 @@ pub(crate) fn tail(
 }
 
 fn seal_text(offset: u64, seal: &[u8; 32]) -> String {
-    let seal = blake3::Hash::from_bytes(*seal).to_hex();
+    let seal = hex(seal);
     format!(",\"seal\":{{\"contents\":{offset:<20},\"blake3\":\"{seal}\"}}}}\n")
 }
 
@@ -77,10 +77,7 @@ pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Op
     let mut found = vec![0; stored.len()];
     storage.read(key)?.read_exact_at(&mut found, 0)?;
     if found != stored {
-        return Err(Error::new(
-            Kind::Difference,
-            "the header is damaged or was edited",
-        ));
+        return Err(damaged("the header is damaged or was edited"));
     }
     Ok(Some(Opening {
         codec,
@@ -92,9 +89,7 @@ pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Op
 
 /// Another program has packed or unpacked the archive. Its text may be intact, but the checksums are those of other bytes.
 fn recompressed_error(written: &str, found: Codec) -> Error {
-    Error::new(
-        Kind::Difference,
-        format!(
+    damaged(format!(
             "the archive was written with the compression `{written}` and now has `{}`: its checksums no longer apply",
             found.name()
         ),

@@ -1,5 +1,6 @@
 //! Checks that the receipts of a document follow each other without gaps from the end of the header.
 
+use crate::archive::trailer::Frame;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Receipt;
 
@@ -41,6 +42,12 @@ impl<'a> Contiguous<'a> {
             receipts: placed.into_iter().map(|(_, receipt)| receipt).collect(),
             end,
         })
+    }
+
+    /// The entries of the table of contents.
+    pub(crate) fn frames(&self) -> Vec<Frame> {
+        let frame = |receipt: &&Receipt| Frame::of(receipt, String::new());
+        self.receipts.iter().map(frame).collect()
     }
 }
 

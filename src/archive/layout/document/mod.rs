@@ -5,7 +5,6 @@ pub(in crate::archive) mod bytes;
 mod contiguity;
 pub(in crate::archive) mod stream;
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use appender::Appender;
@@ -16,9 +15,9 @@ use super::lines::LineReader;
 use super::sealed_units::{Decode, SealedUnits};
 use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
 use crate::archive::header::Header;
-use crate::archive::trailer::{Frame, Trailer, broken_seal, check_counts, complete_header, hex};
+use crate::archive::trailer::{Trailer, broken_seal, check_counts, complete_header, hex};
 use crate::error::{Error, Kind, Restart, Result};
-use crate::format::{Codec, PlainLines, SEPARATOR};
+use crate::format::{Codec, PlainLines, SEPARATOR, damaged};
 use crate::job::Receipt;
 use crate::storage::AppendFile;
 
@@ -28,17 +27,6 @@ pub(crate) struct Document(pub Codec);
 impl Document {
     fn head_length(&self, header: &Header) -> u64 {
         head(self.0, header, false).len() as u64
-    }
-
-    fn appender(
-        &self,
-        at: &Location,
-        file: Box<dyn AppendFile>,
-        header: &Header,
-        (written, frames): (Range<u64>, u64),
-    ) -> Appender {
-        let encoding = (header.collection.to_string(), self.0);
-        Appender::new(at, file, encoding, written, frames)
     }
 }
 
@@ -60,7 +48,14 @@ impl Layout for Document {
         at.storage.put(&at.key, &head)?;
         let end = head.len() as u64;
         let file = at.storage.append_file(&at.key)?;
-        Ok(Box::new(self.appender(at, file, header, (end..end, 0))))
+        Ok(Box::new(Appender::new(
+            at,
+            file,
+            header,
+            self.0,
+            end..end,
+            0,
+        )))
     }
 
     fn is_begun(&self, _: &Location) -> Result<bool> {
@@ -83,14 +78,19 @@ impl Layout for Document {
         file.write_at(&head(self.0, header, false), 0)?;
         let frames = contiguous.receipts.len() as u64;
         let written = start..contiguous.end;
-        Ok(Box::new(self.appender(at, file, header, (written, frames))))
+        Ok(Box::new(Appender::new(
+            at, file, header, self.0, written, frames,
+        )))
     }
 
     fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
         let contiguous = Contiguous::of(end.receipts, self.head_length(header))?;
-        let frames = contiguous.receipts.iter();
-        let frames = frames.map(|receipt| Frame::of(receipt, String::new()));
-        let trailer = Trailer::new(end.receipts, frames.collect(), end.ending, end.has_digest);
+        let trailer = Trailer::new(
+            end.receipts,
+            contiguous.frames(),
+            end.ending,
+            end.has_digest,
+        );
         let head = head(self.0, header, true);
         let (tail, seal) = tail(self.0, &head, &trailer, contiguous.end)?;
         let file = at.storage.append_file(&at.key)?;
@@ -135,10 +135,7 @@ pub(in crate::archive) fn find(at: &Location) -> Result<Option<LayoutContents>> 
                 Ok(Box::new(PlainLines::new(text, start, buffers)?))
             }
             true => Ok(Box::new(LineReader::new(codec, stored, start, buffers)?)),
-            false => Err(Error::new(
-                Kind::Difference,
-                "the separator before it is missing",
-            )),
+            false => Err(damaged("the separator before it is missing")),
         }
     });
     Ok(Some(LayoutContents {

@@ -10,7 +10,7 @@ use super::bytes::{head, tail};
 use super::contiguity::Contiguous;
 use crate::archive::header::{Header, format_time};
 use crate::archive::layout::{Encoder, Placed, UnitWriter};
-use crate::archive::trailer::{Ending, Frame, Trailer, hex};
+use crate::archive::trailer::{Ending, Trailer, hex};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, SEPARATOR};
 use crate::job::{LaneId, Place, Receipt};
@@ -34,10 +34,8 @@ struct StreamBuffer {
 impl StreamedDocument {
     /// Starts a document with its header.
     pub fn new(header: &Header, codec: Codec) -> Self {
-        let mut header = header.before_completion();
+        let mut header = header.for_new_archive("json", codec);
         header.is_streamed = true;
-        header.options.format = "json".to_owned();
-        header.options.compression = codec.name().to_owned();
         let head = head(codec, &header, false);
         let state = Mutex::new(StreamBuffer {
             end: head.len() as u64,
@@ -67,11 +65,7 @@ impl StreamedDocument {
                 "the output has data that the job did not record",
             ));
         }
-        let frames = contiguous
-            .receipts
-            .iter()
-            .map(|receipt| Frame::of(receipt, String::new()));
-        let mut trailer = Trailer::new(receipts, frames.collect(), ending, true);
+        let mut trailer = Trailer::new(receipts, contiguous.frames(), ending, true);
         trailer.finished = Some(format_time(&ending.finished));
         let (tail, seal) = tail(self.codec, &self.head, &trailer, state.end)?;
         state.append(&tail);

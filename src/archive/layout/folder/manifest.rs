@@ -1,16 +1,20 @@
 //! The files that describe a folder archive: `metadata.json`, `schema.json`, and `manifest.json`, which marks it as
 //! complete.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::parts::{can_be_part, list_file_lengths};
 use crate::archive::features::Features;
-use crate::archive::header::{Header, VERSION_2, mark};
+use crate::archive::header::{Header, VERSION_2, mark, other_version_error};
 use crate::archive::layout::{Location, Sealed};
 use crate::archive::trailer::{self, Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
 use crate::error::{Error, Kind, Result};
+use crate::format::damaged;
 use crate::model::Definition;
+use crate::storage::if_found;
 
 /// The text of `metadata.json`.
 pub(super) fn metadata(header: &Header, is_sealed: bool) -> String {
@@ -52,19 +56,12 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
     };
     let features = wire.features.map(|text| serde_json::from_str(text.get()));
     let features = features.transpose().map_err(|cause| {
-        Error::new(
-            Kind::Incompatible,
-            "the archive has a feature that this program does not know",
-        )
-        .with_cause(cause)
-        .with_hint("use the version of elysiactl that wrote it, or a newer one")
+        other_version_error("the archive has a feature that this program does not know")
+            .with_cause(cause)
     })?;
     // The seal of version 2.0 covers these bytes as they are.
     if features.is_none() && metadata(&header, is_sealed).as_bytes() != bytes {
-        return Err(Error::new(
-            Kind::Difference,
-            "`metadata.json` is damaged or was edited",
-        ));
+        return Err(damaged("`metadata.json` is damaged or was edited"));
     }
     Ok(Some(Head {
         header,
@@ -74,17 +71,25 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
     }))
 }
 
+/// The error for a folder in which [`read_head`] finds no header.
+pub(in crate::archive) fn not_an_archive() -> Error {
+    damaged("`metadata.json` does not describe an archive")
+}
+
 /// All bytes of a file of the archive.
 pub(in crate::archive) fn read_all(at: &Location, path: &str) -> Result<Vec<u8>> {
     at.storage.read_whole(&at.within(path), MAX_CONTENTS as u64)
 }
 
+/// The bytes of `manifest.json`, which only a finished folder has.
+pub(super) fn read_manifest(at: &Location) -> Result<Vec<u8>> {
+    let bytes = if_found(read_all(at, "manifest.json"))?;
+    bytes.ok_or_else(|| damaged("the folder has no `manifest.json`: it is unfinished"))
+}
+
 /// Reads and checks the manifest and the definition, and that `folder` contains exactly the listed parts.
 pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trailer, [u8; 32])> {
-    let manifest = read_all(at, "manifest.json").map_err(|error| match error.kind() {
-        Kind::NotFound => damaged("the folder has no `manifest.json`: it is unfinished".to_owned()),
-        _ => error,
-    })?;
+    let manifest = read_manifest(at)?;
     let schema = read_all(at, "schema.json").map_err(|error| match error.kind() {
         Kind::NotFound => error.with_kind(Kind::Difference),
         _ => error,
@@ -114,28 +119,27 @@ pub(super) fn split_manifest(text: &str) -> Option<(&str, [u8; 32])> {
     (hash.to_hex().as_str() == seal && body.starts_with('{')).then_some((body, *hash.as_bytes()))
 }
 
+/// Describes the first of `files` that is missing in `found` or has another length there. Removes the files up to that one
+/// from `found`.
+pub(super) fn first_flaw(files: &[Frame], found: &mut BTreeMap<String, u64>) -> Option<String> {
+    let flaw = |Frame { path, length, .. }: &Frame| match found.remove(path) {
+        Some(actual) if actual == *length => None,
+        Some(actual) => Some(format!("`{path}` has {actual} bytes, expected {length}")),
+        None => Some(format!("`{path}` is missing")),
+    };
+    files.iter().find_map(flaw)
+}
+
 fn check_listing(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
     let mut found = list_file_lengths(at, folder)?;
-    for Frame { path, length, .. } in frames {
-        match found.remove(path) {
-            Some(actual) if actual == *length => {}
-            Some(actual) => {
-                return Err(damaged(format!(
-                    "`{path}` has {actual} bytes, expected {length}"
-                )));
-            }
-            None => return Err(damaged(format!("`{path}` is missing"))),
-        }
+    if let Some(flaw) = first_flaw(frames, &mut found) {
+        return Err(damaged(flaw));
     }
     match found.keys().find(|path| can_be_part(path)) {
         Some(path) => Err(damaged(format!("`{path}` is not in the manifest"))
             .with_hint("move that file out of the archive")),
         None => Ok(()),
     }
-}
-
-fn damaged(message: String) -> Error {
-    Error::new(Kind::Difference, message)
 }
 
 /// Writes the final metadata, and the manifest last.

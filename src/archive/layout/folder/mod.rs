@@ -12,7 +12,7 @@ pub(in crate::archive) mod version_2;
 
 use std::sync::Arc;
 
-use manifest::{Head, metadata, parts_bytes, read_end, read_head, write_end};
+use manifest::{Head, metadata, not_an_archive, parts_bytes, read_end, read_head, write_end};
 use part_format::PartFormat;
 use parts::{Parts, check_written, frames, list_file_lengths, put_empty, remove_unlisted};
 
@@ -20,7 +20,7 @@ use super::sealed_units::{Decode, SealedUnits};
 use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
 use crate::archive::header::{Contents, Header};
 use crate::archive::trailer::{Ending, Trailer, check_counts, hex};
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::format::Codec;
 use crate::job::Receipt;
 
@@ -99,10 +99,7 @@ impl Layout for Folder {
     }
 
     fn open(&self, at: &Location) -> Result<LayoutContents> {
-        let head = read_head(at)?.ok_or_else(|| {
-            let what = "`metadata.json` does not describe an archive";
-            Error::new(Kind::Difference, what)
-        })?;
+        let head = read_head(at)?.ok_or_else(not_an_archive)?;
         self.open_with(at, head)
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::part_format::PartFormat;
 use crate::archive::header::Header;
 use crate::archive::layout::{Encoder, Location, Placed, UnitReader, UnitWriter, Uploads};
-use crate::archive::trailer::{Frame, Hex, hex};
+use crate::archive::trailer::{Frame, hex};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{LaneId, Receipt};
 use crate::pipe::Buffers;
@@ -180,16 +180,8 @@ pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> 
 pub(super) fn put_empty(at: &Location, header: &Header, format: &dyn PartFormat) -> Result<Frame> {
     let mut encoder = format.encoder(header, 0)?;
     let bytes = encoder.finish()?;
-    let hash = *blake3::hash(bytes).as_bytes();
-    let path = path(at, format, (0, 0), &hash);
-    at.storage.put(&at.within(&path), bytes)?;
-    Ok(Frame {
-        path,
-        offset: 0,
-        length: bytes.len() as u64,
-        count: 0,
-        first: None,
-        last: None,
-        blake3: Hex(hash),
-    })
+    let mut frame = Frame::of_file(String::new(), bytes);
+    frame.path = path(at, format, (0, 0), &frame.blake3.0);
+    at.storage.put(&at.within(&frame.path), bytes)?;
+    Ok(frame)
 }

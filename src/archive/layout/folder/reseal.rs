@@ -5,7 +5,7 @@ use super::part_format::PartFormat;
 use super::parts::{can_be_part, list_file_lengths};
 use crate::archive::header::{Contents, Header};
 use crate::archive::layout::{Location, Sealed};
-use crate::archive::trailer::{Ending, Frame, Hex, KeyText, Trailer};
+use crate::archive::trailer::{Ending, Frame, KeyText, Trailer};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Digester, Shape, Tallies};
 use crate::pipe::{Budget, Buffers};
@@ -46,7 +46,7 @@ fn read_part(
     tallies: &mut Tallies,
 ) -> Result<Frame> {
     let bytes = read_all(at, path)?;
-    let (length, hash) = (bytes.len() as u64, *blake3::hash(&bytes).as_bytes());
+    let file = Frame::of_file(path.to_owned(), &bytes);
     let buffers = Buffers::default();
     let mut stored = buffers.take(0);
     *stored = bytes;
@@ -69,12 +69,9 @@ fn read_part(
     }
     tallies.merge(digester.take().list());
     Ok(Frame {
-        path: path.to_owned(),
-        offset: 0,
-        length,
         count,
         first,
         last,
-        blake3: Hex(hash),
+        ..file
     })
 }

@@ -89,20 +89,17 @@ fn definitions_in(outline: &Outline) -> Result<Vec<Definition>> {
     schema.map_or(Ok(Vec::new()), Definition::all_in)
 }
 
+fn names_of(definitions: &[Definition]) -> Result<BTreeSet<CollectionName>> {
+    definitions.iter().map(Definition::name).collect()
+}
+
 /// All collections of a file with several, of which the user has chosen none. Empty if the owner of an object is unclear.
 pub(super) fn all_collections(
     outline: &Outline,
     reading: &Reading,
 ) -> Result<BTreeSet<CollectionName>> {
-    let names = |all: &[Definition]| {
-        all.iter()
-            .map(Definition::name)
-            .collect::<Result<BTreeSet<_>>>()
-    };
-    let (mut all, given) = (
-        names(&definitions_in(outline)?)?,
-        names(&reading.definitions)?,
-    );
+    let mut all = names_of(&definitions_in(outline)?)?;
+    let given = names_of(&reading.definitions)?;
     if all.is_empty() {
         all = named_collections(outline);
     }
@@ -134,10 +131,7 @@ fn choose_definition(
     named: &BTreeSet<CollectionName>,
 ) -> Result<Definition> {
     let only = named.first().filter(|_| named.len() == 1);
-    let mut defined = BTreeSet::new();
-    for definition in &all {
-        defined.insert(definition.name()?);
-    }
+    let defined = names_of(&all)?;
     let wanted = reading.chosen(&defined).or(only);
     match defined.len() > 1 && !wanted.is_some_and(|name| defined.contains(name)) {
         true => Err(several_collections_error(&defined)),
@@ -269,10 +263,8 @@ pub(super) fn drop_unchosen(
     if !reading.collections.contains(own) || !outline.lists.iter().any(is_own) {
         return Ok(None);
     }
-    let mut defined = BTreeSet::new();
-    for definition in definitions_in(outline)?.iter().chain(&reading.definitions) {
-        defined.insert(definition.name()?);
-    }
+    let mut defined = names_of(&definitions_in(outline)?)?;
+    defined.extend(names_of(&reading.definitions)?);
     let is_unchosen = |list: &mut List| {
         let is_collection = |name: &CollectionName| {
             defined.contains(name) || list.path.last().is_some_and(|it| it == name.as_str())

@@ -13,8 +13,9 @@ use super::reading::FileOptions;
 use crate::archive::layout::Location;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::format::damaged;
 use crate::format::parquet::ForeignReader;
-use crate::storage::{Storage, Stream};
+use crate::storage::{Storage, Stream, if_found};
 
 pub(in crate::archive) const METADATA: &str = "export_metadata.json";
 /// No status file is longer, in bytes.
@@ -192,19 +193,14 @@ fn choose_collection_error(collections: &[String], folder: &str) -> Error {
 }
 
 fn read<T: serde::de::DeserializeOwned>(storage: &dyn Storage, key: &str) -> Result<Option<T>> {
-    let handle = match storage.read(key) {
-        Err(error) if error.kind() == Kind::NotFound => return Ok(None),
-        handle => handle?,
+    let Some(handle) = if_found(storage.read(key))? else {
+        return Ok(None);
     };
     let parsed =
         serde_json::from_reader(std::io::BufReader::new(Stream::new(handle).take(LONGEST)));
     parsed.map(Some).map_err(|cause| {
         let path = storage.path(key);
-        Error::new(
-            Kind::Difference,
-            format!("`{}` is damaged: {cause}", path.display()),
-        )
-        .with_cause(cause)
+        damaged(format!("`{}` is damaged: {cause}", path.display())).with_cause(cause)
     })
 }
 

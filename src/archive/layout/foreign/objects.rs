@@ -9,8 +9,8 @@ use super::source::{Rows, Source};
 use super::text::{Text, next_object};
 use crate::archive::layout::lines::{has_room, push, taken};
 use crate::archive::layout::{Taken, UnitReader};
-use crate::error::{Error, Kind, Result};
-use crate::format::Lines;
+use crate::error::Result;
+use crate::format::{Lines, damaged};
 use crate::model::CollectionName;
 use crate::pipe::{Budget, Buffers, Reject};
 
@@ -85,10 +85,7 @@ impl Objects {
             }
         };
         if !is_there {
-            return Err(Error::new(
-                Kind::Difference,
-                "the document has changed since it was opened",
-            ));
+            return Err(damaged("the document has changed since it was opened"));
         }
         self.done += 1;
         Ok(true)

@@ -10,9 +10,9 @@ use super::convert::{Converter, Row};
 use super::findings::Findings;
 use super::source::Source;
 use super::text::{Shape, Text, member_name, next_object, not_json};
-use crate::error::{Error, Kind, Result};
-use crate::format::Scanner;
+use crate::error::{Error, Result};
 use crate::format::values::json::{beginning, members_of};
+use crate::format::{Scanner, damaged};
 
 /// Lists are looked for below this number of names.
 const MAX_DEPTH: usize = 4;
@@ -454,8 +454,5 @@ fn once(slot: &mut Option<String>, text: &mut Text) -> Result<()> {
 }
 
 fn duplicate_member_error(name: &str) -> Error {
-    Error::new(
-        Kind::Difference,
-        format!("the document has `{}` twice", beginning(name)),
-    )
+    damaged(format!("the document has `{}` twice", beginning(name)))
 }

@@ -9,9 +9,9 @@ use std::io::{BufRead, BufReader, Read};
 use super::convert::Row;
 use super::reading::{FileOptions, Reading};
 use crate::error::{Error, Kind, Result};
-use crate::format::unreadable_text;
 use crate::format::values::cells::Origin;
 use crate::format::values::json::{MAX_COLUMNS, beginning, quoted, too_many_columns};
+use crate::format::{damaged, unreadable_text};
 
 /// The maximum size of a row with the empty rows before it, in bytes.
 const MAX_ROW: usize = 128 << 20;
@@ -370,7 +370,7 @@ fn not_closed(line: u64) -> Error {
     let message = format!(
         "a cell in line {line} starts with a quote and does not end with one; quotes within a quoted cell must be doubled"
     );
-    Error::new(Kind::Difference, message)
+    damaged(message)
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use std::io::Read;
 
 use super::convert::Row;
-use crate::error::{Error, Kind, Result};
-use crate::format::Scanner;
+use crate::error::{Error, Result};
+use crate::format::{Scanner, damaged};
 
 pub(super) type Text = Scanner<Box<dyn Read + Send>>;
 
@@ -43,12 +43,9 @@ pub(super) fn next_object(text: &mut Text, shape: Shape, done: u64, row: &mut Ro
     let mut bytes = std::mem::take(&mut row.text).into_bytes();
     text.value(&mut bytes)?;
     row.text = String::from_utf8(bytes).map_err(|cause| {
-        Error::new(
-            Kind::Difference,
-            format!("object {} is not UTF-8", done + 1),
-        )
-        .with_hint("save the file as UTF-8")
-        .with_cause(cause.utf8_error())
+        damaged(format!("object {} is not UTF-8", done + 1))
+            .with_hint("save the file as UTF-8")
+            .with_cause(cause.utf8_error())
     })?;
     Ok(true)
 }
@@ -62,9 +59,5 @@ pub(super) fn member_name(text: &mut Text) -> Result<String> {
 }
 
 pub(super) fn not_json(cause: serde_json::Error, at: u64) -> Error {
-    Error::new(
-        Kind::Difference,
-        format!("the document is invalid near byte {at}: {cause}"),
-    )
-    .with_cause(cause)
+    damaged(format!("the document is invalid near byte {at}: {cause}")).with_cause(cause)
 }

@@ -17,13 +17,16 @@ use crate::archive::index::Index;
 use crate::archive::layout::differential::{Differential, SortedParts, Sources};
 use crate::archive::layout::encrypted::Encrypted;
 use crate::archive::layout::folder::Folder;
-use crate::archive::layout::folder::manifest::{Head, parts_bytes, read_all, split_manifest};
+use crate::archive::layout::folder::manifest::{
+    Head, first_flaw, parts_bytes, read_manifest, split_manifest,
+};
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::list_file_lengths;
 use crate::archive::layout::sealed_units::{Decode, SealedUnits};
 use crate::archive::layout::{LayoutContents, Location, UnitReader, Units};
-use crate::archive::trailer::{Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
-use crate::error::{Error, Kind, Result};
+use crate::archive::trailer::{Frame, MAX_CONTENTS, Trailer, broken_seal, hex, seal};
+use crate::error::Result;
+use crate::format::damaged;
 use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::printed;
 use crate::storage::small_file::read_bytes;
@@ -34,16 +37,6 @@ const LONGEST_KEY_FILE: u64 = 1 << 20;
 
 /// The ending of the file with the checksum of a key file that was added after the seal.
 const CHECKSUM: &str = ".blake3";
-
-/// The seal over `metadata.json` and the manifest up to its seal. The manifest has the checksums of all other files.
-pub(super) fn seal(metadata: &[u8], manifest: &[u8]) -> [u8; 32] {
-    let mut hasher = blake3::Hasher::new();
-    *hasher
-        .update(metadata)
-        .update(manifest)
-        .finalize()
-        .as_bytes()
-}
 
 /// What a finished archive shows without a key.
 pub(crate) struct Envelope {
@@ -65,13 +58,10 @@ pub(crate) struct Envelope {
 impl Envelope {
     /// Reads the manifest and checks the seal.
     pub(in crate::archive) fn read(at: &Location, head: Head, format: Folder) -> Result<Self> {
-        let bytes = read_all(at, MANIFEST).map_err(|error| match error.kind() {
-            Kind::NotFound => damaged("the folder has no `manifest.json`: it is unfinished"),
-            _ => error,
-        })?;
-        let text = String::from_utf8(bytes).map_err(|_| broken_seal())?;
+        let text = String::from_utf8(read_manifest(at)?).map_err(|_| broken_seal())?;
         let (body, said) = split_manifest(&text).ok_or_else(broken_seal)?;
-        if seal(&head.metadata, body.as_bytes()) != said {
+        // The seal lists no frames, because the manifest has the checksums of all other files.
+        if seal(&[&head.metadata], &[], body.as_bytes()) != said {
             return Err(broken_seal());
         }
         let mut manifest: Manifest = parse(format!("{body}}}").as_bytes(), MANIFEST)?;
@@ -94,15 +84,7 @@ impl Envelope {
                 found.extend(list_file_lengths(at, folder)?);
             }
         }
-        let mut flaws =
-            files
-                .iter()
-                .filter_map(|Frame { path, length, .. }| match found.remove(path) {
-                    Some(actual) if actual == *length => None,
-                    Some(actual) => Some(format!("`{path}` has {actual} bytes, expected {length}")),
-                    None => Some(format!("`{path}` is missing")),
-                });
-        let flaw = flaws.next();
+        let flaw = first_flaw(files, &mut found);
         Ok(Envelope {
             at: at.clone(),
             header,
@@ -456,8 +438,4 @@ impl Units for Enveloped {
 fn parse<T: DeserializeOwned>(bytes: &[u8], path: &str) -> Result<T> {
     // The parser's message may quote what was decrypted.
     serde_json::from_slice(bytes).map_err(|_| damaged(format!("`{path}` is invalid")))
-}
-
-fn damaged(message: impl Into<String>) -> Error {
-    Error::new(Kind::Difference, message)
 }

@@ -34,9 +34,7 @@ impl Opening {
         features: Features,
         key_files: Vec<(String, Vec<u8>)>,
     ) -> Result<Self> {
-        let mut header = header.before_completion();
-        header.options.format = format.to_owned();
-        header.options.compression = codec.name().to_owned();
+        let header = header.for_new_archive(format, codec);
         let definition = header.definition.text().to_owned();
         let schema = match &features.encryption {
             None => (SCHEMA.to_owned(), definition.clone().into_bytes()),

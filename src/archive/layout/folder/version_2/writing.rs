@@ -13,13 +13,13 @@ use crate::archive::header::{Contents, Header, VERSION_2, format_time};
 use crate::archive::index::{IndexWriter, Indexed};
 use crate::archive::layout::encrypted::Encrypted;
 use crate::archive::layout::folder::Folder;
-use crate::archive::layout::folder::manifest::read_head;
+use crate::archive::layout::folder::manifest::{not_an_archive, read_head};
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::{check_written, frames, remove_unlisted};
 use crate::archive::layout::{
     Encoder, End, Layout, LayoutContents, Location, Placed, Sealed, UnitWriter, Uploads,
 };
-use crate::archive::trailer::{Frame, Hex, KeyText, Trailer, hex};
+use crate::archive::trailer::{self, Frame, KeyText, Trailer, hex};
 use crate::archive::workspace::{List, Workspace};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, Digest, Tallies};
@@ -131,7 +131,7 @@ impl Version2 {
             tallies.add(&key.tenant, 1, Digest(hash), None);
             match ranges.last_mut().filter(|range| range.count < per_range) {
                 Some(range) => (range.count, range.last) = (range.count + 1, Some(KeyText(key))),
-                None => ranges.push(with_keys(frame_of_stored_file(String::new(), &[]), &[key])),
+                None => ranges.push(with_keys(Frame::of_file(String::new(), &[]), &[key])),
             }
         }
         Ok(Trailer::of(tallies, ranges, end.ending, true))
@@ -174,7 +174,7 @@ impl Version2 {
             at,
             encryption: features.encryption.as_ref(),
             all: opened
-                .map(|(path, it)| frame_of_stored_file(path.clone(), it))
+                .map(|(path, it)| Frame::of_file(path.clone(), it))
                 .collect(),
         };
         let parts = self.own_parts(&mut files, header, end)?;
@@ -222,7 +222,7 @@ impl Version2 {
             outline: opening::public_trailer(&contents.state, files.all, features),
         })?;
         let body = &manifest[..manifest.len() - 1];
-        let seal = super::envelope::seal(self.metadata.as_bytes(), body);
+        let seal = trailer::seal(&[self.metadata.as_bytes()], &[], body);
         let end = format!(",\"seal\":\"{}\"}}\n", hex(&seal));
         at.storage
             .put(&at.within(MANIFEST), &[body, end.as_bytes()].concat())
@@ -301,10 +301,7 @@ impl Layout for Version2 {
 
     /// Opens only the envelope.
     fn open(&self, at: &Location) -> Result<LayoutContents> {
-        let head = read_head(at)?.ok_or_else(|| {
-            let what = "`metadata.json` does not describe an archive";
-            Error::new(Kind::Difference, what)
-        })?;
+        let head = read_head(at)?.ok_or_else(not_an_archive)?;
         let envelope = Envelope::read(at, head, Folder(self.plain.clone()))?;
         Ok(envelope.whole()?.into_contents())
     }
@@ -332,24 +329,12 @@ impl Files<'_> {
         let encrypted = self.encryption.map(|it| encrypt(it, plain)).transpose()?;
         let ending = encrypted.as_ref().map_or("", |_| ENDING);
         let stored = encrypted.as_deref().unwrap_or(plain);
-        let mut file = frame_of_stored_file(String::new(), stored);
+        let mut file = Frame::of_file(String::new(), stored);
         file.path = format!("{stem}-{}{extension}{ending}", &hex(&file.blake3.0)[..16]);
         self.at.check_space(file.length)?;
         self.at.storage.put(&self.at.within(&file.path), stored)?;
         self.all.push(file.clone());
         Ok(file)
-    }
-}
-
-fn frame_of_stored_file(path: String, stored: &[u8]) -> Frame {
-    Frame {
-        path,
-        offset: 0,
-        length: stored.len() as u64,
-        count: 0,
-        first: None,
-        last: None,
-        blake3: Hex(*blake3::hash(stored).as_bytes()),
     }
 }
 
