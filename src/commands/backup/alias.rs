@@ -11,7 +11,6 @@ use crate::commands::driver::Driver;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::journal::State;
 use crate::weaviate::{Collection, Role};
 
@@ -62,9 +61,7 @@ pub(in crate::commands) async fn options_for_alias_target(
             "`{real}` is selected, too; leave one of the two names out"
         )));
     }
-    session
-        .reporter
-        .event(&Event::Note(&format!("alias `{alias}` leads to `{real}`")));
+    session.emit_note(&format!("alias `{alias}` leads to `{real}`"));
     // Wait for the next second, because archives of different collections are ordered by their starts, which have whole
     // seconds.
     let passed = u64::from(Timestamp::now().subsec_millisecond().unsigned_abs());

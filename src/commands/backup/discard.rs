@@ -16,7 +16,6 @@ use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Kind, Result};
-use crate::event::Event;
 use crate::journal::{JobFolder, State};
 use crate::model::CollectionName;
 use crate::storage::Staging;
@@ -70,7 +69,7 @@ pub(super) fn discard_backup_and_notify(
         false => " is removed",
     };
     let note = format!("job {}{what}", state.job);
-    session.reporter.event(&Event::Note(&note));
+    session.emit_note(&note);
     Ok(())
 }
 

@@ -8,7 +8,6 @@ use std::time::Duration;
 use crate::commands::session::notes::time_since;
 use crate::commands::session::{Outcome, Session, has_published_archive};
 use crate::error::Result;
-use crate::event::Event;
 use crate::journal::State;
 
 /// Whether a new backup starts after an earlier job was finished.
@@ -53,7 +52,7 @@ pub(super) fn announce_earlier_job_completed(session: &Session, state: &State, i
                 "job {} began too long ago to stand for this backup; now a new backup starts",
                 state.job
             );
-            session.reporter.event(&Event::Note(&note));
+            session.emit_note(&note);
         }
         return;
     }
@@ -62,9 +61,9 @@ pub(super) fn announce_earlier_job_completed(session: &Session, state: &State, i
         true => "now a new backup starts",
         false => "no new backup was made",
     };
-    session.reporter.event(&Event::Note(&format!(
+    session.emit_note(&format!(
         "an earlier attempt finished the archive `{archive}`, and only its verification was left for this attempt; {next}"
-    )));
+    ));
 }
 
 impl Outcome {

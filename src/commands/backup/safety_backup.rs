@@ -15,7 +15,6 @@ use crate::commands::request::BackupOptions;
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::storage;
 use crate::weaviate::{Client, CollectionSource};
 
@@ -117,7 +116,7 @@ impl SafetyBackup {
 
     pub fn announce_archive_path(&self, session: &Session) {
         let note = format!("backed up and verified: {}", self.path);
-        session.reporter.event(&Event::Note(&note));
+        session.emit_note(&note);
     }
 
     /// Fails if the user has no permission to write to the `destination` of `--backup-to`. It writes nothing, so a dry

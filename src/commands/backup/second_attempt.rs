@@ -12,7 +12,6 @@ use crate::commands::session::shares::SHARES;
 use crate::commands::session::{Session, has_published_archive};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::journal::{Flag, Note, State};
 use crate::storage::Storage;
 
@@ -98,9 +97,7 @@ pub(super) fn delete_superseded_archive(session: &Session, storage: &dyn Storage
     }
     match catalog::remove(storage, archive, Timestamp::now()) {
         Ok(Removal::Read(_)) => {}
-        Ok(_) => session.reporter.event(&Event::Note(&format!(
-            "`{archive}` of the first reading is deleted"
-        ))),
+        Ok(_) => session.emit_note(&format!("`{archive}` of the first reading is deleted")),
         Err(error) => session.warn(&format!(
             "`{archive}` of the first reading is kept: {error}"
         )),

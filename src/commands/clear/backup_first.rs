@@ -18,7 +18,6 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Restart, Result};
-use crate::event::Event;
 use crate::journal::State;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
@@ -55,7 +54,7 @@ pub(super) async fn back_up_before_clear(
         restore_command_for_undo(&saved.path, saved.archived_tenants_if_partial().as_deref())
     {
         let note = format!("to undo the clear, run `{command}`");
-        session.reporter.event(&Event::Note(&note));
+        session.emit_note(&note);
     }
     Ok(ArchivedCopy {
         path: saved.path,

@@ -9,7 +9,6 @@ use crate::commands::session::Session;
 use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
 use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
-use crate::event::Event;
 use crate::journal::{JobFolder, State};
 use crate::model::CollectionName;
 use crate::printed::{PrintedCommand, Verb};
@@ -34,9 +33,9 @@ pub(super) async fn delete_scratch_and_recreate_collection(
         .fulfil_all_obligations(&session.first_contact_retry_policy())
         .await?;
     if undone == UndoOutcome::Deletion {
-        session.reporter.event(&Event::Note(&format!(
+        session.emit_note(&format!(
             "the deleted collection `{name}` is re-created without objects"
-        )));
+        ));
     }
     Ok(undone)
 }
@@ -45,12 +44,12 @@ pub(super) async fn delete_scratch_and_recreate_collection(
 /// schema. The folder then stays until `jobs prune`.
 pub(super) fn close_job_keeping_schema(session: &Session, folder: &JobFolder) -> Result<()> {
     folder.close_after_failure(Kind::TargetRefused)?;
-    session.reporter.event(&Event::Note(&format!(
+    session.emit_note(&format!(
         "job {} is closed; the schema of the deleted collection stays in `{}` until `{}`",
         folder.id(),
         folder.path().join("definition.json").display(),
         PrintedCommand::new(Verb::PruneJobs)
-    )));
+    ));
     Ok(())
 }
 

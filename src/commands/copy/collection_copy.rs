@@ -27,7 +27,6 @@ use crate::commands::session::Session;
 use crate::commands::session::notes::CATCH_UP;
 use crate::count::counted;
 use crate::error::{Error, Result};
-use crate::event::Event;
 use crate::format::Conversion;
 use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
@@ -182,7 +181,7 @@ impl CollectionCopy<'_> {
             .await?;
         let (name, words) = (&self.target.name, new.describe_names_and_types());
         let note = format!("new in the source and added to `{name}`: {words}");
-        self.session.reporter.event(&Event::Note(&note));
+        self.session.emit_note(&note);
         Ok(made)
     }
 

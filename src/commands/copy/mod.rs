@@ -48,7 +48,6 @@ use super::session::server::Server;
 use super::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::commands::session::notes::is_sync_job;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, Reached, State};
 use crate::model::{CollectionName, matches_glob};
@@ -391,7 +390,7 @@ impl Operation for CopyOperation<'_> {
         let (source, target) = (ends.source.address(), ends.target.address());
         if source != target {
             let note = format!("the copy reads from {source} and writes to {target}");
-            session.reporter.event(&Event::Note(&note));
+            session.emit_note(&note);
         }
         Ok(())
     }

@@ -9,7 +9,6 @@ use crate::commands::live::indexes::{FillProgress, SourceTraining};
 use crate::commands::live::quantizers;
 use crate::commands::receiver::QuantizerLikenessToSource;
 use crate::error::Result;
-use crate::event::Event;
 use crate::job::Job;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
@@ -89,7 +88,7 @@ impl CollectionCopy<'_> {
         let outcome =
             trainer.train_compression_where_due(&source, Some(&tenants), FillProgress::Earlier);
         for note in Box::pin(outcome).await?.notes {
-            self.session.reporter.event(&Event::Note(&note));
+            self.session.emit_note(&note);
         }
         Ok(())
     }

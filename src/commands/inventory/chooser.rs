@@ -13,7 +13,6 @@ use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind};
-use crate::event::Event;
 use crate::model::Selector;
 use crate::printed::{self, Flag, PrintedCommand};
 
@@ -97,7 +96,7 @@ pub(super) struct Chooser<'a> {
 
 impl Chooser<'_> {
     pub fn emit_note(&self, text: &str) {
-        self.session.reporter.event(&Event::Note(text));
+        self.session.emit_note(text);
     }
 
     pub fn archive_path(&self, place: usize) -> PathBuf {

@@ -17,7 +17,6 @@ use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::Result;
-use crate::event::Event;
 use crate::printed::Flag;
 use crate::storage::{self, Storage};
 
@@ -184,7 +183,7 @@ fn accept_loss_of_roles(session: &Session, stock: &DestinationContents, id: &str
     }
     let verb = if session.is_dry_run { "could" } else { "may" };
     let note = format!("later prunes {verb} delete the roles and users of run {id}");
-    session.reporter.event(&Event::Note(&note));
+    session.emit_note(&note);
     Ok(true)
 }
 

@@ -6,7 +6,6 @@ use crate::archive::{Archive, Verdict};
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::event::Event;
 use crate::job::{Member, TenantTally};
 use crate::journal::{Note, State};
 
@@ -60,10 +59,10 @@ impl IntactArchive {
 
 /// Tells the user of a resumed job that the check of the archive at `path` cannot continue from an earlier attempt.
 pub(in crate::commands) fn announce_check_from_start(session: &Session, path: &Path) {
-    session.reporter.event(&Event::Note(&format!(
+    session.emit_note(&format!(
         "the check of the stored bytes of `{}` needs one whole attempt",
         path.display()
-    )));
+    ));
 }
 
 /// The proof that a job may delete or overwrite objects of a collection: it has promised no safety archive, or this

@@ -18,7 +18,6 @@ use crate::commands::receiver::{Stage, Target, TargetFacts};
 use crate::count::counted;
 use crate::engine::Stage as _;
 use crate::error::Result;
-use crate::event::Event;
 use crate::job::{Job, Verdict};
 
 impl<M: Supplier> Receiver<'_, M> {
@@ -98,7 +97,7 @@ impl<M: Supplier> Receiver<'_, M> {
         };
         if target.is_resumed && !self.has_announced_restart.swap(true, Ordering::Relaxed) {
             let note = format!("{check} one whole attempt");
-            self.session.reporter.event(&Event::Note(&note));
+            self.session.emit_note(&note);
         }
         Ok(())
     }
@@ -199,7 +198,7 @@ impl Target<'_> {
             "an alias already brings applications to `{}`, so it is not checked again",
             self.name
         );
-        self.session.reporter.event(&Event::Note(&note));
+        self.session.emit_note(&note);
     }
 }
 

@@ -47,7 +47,7 @@ use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind};
-use crate::event::{Event, Plan};
+use crate::event::Plan;
 use crate::job::{ConflictPolicy, Member};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Renames, Tenant};
@@ -203,7 +203,7 @@ impl Caution {
         if !self.is_requested_by_user() {
             session.warn(&self.text);
         } else if !session.is_dry_run {
-            session.reporter.event(&Event::Note(&self.text));
+            session.emit_note(&self.text);
         }
     }
 }

@@ -14,7 +14,6 @@ use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
 use crate::count::counted;
 use crate::error::Result;
-use crate::event::Event;
 use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::Tenant;
@@ -142,7 +141,7 @@ pub(super) async fn verify_skipped_collection(
             state.job
         );
     }
-    session.reporter.event(&Event::Note(&note));
+    session.emit_note(&note);
     for finding in found.describe_findings() {
         session.warn(&format!("`{name}`: {finding}"));
     }

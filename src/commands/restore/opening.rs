@@ -13,7 +13,6 @@ use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::model::{CollectionName, Definition, Renames};
 use crate::storage::hurried;
 use crate::weaviate::with_names;
@@ -280,7 +279,7 @@ impl OpenedArchives {
                     .any(|word| typed_name_matches_collection(word, it))
             }) {
                 let note = format!("`{name}` has no tenants, and stays as it is");
-                session.reporter.event(&Event::Note(&note));
+                session.emit_note(&note);
                 places.insert(place);
             }
         }

@@ -20,7 +20,6 @@ use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::model::{matches_glob, selected_by};
 use crate::printed::{self, Flag};
 
@@ -157,7 +156,7 @@ impl OpenedArchives {
                 let note = format!(
                     "the archive of `{name}` has none of these tenants, so it stays as it is"
                 );
-                session.reporter.event(&Event::Note(&note));
+                session.emit_note(&note);
                 places.insert(misfit.place);
                 untouched.push(name.to_string());
             } else {

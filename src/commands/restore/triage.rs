@@ -26,7 +26,6 @@ use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::event::Event;
 use crate::job::{JobKind, Verdict};
 use crate::journal::State;
 use crate::model::{Definition, ReferenceGraph, Tenant};
@@ -285,7 +284,7 @@ impl RestoreOperation<'_> {
             return Ok((verdict != Some(Verdict::Different)).then_some((earlier, verdict)));
         }
         if let Some(change) = change {
-            session.reporter.event(&Event::Note(&change));
+            session.emit_note(&change);
         }
         Ok(None)
     }

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use crate::commands::compare::diff::{Comparison, DELETED_SINCE};
 use crate::commands::session::{Session, add_to_report};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Notice};
+use crate::event::Notice;
 use crate::job::Verdict;
 use crate::journal::{Flag, JobFolder, VERIFY};
 
@@ -52,10 +52,10 @@ pub(crate) async fn run_verification(
 ) -> Result<Verification> {
     let found = session.stop.cuts_short(comparison).await?;
     if found.is_resumed {
-        session.reporter.event(&Event::Note(
+        session.emit_note(
             "the comparison has continued from an earlier attempt, and does not show later \
              changes to the objects that were compared then",
-        ));
+        );
     }
     // The details go to a file, because the list of tenants may be too long for the journal.
     let details = found.to_job_report();

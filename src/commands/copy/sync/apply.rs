@@ -243,7 +243,7 @@ impl<'a> StandbyUpdater<'a> {
             "alias `{alias}` now leads to `{}`, as in the source",
             target.name
         );
-        member.session.reporter.event(&Event::Note(&note));
+        member.session.emit_note(&note);
         Ok(true)
     }
 }

@@ -229,7 +229,7 @@ pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Re
             "`{name}` was synced before the references of the new standbys: {copied} copied, {} deleted",
             grouped(done.deleted)
         );
-        member.session.reporter.event(&Event::Note(&note));
+        member.session.emit_note(&note);
     }
     Ok(())
 }

@@ -17,7 +17,6 @@ use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::printed;
 use crate::storage::Storage;
 
@@ -127,7 +126,7 @@ fn plan_prune_with_policy(
         .as_ref()
         .and_then(|own| stock.other_clusters_message(own))
     {
-        session.reporter.event(&Event::Note(&others));
+        session.emit_note(&others);
     }
     let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
     listing.warn_of_unusable_archives(session);

@@ -12,7 +12,6 @@ use crate::commands::receiver::aliases::locked_out_roles::locked_out_roles_warni
 use crate::commands::receiver::{Caution, Target, TargetPlan};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{JobId, JobKind, Member};
 use crate::journal::{Note, State};
 use crate::model::CollectionName;
@@ -248,7 +247,7 @@ impl Target<'_> {
             }
         }
         let note = format!("alias `{alias}` now leads to `{name}`");
-        self.session.reporter.event(&Event::Note(&note));
+        self.session.emit_note(&note);
         Ok(())
     }
 }

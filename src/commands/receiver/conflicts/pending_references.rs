@@ -24,7 +24,6 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::count::counted;
 use crate::error::Result;
-use crate::event::Event;
 use crate::job::Cursor;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Key, Renames, Times};
@@ -128,7 +127,7 @@ pub(in crate::commands) async fn write_pending_references(
             let note = format!(
                 "references added in `{name}`: those of {objects} that the job was writing"
             );
-            session.reporter.event(&Event::Note(&note));
+            session.emit_note(&note);
         }
         if failed > 0 {
             session.warn(&format!(

@@ -15,7 +15,6 @@ use crate::commands::receiver::indexes::searchable::MakeSearchableStage;
 use crate::commands::receiver::{Receiver, Supplier, Target};
 use crate::commands::session::notes::SKIPS_INDEX_WAIT;
 use crate::error::Result;
-use crate::event::Event;
 use crate::job::Member;
 use crate::journal::{Note, Obligation};
 use crate::weaviate::{Index, Indexes};
@@ -43,12 +42,12 @@ impl<M: Supplier> Receiver<'_, M> {
         for target in self.targets() {
             if target.has_unsearchable_geo_index()? {
                 serial.push(target.member);
-                self.session.reporter.event(&Event::Note(&format!(
+                self.session.emit_note(&format!(
                     "`{}` gets one batch at a time, to protect the geo indexes of its replicas; \
                      with the address of each node (--node-url; --target-node-url for a copy), \
                      all workers write",
                     target.name
-                )));
+                ));
             }
         }
         Ok(serial)

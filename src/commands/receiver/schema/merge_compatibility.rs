@@ -9,7 +9,6 @@ use serde_json::Value;
 use crate::commands::receiver::{RestoreOrCopyWording, Target, TargetRules, incompatible_error};
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Error, Kind, Result};
-use crate::event::Event;
 use crate::journal::Note;
 use crate::model::{CollectionName, Definition, PropertyType, set_member, stored_name};
 use crate::weaviate::{
@@ -244,9 +243,9 @@ impl Target<'_> {
         if let Some(settings) = describe_tolerated_schema_differences(&self.definition, &found)? {
             let name = &self.name;
             let origin = self.rules.words.origin;
-            self.session.reporter.event(&Event::Note(&format!(
+            self.session.emit_note(&format!(
                 "collection `{name}` keeps its settings, which differ from {origin}: {settings}"
-            )));
+            ));
         }
         if additions.is_empty() {
             return Ok(found);

@@ -15,7 +15,6 @@ use crate::commands::live::identity::{
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed;
@@ -224,7 +223,7 @@ pub(super) async fn delete_created_collections(
     }
     for name in found {
         let note = format!("collection `{name}`, which the job created, is deleted");
-        session.reporter.event(&Event::Note(&note));
+        session.emit_note(&note);
         session.server_handle(client).delete(name).await?;
     }
     Ok(has_bare)

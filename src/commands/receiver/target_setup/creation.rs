@@ -307,10 +307,10 @@ impl Target<'_> {
             .server_handle(&self.client)
             .delete(&self.name)
             .await?;
-        self.session.reporter.event(&Event::Note(&format!(
+        self.session.emit_note(&format!(
             "the empty collection `{}`, which the job created, is deleted",
             self.name
-        )));
+        ));
         Ok(())
     }
 

@@ -18,7 +18,6 @@ use crate::commands::receiver::{Target, TargetPlan};
 use crate::commands::session::{Outcome, Session};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{JobId, Verdict};
 use crate::journal::State;
 use crate::model::Tenant;
@@ -257,7 +256,7 @@ pub(in crate::commands) fn report_job_already_done(
         "; nothing to do"
     };
     let note = format!("job {} already {done}{rest}", state.job);
-    session.reporter.event(&Event::Note(&note));
+    session.emit_note(&note);
     outcome
 }
 

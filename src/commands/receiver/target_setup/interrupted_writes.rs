@@ -18,7 +18,6 @@ use crate::commands::session::server::Server;
 use crate::commands::session::{Session, notes};
 use crate::count::counted;
 use crate::error::{Kind, Result};
-use crate::event::Event;
 use crate::job::{Job, JobKind, Lane, Pass};
 use crate::journal::{JobFolder, Opened};
 use crate::model::CollectionName;
@@ -117,7 +116,7 @@ async fn reindex_interrupted_batches(
         if count > 0 {
             let objects = counted(count as u64, "object");
             let note = format!("indexed again in `{name}`: {objects} that the job was writing");
-            session.reporter.event(&Event::Note(&note));
+            session.emit_note(&note);
         }
     }
     Ok(())

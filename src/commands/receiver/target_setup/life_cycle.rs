@@ -35,7 +35,7 @@ use crate::commands::session::shares::SHARES;
 use crate::commands::session::{ClaimedJob, Session};
 use crate::count::some_of;
 use crate::error::Result;
-use crate::event::{Event, Plan};
+use crate::event::Plan;
 use crate::job::{Job, JobKind};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Tenant};
@@ -344,7 +344,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         }
         if !remove_target {
             for note in describe_created_collections(client, state, &all, &missing).await {
-                session.reporter.event(&Event::Note(&note));
+                session.emit_note(&note);
             }
         }
         // A collection that was never created, or was just deleted, has no settings to restore.

@@ -7,7 +7,6 @@ use crate::archive::Archive;
 use crate::commands::request::{DrillOptions, DrillSettings};
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
-use crate::event::Event;
 use crate::model::{CollectionName, ReferenceGraph};
 
 /// The options of one drill for each group of collections that refer to each other, among the archives at `paths`.
@@ -41,7 +40,7 @@ pub(crate) fn group_archives_by_references(
                 found => paths.extend(found?),
             }
             let note = format!("`{target}` is drilled, too, because `{name}` refers to it");
-            session.reporter.event(&Event::Note(&note));
+            session.emit_note(&note);
         }
     }
     let links = links.iter().filter(|it| archives.contains_key(&it.1));

@@ -18,7 +18,6 @@ use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::require_all_rejects_found;
 use crate::count::{counted, grouped};
 use crate::error::{AdvisedOption, Result};
-use crate::event::Event;
 use crate::model::{Definition, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
@@ -97,7 +96,7 @@ impl Precheck<'_> {
                 Some(words) if contents.are_repeats_equal => {
                     let note =
                         format!("{words}; the repeated objects are equal, so nothing is lost");
-                    self.session.reporter.event(&Event::Note(&note));
+                    self.session.emit_note(&note);
                 }
                 words => left_out.extend(words),
             }

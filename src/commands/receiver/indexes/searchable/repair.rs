@@ -15,7 +15,6 @@ use crate::commands::live::indexes::{
 use crate::commands::receiver::indexes::written_keys::WrittenKeysToSearchFor;
 use crate::commands::session::OperationFuture;
 use crate::error::{Reaction, Result};
-use crate::event::Event;
 use crate::model::{Key, Tenant};
 use crate::weaviate::{Index, Recognise};
 
@@ -32,12 +31,12 @@ impl MakeSearchableStage<'_> {
     ) -> Result<()> {
         let target = self.target;
         let policy = &self.check.live.policy;
-        target.session.reporter.event(&Event::Note(&format!(
+        target.session.emit_note(&format!(
             "a node may have restarted before its indexes of `{}` were flushed, so every written \
              object is indexed again; with the address of each node (--node-url; --target-node-url \
              for a copy), only the missing ones would be",
             target.name
-        )));
+        ));
         let mut keys = WrittenKeysToSearchFor::new(self.keys_to_check().await?, tenants);
         loop {
             let mut some = Vec::new();
