@@ -15,7 +15,7 @@ use crate::model::{CollectionName, Definition};
 /// The version of the archive format for files and folders.
 pub const VERSION: &str = "1.0";
 /// The version of a document that was written to a pipe: its header lacks what is known only at the end.
-const STREAMED: &str = "1.1";
+const STREAMED_DOCUMENT_VERSION: &str = "1.1";
 
 /// The version of a folder with features: a base, a differential, or an encrypted one.
 pub(super) const VERSION_2: &str = "2.0";
@@ -200,7 +200,14 @@ impl Header {
 
     /// The metadata, which has the same length before and after the archive is sealed.
     pub(crate) fn metadata(&self, is_sealed: bool) -> String {
-        self.metadata_of(if self.is_streamed { STREAMED } else { VERSION }, is_sealed)
+        self.metadata_of(
+            if self.is_streamed {
+                STREAMED_DOCUMENT_VERSION
+            } else {
+                VERSION
+            },
+            is_sealed,
+        )
     }
 
     /// Metadata that are never written again, and so lack what is known only at the end.
@@ -259,7 +266,7 @@ impl Header {
 
     /// Parses the metadata of any program.
     pub(crate) fn parse(metadata: &str, definition: Definition) -> Result<Self> {
-        Header::parse_version(metadata, definition, &[VERSION, STREAMED])
+        Header::parse_version(metadata, definition, &[VERSION, STREAMED_DOCUMENT_VERSION])
     }
 
     /// Parses metadata of one of these versions.
@@ -290,7 +297,7 @@ impl Header {
             started,
             finished: time("finished")?,
             resumed: u32::try_from(number("resumed")).unwrap_or(0),
-            is_streamed: text("version") == Some(STREAMED),
+            is_streamed: text("version") == Some(STREAMED_DOCUMENT_VERSION),
             definition,
         })
     }
@@ -384,7 +391,7 @@ fn check_version(metadata: &Value, versions: &[&str]) -> Result<()> {
         None => Ok(()),
         Some(Value::String(version)) if versions.contains(&version.as_str()) => Ok(()),
         Some(version) => Err(other_version_error(format!(
-            "the archive has version `{}`; this program reads versions {VERSION} and {STREAMED}, and folders of version {VERSION_2}",
+            "the archive has version `{}`; this program reads versions {VERSION} and {STREAMED_DOCUMENT_VERSION}, and folders of version {VERSION_2}",
             unquoted(version)
         ))),
     }

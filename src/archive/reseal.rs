@@ -15,7 +15,7 @@ use super::formats::{Format, folder_layout_of};
 use super::header::{Header, mark};
 use super::layout::folder::manifest::read_all;
 use super::layout::foreign::{Objects, Reading, Survey};
-use super::layout::{Location, Sealed, Taken, UnitReader as _};
+use super::layout::{Location, Sealed, UnitPage, UnitReader as _};
 use super::open::{name_its_folder, split_path};
 use super::tenants::hash_of;
 use super::trailer::Ending;
@@ -119,7 +119,7 @@ impl Copy {
     }
 
     /// Writes these objects as one batch.
-    pub async fn add(&mut self, taken: Taken) -> Result<()> {
+    pub async fn add(&mut self, taken: UnitPage) -> Result<()> {
         let tenants = taken.keys.iter().filter_map(|key| key.tenant.name());
         for tenant in tenants {
             if !self.tenants.contains(tenant) {

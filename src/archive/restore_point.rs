@@ -28,7 +28,7 @@ use crate::sync::Mutex;
 const MOST_OPEN: usize = 3;
 
 /// The state in which a tenant from an older archive is restored.
-const INACTIVE: &str = "COLD";
+const OLDER_TENANT_STATE: &str = "COLD";
 
 /// What one archive supplies to a restore point.
 pub(crate) struct HeldTenants {
@@ -138,7 +138,7 @@ impl Archive {
             .tenants
             .extend(older.into_iter().map(|name| TenantState {
                 name,
-                status: INACTIVE.to_owned(),
+                status: OLDER_TENANT_STATE.to_owned(),
             }));
         trailer.tenants.sort_by(|one, two| one.name.cmp(&two.name));
         let places = describe_parts(&mut trailer, &mut parts);
@@ -154,7 +154,7 @@ impl Archive {
             trailer: Some(Arc::new(trailer)),
             units: Box::new(PointUnits {
                 newest: self.clone(),
-                parts,
+                tenants_by_archive: parts,
                 places,
                 open: Mutex::default(),
                 damaged: Mutex::default(),
@@ -221,8 +221,8 @@ struct StoredUnit {
 /// The units of a restore point.
 struct PointUnits {
     newest: Archive,
-    /// The first part is that of the newest archive.
-    parts: Vec<HeldTenants>,
+    /// The first entry is that of the newest archive.
+    tenants_by_archive: Vec<HeldTenants>,
     places: Vec<StoredUnit>,
     /// The holders that were read last, each with the number of its part.
     open: Mutex<VecDeque<(usize, Archive)>>,
@@ -235,7 +235,11 @@ impl PointUnits {
         let known = self.open.lock().iter().find(|it| it.0 == part).cloned();
         let archive = match known {
             Some((_, archive)) => archive,
-            None => open_holder(&self.newest, &self.parts[part].name, &self.parts[part].seal)?,
+            None => open_holder(
+                &self.newest,
+                &self.tenants_by_archive[part].name,
+                &self.tenants_by_archive[part].seal,
+            )?,
         };
         let mut open = self.open.lock();
         open.retain(|it| it.0 != part);
@@ -300,7 +304,7 @@ impl Units for PointUnits {
 
     fn check(&self, index: u64) -> Result<()> {
         let stored = self.places.get(index as usize);
-        if stored.is_some_and(|it| self.parts[it.part].is_checked) {
+        if stored.is_some_and(|it| self.tenants_by_archive[it.part].is_checked) {
             return Ok(());
         }
         self.with_stored(index, |units, index| units.check(index))
@@ -308,11 +312,14 @@ impl Units for PointUnits {
 
     fn shown(&self, index: u64) -> Option<&Arc<Selection>> {
         let stored = self.places.get(index as usize)?;
-        Some(&self.parts[stored.part].shown)
+        Some(&self.tenants_by_archive[stored.part].shown)
     }
 
     fn holder_names(&self) -> Vec<&str> {
-        self.parts[1..].iter().map(|it| it.name.as_str()).collect()
+        self.tenants_by_archive[1..]
+            .iter()
+            .map(|it| it.name.as_str())
+            .collect()
     }
 
     fn damaged_holder_names(&self) -> Vec<String> {

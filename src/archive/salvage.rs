@@ -24,7 +24,7 @@ use super::formats::{Format, find_unfinished, folder_layout_of};
 use super::header::Header;
 use super::layout::document::bytes::read_opening;
 use super::layout::folder::manifest::read_head;
-use super::layout::{Location, Taken, UnitReader};
+use super::layout::{Location, UnitPage, UnitReader};
 use super::open::{Archive, split_path};
 use super::reseal::Copy;
 use super::trailer::{Ending, TenantState, Trailer};
@@ -60,8 +60,8 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
         let message = format!("there is no archive `{}`", from.display());
         return Err(Error::new(Kind::NotFound, message));
     }
-    let damaged =
-        Damaged::open(&at).map_err(|error| error.within(format_args!("`{}`", from.display())))?;
+    let damaged = DamagedArchive::open(&at)
+        .map_err(|error| error.within(format_args!("`{}`", from.display())))?;
     let target = storage::open(into, &policy)?;
     target.make_folder("")?;
     let (copy, sink) = begin_new_archive(damaged.draft(target)?)?;
@@ -87,7 +87,7 @@ fn begin_new_archive(draft: UnfinishedArchive) -> Result<(UnfinishedArchive, sup
 }
 
 async fn write(
-    mut damaged: Damaged,
+    mut damaged: DamagedArchive,
     copy: &UnfinishedArchive,
     mut objects: Copy,
 ) -> Result<Salvaged> {
@@ -138,7 +138,7 @@ async fn write(
 }
 
 /// An archive of which everything that is left is read.
-struct Damaged {
+struct DamagedArchive {
     header: Header,
     remains: Remains,
     blocks: Source,
@@ -162,7 +162,7 @@ enum Source {
     Folder(Location, std::vec::IntoIter<String>),
 }
 
-impl Damaged {
+impl DamagedArchive {
     fn open(at: &Location) -> Result<Self> {
         let is_folder = at.storage.is_folder(&at.key)?;
         let head = is_folder.then(|| read_head(at).ok().flatten()).flatten();
@@ -177,7 +177,9 @@ impl Damaged {
             None => Archive::open_in(at.storage.clone(), &at.key),
         };
         match opened {
-            Ok(archive) if archive.is_ours() => return Damaged::listed(archive, secret, doubts),
+            Ok(archive) if archive.is_ours() => {
+                return DamagedArchive::listed(archive, secret, doubts);
+            }
             Ok(_) => {
                 let message = "it was written by another program and has no frames to save";
                 return Err(
@@ -206,7 +208,7 @@ impl Damaged {
                 }
             }
             let blocks = Source::Folder(at.clone(), parts.into_iter());
-            return Damaged::unlisted(header, blocks, secret);
+            return DamagedArchive::unlisted(header, blocks, secret);
         }
         let header = match read_opening(&*at.storage, &at.key) {
             Ok(Some(opening)) => opening.header,
@@ -214,7 +216,7 @@ impl Damaged {
             _ => unfinished()?,
         };
         let blocks = Source::Document(Blocks::open(at, &header)?);
-        Damaged::unlisted(header, blocks, None)
+        DamagedArchive::unlisted(header, blocks, None)
     }
 
     fn listed(
@@ -227,7 +229,7 @@ impl Damaged {
             .trailer()
             .and_then(|trailer| trailer.definition_at_end.as_ref());
         let definitions: Vec<_> = at_end.into_iter().chain([&header.definition]).collect();
-        Ok(Damaged {
+        Ok(DamagedArchive {
             remains: Remains::of(&header, &definitions)?,
             header,
             blocks: Source::Listed {
@@ -241,7 +243,7 @@ impl Damaged {
     }
 
     fn unlisted(header: Header, blocks: Source, secret: Option<Secret>) -> Result<Self> {
-        Ok(Damaged {
+        Ok(DamagedArchive {
             remains: Remains::of(&header, &[&header.definition])?,
             header,
             blocks,
@@ -383,7 +385,7 @@ fn damaged_header_error() -> Error {
 }
 
 /// All objects of a block, or an error if one is damaged.
-fn read_all_objects(mut unit: Box<dyn UnitReader>) -> Result<Vec<Taken>> {
+fn read_all_objects(mut unit: Box<dyn UnitReader>) -> Result<Vec<UnitPage>> {
     let mut all = Vec::new();
     loop {
         let taken = unit.take(BUDGET)?;
@@ -408,7 +410,7 @@ mod tests {
 
     fn read_remains(input: &[u8]) -> bool {
         let at = Location::new(&holding("document", input), "document");
-        let Ok(mut damaged) = Damaged::open(&at) else {
+        let Ok(mut damaged) = DamagedArchive::open(&at) else {
             return false;
         };
         let mut saved = 0;

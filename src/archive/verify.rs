@@ -39,7 +39,7 @@ pub fn verify(path: &Path) -> Result<Verdict> {
     Archive::open(path)?.verify()
 }
 
-const UNDECRYPTED: &str = "every stored byte was checked, but decryption was not tried; pass --decrypt-with FILE for that";
+const NOT_DECRYPTED_NOTE: &str = "every stored byte was checked, but decryption was not tried; pass --decrypt-with FILE for that";
 
 /// Small enough to stay in the cache of a core.
 const BUDGET: Budget = Budget::of(1000, 512 << 10);
@@ -186,7 +186,7 @@ impl Archive {
         let mut verdict = self.verdict(Tallies::default(), self.object_count());
         let digest = self.trailer().and_then(|it| it.integrity.digest);
         verdict.digest = digest.map(|it| Digest(it.0)).unwrap_or_default();
-        verdict.warnings.push(UNDECRYPTED.to_owned());
+        verdict.warnings.push(NOT_DECRYPTED_NOTE.to_owned());
         Ok(verdict)
     }
 

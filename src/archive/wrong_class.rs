@@ -17,7 +17,7 @@ use crate::pipe::Reject;
 /// The maximum number of names that are counted separately, because a document may have any number of them.
 const MAX_NAMES: usize = 1_000;
 /// The maximum number of names in a message.
-const NAMED: usize = 5;
+const MAX_NAMES_IN_MESSAGE: usize = 5;
 
 /// The collections that the objects of a document belong to.
 #[derive(Clone, Default)]
@@ -64,11 +64,16 @@ impl Classes {
     pub fn wrong_class(mut self, own: &CollectionName) -> WrongClass {
         self.by_name.remove(own);
         let count = self.others + self.by_name.values().sum::<u64>();
-        let named = self.by_name.iter().take(NAMED);
+        let named = self.by_name.iter().take(MAX_NAMES_IN_MESSAGE);
         let mut words: Vec<String> = named
             .map(|(name, count)| format!("`{name}` ({count})"))
             .collect();
-        let rest = count - self.by_name.values().take(NAMED).sum::<u64>();
+        let rest = count
+            - self
+                .by_name
+                .values()
+                .take(MAX_NAMES_IN_MESSAGE)
+                .sum::<u64>();
         if rest > 0 {
             words.push(format!("others ({rest})"));
         }

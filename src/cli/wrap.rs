@@ -1,14 +1,14 @@
 //! Breaks lines between words, where a terminal would break them inside a word.
 
 /// A narrower terminal is left to break lines by itself.
-const NARROWEST: usize = 40;
+const MIN_WRAP_COLUMNS: usize = 40;
 
 /// `text` in lines of at most `width` columns. A longer word stays whole.
 ///
 /// Text in backticks stays on one line, so that it can be copied. A command of this program that is too long for that
 /// is continued with `\`, as in a shell.
 pub(super) fn wrapped(text: &str, width: usize) -> String {
-    if width < NARROWEST {
+    if width < MIN_WRAP_COLUMNS {
         return text.to_owned();
     }
     let lines: Vec<String> = text.split('\n').map(|it| wrap_line(it, width)).collect();
@@ -35,7 +35,7 @@ pub(super) fn fold_table_to_width(table: &str, width: usize) -> String {
     const INDENT: &str = "    ";
     let rows = Vec::from_iter(table.lines().map(|it| Vec::from_iter(it.chars())));
     let longest = rows.iter().map(Vec::len).max().unwrap_or(0);
-    if longest <= width || width < NARROWEST {
+    if longest <= width || width < MIN_WRAP_COLUMNS {
         return table.to_owned();
     }
     let is_blank = |at: usize| {

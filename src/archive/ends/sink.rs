@@ -11,7 +11,7 @@ use std::time::Instant;
 use crate::archive::ends::pieces::{Pieces, SMALL_PART, UploadSize};
 use crate::archive::index::{Hashing, Indexed};
 use crate::archive::layout::document::stream::StreamedDocument;
-use crate::archive::layout::{Encoder, Placed, UnitWriter};
+use crate::archive::layout::{Encoder, UnitPlacement, UnitWriter};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Both, Digester, Shape, Tallies};
 use crate::job::{Conflicts, Lane, LaneId, Receipt, Written};
@@ -74,7 +74,7 @@ pub struct Batch {
 }
 
 impl Batch {
-    fn receipt(&self, placed: &Placed) -> Receipt {
+    fn receipt(&self, placed: &UnitPlacement) -> Receipt {
         Receipt {
             lane: self.lane,
             seq: self.seq,
@@ -117,12 +117,12 @@ impl Batch {
 }
 
 /// Counts the objects that a page passes to an encoder.
-struct Counted<'a> {
+struct ObjectCounter<'a> {
     encoder: &'a mut dyn Encoder,
     count: usize,
 }
 
-impl Visit for Counted<'_> {
+impl Visit for ObjectCounter<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.encoder.object(key, times)
     }
@@ -180,7 +180,7 @@ impl ArchiveSink {
             Some(encoder) => encoder,
             None => batch.encoder.insert(self.new_encoder()?),
         };
-        let mut counted = Counted {
+        let mut counted = ObjectCounter {
             encoder: &mut **encoder,
             count: 0,
         };
@@ -204,7 +204,7 @@ impl ArchiveSink {
 
     /// Completes the unit of a batch and writes it; a batch without objects has an empty unit. The encoder is released
     /// only after success, so that a repetition writes the same bytes.
-    fn place(&self, batch: &mut Batch) -> Result<Placed> {
+    fn place(&self, batch: &mut Batch) -> Result<UnitPlacement> {
         let stored = match &mut batch.encoder {
             Some(encoder) => encoder.finish()?,
             None => &[],

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::archive::ends::unit::Unit;
-use crate::archive::layout::Taken;
+use crate::archive::layout::UnitPage;
 use crate::archive::open::{Archive, Opened};
 use crate::archive::trailer::Frame;
 use crate::archive::view::View;
@@ -19,7 +19,7 @@ use crate::pipe::{Budget, Nothing, Page, Selection, Source, StrayStamps, Visit, 
 use crate::sync::Mutex;
 
 /// The number of lanes at the start of a job, if there are enough units.
-const LANES: u64 = 4;
+const INITIAL_LANES: u64 = 4;
 
 /// The objects of an archive as a source.
 pub struct ArchiveSource {
@@ -188,13 +188,13 @@ impl ArchiveSource {
     }
 }
 
-fn page(taken: Taken, (frame, ordinal): (u64, u64), is_last: bool) -> Page {
+fn page(taken: UnitPage, (frame, ordinal): (u64, u64), is_last: bool) -> Page {
     taken.into_page(Cursor::At { frame, ordinal }, is_last)
 }
 
 /// A page without objects, before the unit `next`.
 fn empty_page(next: u64, is_last: bool) -> Page {
-    let nothing = Taken {
+    let nothing = UnitPage {
         keys: Vec::new(),
         objects: Arc::new(Nothing),
         bytes: 0,
@@ -204,9 +204,9 @@ fn empty_page(next: u64, is_last: bool) -> Page {
 }
 
 /// Several pages, joined into one.
-struct Joined(Vec<Arc<dyn Walk>>);
+struct JoinedPages(Vec<Arc<dyn Walk>>);
 
-impl Walk for Joined {
+impl Walk for JoinedPages {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         self.0.iter().try_for_each(|page| page.walk(visit))
     }
@@ -218,7 +218,7 @@ impl Source for ArchiveSource {
             return Vec::new();
         }
         let end = self.archive.units.count();
-        let count = (end / 4).clamp(1, LANES);
+        let count = (end / 4).clamp(1, INITIAL_LANES);
         let start_of = |lane: u64| end * lane / count;
         (0..count)
             .map(|lane| Bounds::Frames {
@@ -262,7 +262,7 @@ impl Source for ArchiveSource {
         }
         Ok(Page {
             keys: all,
-            objects: Arc::new(Joined(parts)),
+            objects: Arc::new(JoinedPages(parts)),
             unreadable,
             unselected: Vec::new(),
             end: cursor,

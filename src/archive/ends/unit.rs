@@ -1,6 +1,6 @@
 //! Reads a unit, and checks that it has as many objects as the archive says.
 
-use crate::archive::layout::{Taken, UnitReader, Units};
+use crate::archive::layout::{UnitPage, UnitReader, Units};
 use crate::archive::trailer::Frame;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -40,7 +40,7 @@ impl Unit {
     }
 
     /// Reads objects within the budget. At the end, checks that the unit has no more objects.
-    pub fn take(&mut self, budget: Budget) -> Result<Taken> {
+    pub fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let left = u32::try_from(self.count - self.ordinal).unwrap_or(u32::MAX);
         if left == 0 {
             // Any further object is one too many.
@@ -85,7 +85,7 @@ impl Unit {
     }
 }
 
-fn require_empty(taken: Taken) -> Result<Taken> {
+fn require_empty(taken: UnitPage) -> Result<UnitPage> {
     match taken.len() {
         0 => Ok(taken),
         _ => Err(damaged("it holds more objects than expected")),

@@ -3,7 +3,7 @@
 use std::io::Cursor as Bytes;
 use std::sync::Arc;
 
-use super::{Encoder, Taken, UnitReader};
+use super::{Encoder, UnitPage, UnitReader};
 use crate::archive::wrong_class::wrong_class_reject;
 use crate::error::Result;
 use crate::format::{
@@ -144,7 +144,7 @@ impl LineReader {
 }
 
 impl UnitReader for LineReader {
-    fn take(&mut self, budget: Budget) -> Result<Taken> {
+    fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let mut lines = Lines::with_room(budget.bytes, &self.buffers);
         let mut unreadable = Vec::new();
         while has_room(&lines, &unreadable, budget) {
@@ -167,7 +167,7 @@ impl UnitReader for LineReader {
 }
 
 impl UnitReader for PlainLines {
-    fn take(&mut self, budget: Budget) -> Result<Taken> {
+    fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let lines = self.take_while(|lines| has_room(lines, &[], budget))?;
         Ok(taken(lines, Vec::new()))
     }
@@ -198,8 +198,8 @@ pub(super) fn push(
     Ok(())
 }
 
-pub(in crate::archive) fn taken(lines: Lines, unreadable: Vec<Reject>) -> Taken {
-    Taken {
+pub(in crate::archive) fn taken(lines: Lines, unreadable: Vec<Reject>) -> UnitPage {
+    UnitPage {
         keys: lines.keys(),
         bytes: lines.bytes(),
         objects: Arc::new(lines),

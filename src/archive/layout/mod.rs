@@ -37,7 +37,7 @@ use crate::pipe::{Budget, Page, Reject, Selection, Visit, Walk};
 use crate::storage::Storage;
 
 /// The disk space that a backup leaves free.
-const HEADROOM: u64 = 64 << 20;
+const DISK_HEADROOM_BYTES: u64 = 64 << 20;
 
 /// The location of an archive: a key in a storage.
 #[derive(Clone)]
@@ -67,14 +67,14 @@ impl Location {
     /// Refuses to start a write of `bytes` that would fill the disk.
     pub fn check_space(&self, bytes: u64) -> Result<()> {
         let free = self.storage.free_bytes()?;
-        match free < bytes.saturating_add(HEADROOM) {
+        match free < bytes.saturating_add(DISK_HEADROOM_BYTES) {
             true => Err(Error::new(
                 Kind::Exhausted,
                 format!(
                     "the disk is almost full: `{}` has {} MB left, and a backup leaves {} MB free",
                     self.storage.path("").display(),
                     free >> 20,
-                    HEADROOM >> 20
+                    DISK_HEADROOM_BYTES >> 20
                 ),
             )
             .with_hint("free disk space, then resume")),
@@ -157,7 +157,7 @@ pub(crate) trait UnitWriter: Send + Sync {
 
     /// Writes the stored bytes of one unit; empty for a batch without objects. A repetition writes to the same place.
     /// Durable only after [`UnitWriter::sync`].
-    fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed>;
+    fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement>;
 
     /// `None` unless units are uploaded.
     fn uploads(&self) -> Option<&dyn Uploads> {
@@ -186,14 +186,14 @@ pub(crate) trait UnitWriter: Send + Sync {
 /// Uploads units that can be replaced by smaller ones.
 pub(crate) trait Uploads {
     /// Like [`UnitWriter::place`], but an upload that is cut or times out is not repeated.
-    fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed>;
+    fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement>;
 
     /// Reads the objects of an encoder back.
     fn read_back(&self, encoder: &mut dyn Encoder) -> Result<Box<dyn UnitReader>>;
 }
 
 /// Where a unit was written.
-pub(crate) struct Placed {
+pub(crate) struct UnitPlacement {
     pub place: Option<Place>,
     pub length: u64,
     /// blake3 of the stored bytes.
@@ -294,14 +294,14 @@ pub(crate) trait Units: Send + Sync {
 /// Reads the objects of a unit in order.
 pub(crate) trait UnitReader: Send {
     /// The next objects: as many as the budget allows, but at least one; none at the end of the unit.
-    fn take(&mut self, budget: Budget) -> Result<Taken>;
+    fn take(&mut self, budget: Budget) -> Result<UnitPage>;
 
     /// Skips the next `count` objects.
     fn skip(&mut self, count: u64) -> Result<()>;
 }
 
 /// Some objects of a unit.
-pub(crate) struct Taken {
+pub(crate) struct UnitPage {
     pub keys: Vec<Key>,
     /// The objects of `keys`.
     pub objects: Arc<dyn Walk>,
@@ -311,7 +311,7 @@ pub(crate) struct Taken {
     pub unreadable: Vec<Reject>,
 }
 
-impl Taken {
+impl UnitPage {
     /// The number of objects, including unreadable ones.
     pub fn len(&self) -> u64 {
         (self.keys.len() + self.unreadable.len()) as u64

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use super::folder::part_format::PartFormat;
-use super::{Encoder, Taken, UnitReader};
+use super::{Encoder, UnitPage, UnitReader};
 use crate::archive::header::Header;
 use crate::error::Result;
 use crate::format::Codec;
@@ -84,9 +84,9 @@ impl Encoder for PartEncoder {
 }
 
 impl UnitReader for PartReader {
-    fn take(&mut self, budget: Budget) -> Result<Taken> {
+    fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let rows = PartReader::take(self, budget.objects as usize, budget.bytes)?;
-        Ok(Taken {
+        Ok(UnitPage {
             keys: rows.keys(),
             bytes: rows.bytes(),
             objects: Arc::new(rows),

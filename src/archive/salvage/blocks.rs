@@ -11,7 +11,7 @@ use crate::format::{Codec, SEPARATOR};
 use crate::storage::Stream;
 
 /// The size of a block of plain text.
-const PLAIN: usize = 2 << 20;
+const PLAIN_TEXT_BLOCK_BYTES: usize = 2 << 20;
 
 pub(super) struct Blocks {
     input: BufReader<Stream>,
@@ -65,7 +65,7 @@ impl Blocks {
         let length = self.separator.len();
         match self.codec {
             // Every object of a plain document is a line.
-            Codec::None if self.buffer.len() < PLAIN => None,
+            Codec::None if self.buffer.len() < PLAIN_TEXT_BLOCK_BYTES => None,
             Codec::None => memchr::memrchr(b'\n', &self.buffer).map(|at| at + 1),
             _ => memchr::memmem::find(&self.buffer[searched..], &self.separator)
                 .map(|at| searched + at + length),

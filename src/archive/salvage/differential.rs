@@ -7,7 +7,7 @@ use crate::archive::formats::{envelope, envelope_of_base};
 use crate::archive::layout::differential::{Rescue, Sources};
 use crate::archive::layout::folder::manifest::Head;
 use crate::archive::layout::folder::version_2::Unlocked;
-use crate::archive::layout::{LayoutContents, Location, Taken, UnitReader, taken};
+use crate::archive::layout::{LayoutContents, Location, UnitPage, UnitReader, taken};
 use crate::error::{Error, Kind, Result};
 use crate::format::Lines;
 use crate::pipe::Budget;
@@ -75,10 +75,10 @@ fn rescue(
     })
 }
 
-struct Rescued(std::vec::IntoIter<Taken>);
+struct Rescued(std::vec::IntoIter<UnitPage>);
 
 impl UnitReader for Rescued {
-    fn take(&mut self, _: Budget) -> Result<Taken> {
+    fn take(&mut self, _: Budget) -> Result<UnitPage> {
         Ok(self
             .0
             .next()

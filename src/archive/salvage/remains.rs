@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 use crate::archive::formats::folder_layout_of;
 use crate::archive::header::Header;
-use crate::archive::layout::{Location, Taken, taken};
+use crate::archive::layout::{Location, UnitPage, taken};
 use crate::archive::trailer::Frame;
 use crate::error::Result;
 use crate::format::{Codec, Digester, Framing, LineWriter, Lines, Shape, Vectors, decode_damaged};
@@ -35,14 +35,14 @@ const MEMBERS: [&str; 8] = [
 /// The objects of a block.
 #[derive(Default)]
 pub(super) struct Block {
-    pub objects: Vec<Taken>,
+    pub objects: Vec<UnitPage>,
     /// The number of objects that no checksum covers.
     pub unchecked: u64,
 }
 
 impl Block {
     /// A block with a correct checksum.
-    pub fn intact(objects: Vec<Taken>) -> Self {
+    pub fn intact(objects: Vec<UnitPage>) -> Self {
         Block {
             objects,
             unchecked: 0,
@@ -51,7 +51,7 @@ impl Block {
 
     /// The number of objects.
     pub fn count(&self) -> u64 {
-        self.objects.iter().map(Taken::len).sum()
+        self.objects.iter().map(UnitPage::len).sum()
     }
 }
 

@@ -6,7 +6,7 @@ use super::memory::Memory;
 use super::*;
 use crate::archive::layout::folder::Folder;
 use crate::archive::layout::folder::part_format::PartFormat;
-use crate::archive::layout::{Encoder, Layout, Location, Taken, UnitReader};
+use crate::archive::layout::{Encoder, Layout, Location, UnitPage, UnitReader};
 use crate::error::{Error, Kind};
 use crate::pipe::{Buffer, Buffers};
 
@@ -137,12 +137,12 @@ impl Encoder for RowEncoder {
 struct RowReader(Vec<Object>);
 
 impl UnitReader for RowReader {
-    fn take(&mut self, budget: Budget) -> Result<Taken> {
+    fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let left = self.0.len().saturating_sub(budget.objects as usize);
         let mut objects = self.0.split_off(left);
         objects.reverse();
         let page = page(objects);
-        Ok(Taken {
+        Ok(UnitPage {
             keys: page.keys,
             objects: page.objects,
             bytes: page.bytes,

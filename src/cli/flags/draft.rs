@@ -12,7 +12,7 @@ use super::environment::{conflict, ignores_variable, innermost_subcommand, is_tr
 pub(crate) struct Draft<'a> {
     /// The command, such as `col backup`.
     pub path: String,
-    command: Command,
+    clap_definition: Command,
     typed: ArgMatches,
     environment: &'a Environment,
     flags: Vec<OsString>,
@@ -32,7 +32,7 @@ impl<'a> Draft<'a> {
         let (flags, rest) = words.split_at(end.unwrap_or(words.len()));
         Some(Draft {
             path: Vec::from_iter(below.map(|(name, _)| name)).join(" "),
-            command: command.clone(),
+            clap_definition: command.clone(),
             typed: typed.clone(),
             environment,
             flags: flags.to_vec(),
@@ -41,7 +41,7 @@ impl<'a> Draft<'a> {
     }
 
     fn arg(&self, flag: &str) -> Option<&Arg> {
-        self.command
+        self.clap_definition
             .get_arguments()
             .find(|it| it.get_long() == Some(flag))
     }
@@ -57,7 +57,7 @@ impl<'a> Draft<'a> {
 
     /// The typed words that are no flags.
     pub fn names(&self) -> Vec<String> {
-        self.command
+        self.clap_definition
             .get_positionals()
             .flat_map(|it| self.typed_values(it))
             .collect()
@@ -129,8 +129,9 @@ impl<'a> Draft<'a> {
 
     /// True if a flag is given that conflicts with this one.
     fn is_excluded(&self, arg: &Arg) -> bool {
-        self.command.get_arguments().any(|other| {
-            other.get_long().is_some_and(|it| self.has(it)) && conflict(&self.command, arg, other)
+        self.clap_definition.get_arguments().any(|other| {
+            other.get_long().is_some_and(|it| self.has(it))
+                && conflict(&self.clap_definition, arg, other)
         })
     }
 
@@ -144,7 +145,7 @@ impl<'a> Draft<'a> {
     /// The typed flags without `left_out`, as words for another command.
     pub fn flags_without(&self, left_out: &[&str]) -> Vec<OsString> {
         let mut words = Vec::new();
-        for arg in self.command.get_arguments() {
+        for arg in self.clap_definition.get_arguments() {
             let Some(flag) = arg
                 .get_long()
                 .filter(|it| !left_out.contains(it) && self.is_typed(it))

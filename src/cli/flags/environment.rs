@@ -54,13 +54,13 @@ pub(super) const IGNORED: &[(&str, &str)] = &[
     ("backups check", "exclude"),
     ("backups drill", "from exclude resume skip-references"),
     ("backups drill", "replication-factor force-schema"),
-    ("backups drill", TUNING),
+    ("backups drill", TUNING_FLAGS),
     ("backups rekey", "from"),
     ("jobs resume", "resume-within"),
     ("jobs finish", "resume-within"),
-    ("jobs finish", TUNING),
+    ("jobs finish", TUNING_FLAGS),
 ];
-const TUNING: &str = "batch-size workers rate max-memory retry-for grace allow-degraded";
+const TUNING_FLAGS: &str = "batch-size workers rate max-memory retry-for grace allow-degraded";
 
 pub(super) fn ignores_variable(command: &str, flag: &str) -> bool {
     let mut own = IGNORED.iter().filter(|(name, _)| *name == command);
@@ -78,7 +78,7 @@ pub(super) const PARTS_OF_A_SETTING: &[&str] = &[
 ];
 
 /// The prefixes of the variables that this program reads.
-const READ: [&str; 5] = ["ELYSIACTL_", "WEAVIATE_", "WCD_", "XDG_", "HOME"];
+const READ_VARIABLE_PREFIXES: [&str; 5] = ["ELYSIACTL_", "WEAVIATE_", "WCD_", "XDG_", "HOME"];
 
 /// The environment variables of a run. `Debug` shows only their names, because some contain keys.
 #[derive(Clone, Default)]
@@ -106,7 +106,11 @@ impl Environment {
                 Ok(value) => {
                     environment.variables.insert(name, value);
                 }
-                Err(_) if READ.iter().any(|prefix| name.starts_with(prefix)) => {
+                Err(_)
+                    if READ_VARIABLE_PREFIXES
+                        .iter()
+                        .any(|prefix| name.starts_with(prefix)) =>
+                {
                     environment.unreadable.push(name);
                 }
                 Err(_) => {}

@@ -16,7 +16,7 @@ use crate::cli::output::ColorChoice;
 use crate::cli::screen::Settings;
 
 /// The global options in `--help` of every command. `-h` has the first three.
-const SHOWN: [&str; 7] = [
+const GLOBALS_IN_COMMAND_HELP: [&str; 7] = [
     "url",
     "api_key_file",
     "profile",
@@ -38,8 +38,8 @@ pub(super) fn shorten_global_options(command: Command) -> Command {
             // Unlike `hide`, this keeps them in completions and manual pages.
             arg.clone()
                 .help_heading(HEADING)
-                .hide_short_help(!SHOWN[..3].contains(&id))
-                .hide_long_help(!SHOWN.contains(&id))
+                .hide_short_help(!GLOBALS_IN_COMMAND_HELP[..3].contains(&id))
+                .hide_long_help(!GLOBALS_IN_COMMAND_HELP.contains(&id))
         })
         .collect();
     command.mut_subcommands(|below| below.args(&globals))

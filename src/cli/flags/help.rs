@@ -3,13 +3,13 @@
 use clap::Command;
 
 /// What follows the description and the examples.
-const REST: &str = "{before-help}{usage-heading} {usage}\n\n{all-args}";
+const USAGE_AND_FLAGS_TEMPLATE: &str = "{before-help}{usage-heading} {usage}\n\n{all-args}";
 
 /// The commands with too many flags for `-h`.
-const LONG: [&str; 4] = ["backup", "restore", "copy", "clear"];
+const COMMANDS_WITH_MANY_FLAGS: [&str; 4] = ["backup", "restore", "copy", "clear"];
 
 /// The flags that their `-h` shows.
-const COMMON: &str = "dry-run force verify resume from latest run at all tenant output format keep-last to name merge backup-to \
+const SHORT_HELP_FLAGS: &str = "dry-run force verify resume from latest run at all tenant output format keep-last to name merge backup-to \
     replace delete-schema activate-tenants target-url";
 
 /// Those of them for which the `-h` of a restore has no room.
@@ -18,13 +18,13 @@ const RARE_IN_RESTORE: [&str; 4] = ["backup-to", "run", "at", "activate-tenants"
 /// Applies the layout to a command and to all commands below it.
 pub(super) fn apply_help_layout(command: Command) -> Command {
     let command = with_unbroken_examples(command).mut_subcommands(apply_help_layout);
-    if !LONG.contains(&command.get_name()) {
+    if !COMMANDS_WITH_MANY_FLAGS.contains(&command.get_name()) {
         return command;
     }
     let is_restore = command.get_name() == "restore";
     command.mut_args(|flag| {
         let is_rare = |long: &str| {
-            !COMMON.split(' ').any(|name| name == long)
+            !SHORT_HELP_FLAGS.split(' ').any(|name| name == long)
                 || is_restore && RARE_IN_RESTORE.contains(&long)
         };
         let is_hidden = flag.get_long().is_some_and(is_rare);
@@ -36,11 +36,13 @@ pub(super) fn apply_help_layout(command: Command) -> Command {
 /// of the terminal, and an example with a line break could not be pasted.
 fn with_unbroken_examples(command: Command) -> Command {
     let Some(text) = command.get_after_help().map(ToString::to_string) else {
-        return command.help_template(format!("{{about}}\n\n{REST}"));
+        return command.help_template(format!("{{about}}\n\n{USAGE_AND_FLAGS_TEMPLATE}"));
     };
     let (examples, command) = match text.split_once("\n\n") {
         Some((examples, remark)) => (examples, command.before_help(remark.to_owned())),
         None => (text.as_str(), command),
     };
-    command.help_template(format!("{{about}}\n\n{examples}\n\n{REST}"))
+    command.help_template(format!(
+        "{{about}}\n\n{examples}\n\n{USAGE_AND_FLAGS_TEMPLATE}"
+    ))
 }

@@ -8,7 +8,7 @@ use super::Environment;
 use super::environment::{COMMAND_LINE_ONLY, variable_of};
 
 /// Commands, their aliases, and flags.
-const DESTRUCTIVE: &str =
+const DESTRUCTIVE_WORDS: &str =
     "rm remove delete clear prune cancel force retire replace restart remove-target delete-schema";
 
 const PREFIX: &str = "ELYSIACTL_";
@@ -20,7 +20,7 @@ const WITHOUT_FLAG: &str = "JOURNAL_STORE COMPLETE COMPLETION_LIMIT COMMIT ENV_F
 /// True if this command or flag may be suggested.
 pub(super) fn is_harmless(word: &str) -> bool {
     let name = word.trim_start_matches('-');
-    !DESTRUCTIVE.split(' ').any(|it| it == name)
+    !DESTRUCTIVE_WORDS.split(' ').any(|it| it == name)
 }
 
 /// The known name of a setting of which `typed` is a misspelling, or the first words.

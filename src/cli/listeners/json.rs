@@ -23,7 +23,7 @@ use crate::sync::Mutex;
 use ReleasedValue::{Minus, Same};
 
 /// The version of the line format.
-const SCHEMA: u32 = 1;
+const LINE_FORMAT_VERSION: u32 = 1;
 /// The minimum time between two `status` lines.
 const STATUS_EVERY: Duration = Duration::from_secs(1);
 /// The maximum number of warnings in the summary.
@@ -244,7 +244,7 @@ fn line(clock: &Clock, kind: &str, job: Option<&str>, body: impl Serialize) -> R
     let released = RELEASED_NAMES.iter().filter(|names| names.kind == kind);
     released.for_each(|names| names.add_to(&mut body));
     let line = Line {
-        schema: SCHEMA,
+        schema: LINE_FORMAT_VERSION,
         kind,
         time: clock.time().to_string(),
         job,

@@ -15,7 +15,7 @@ use crate::journal::StateDir;
 use crate::sync::Mutex;
 
 /// The time between two writes.
-const EVERY: Duration = Duration::from_secs(1);
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A listener that writes the progress into the folder of the job.
 pub struct ProgressFile {
@@ -42,7 +42,7 @@ impl ProgressFile {
         let (running, ended) = channel();
         let writer = progress.clone();
         let write = move || {
-            while ended.recv_timeout(EVERY) == Err(RecvTimeoutError::Timeout) {
+            while ended.recv_timeout(WRITE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 writer.write();
             }
         };

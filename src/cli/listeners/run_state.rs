@@ -13,15 +13,15 @@ pub const SHOWN_REJECTS: u64 = 10;
 
 /// The time that the speed is averaged over: long enough to be stable, short enough to follow a server that gets
 /// slower.
-const WINDOW: Duration = Duration::from_secs(30);
+const SPEED_WINDOW: Duration = Duration::from_secs(30);
 /// At first the speed changes quickly, so the window is a third of the time so far, but at least this.
 const FIRST_WINDOW: Duration = Duration::from_secs(10);
 /// The most that the rest of a write is expected to be slower than its present.
 const MOST_SLOWDOWN: f64 = 1.4;
 /// No speed is shown before this time.
-const SHORTEST: Duration = Duration::from_millis(500);
+const MIN_SPEED_WINDOW: Duration = Duration::from_millis(500);
 /// Samples with a smaller distance replace each other.
-const SPACING: Duration = Duration::from_millis(250);
+const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The speed of a counter over the last half minute.
 #[derive(Clone, Debug, Default)]
@@ -38,13 +38,13 @@ impl Speed {
                 .samples
                 .iter()
                 .nth_back(1)
-                .is_some_and(|(then, _)| now.saturating_sub(*then) < SPACING);
+                .is_some_and(|(then, _)| now.saturating_sub(*then) < MIN_SAMPLE_INTERVAL);
         if is_crowded {
             self.samples.pop_back();
         }
         self.samples.push_back((now, value));
         let (began, _) = *self.first.get_or_insert((now, value));
-        let window = (now.saturating_sub(began) / 3).clamp(FIRST_WINDOW, WINDOW);
+        let window = (now.saturating_sub(began) / 3).clamp(FIRST_WINDOW, SPEED_WINDOW);
         // Keeps one sample that is older than the window: the window starts there.
         while self
             .samples
@@ -80,7 +80,7 @@ impl Speed {
     pub fn per_second(&self, now: Duration) -> Option<f64> {
         let ((began, first), (_, last)) = (self.samples.front()?, self.samples.back()?);
         let span = now.saturating_sub(*began);
-        (self.samples.len() > 1 && span >= SHORTEST)
+        (self.samples.len() > 1 && span >= MIN_SPEED_WINDOW)
             .then(|| (last.saturating_sub(*first)) as f64 / span.as_secs_f64())
     }
 }

@@ -15,10 +15,10 @@ use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
 
 /// The interval of the spinner.
-const TICK: Duration = Duration::from_millis(100);
+const SPINNER_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The columns of the spinner and the shortest bar, with their spaces.
-const DRAWN: usize = 8;
+const SPINNER_AND_BAR_COLUMNS: usize = 8;
 
 /// A listener that draws a progress bar.
 pub struct Terminal {
@@ -87,7 +87,7 @@ impl Terminal {
         };
         let bar = self.screen.add(bar.with_style(self.style(total.is_some())));
         if self.drawing.turns {
-            bar.enable_steady_tick(TICK);
+            bar.enable_steady_tick(SPINNER_INTERVAL);
         }
         bar.tick();
         *drawn = Some(bar);
@@ -144,7 +144,9 @@ impl Terminal {
             let run = headed.lock();
             first_words_that_fit(
                 &run.heading(),
-                width.saturating_sub(DRAWN + detail.progress(&run, time.elapsed()).len()),
+                width.saturating_sub(
+                    SPINNER_AND_BAR_COLUMNS + detail.progress(&run, time.elapsed()).len(),
+                ),
             )
         };
         ProgressStyle::with_template(&template)

@@ -14,7 +14,7 @@ use crate::job::Verdict;
 use crate::journal::history::{AttemptEnd, History};
 
 /// A stage is listed if it has taken this many milliseconds, or a hundredth of the job.
-const NOTABLE: i64 = 1_000;
+const NOTABLE_STAGE_MILLIS: i64 = 1_000;
 
 pub fn span(millis: i64) -> String {
     numbers::duration(Duration::from_millis(millis.max(0).unsigned_abs()))
@@ -54,7 +54,9 @@ pub fn verification(history: &History) -> &'static str {
 
 /// The names and times of the notable stages.
 pub fn stages(history: &History) -> Vec<[String; 2]> {
-    let least = NOTABLE.min(history.running_time_millis() / 100).max(1);
+    let least = NOTABLE_STAGE_MILLIS
+        .min(history.running_time_millis() / 100)
+        .max(1);
     let notable = history
         .millis_by_stage()
         .into_iter()

@@ -19,7 +19,7 @@ use crate::journal::{State, StateDir};
 use crate::printed;
 
 /// No script and no other file: whatever a name in the page may contain, a browser loads and runs nothing.
-const POLICY: &str = concat!("default-src 'none';", "style-src 'unsafe-inline'");
+const CONTENT_SECURITY_POLICY: &str = concat!("default-src 'none';", "style-src 'unsafe-inline'");
 
 const STYLE: &str = include_str!("page.css");
 
@@ -73,7 +73,7 @@ pub fn render(facts: &Facts<'_>) -> String {
         html lang="en" {
             head {
                 meta charset="utf-8";
-                meta http-equiv="Content-Security-Policy" content=(POLICY);
+                meta http-equiv="Content-Security-Policy" content=(CONTENT_SECURITY_POLICY);
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
                 title { (title) }

@@ -15,28 +15,28 @@ use crate::journal::history::{AttemptRecord, History, Sample};
 
 /// The size of the picture in its own units; the browser scales it.
 const WIDTH: f64 = 960.0;
-const LEFT: f64 = 76.0;
-const RIGHT: f64 = 8.0;
+const LEFT_MARGIN: f64 = 76.0;
+const RIGHT_MARGIN: f64 = 8.0;
 /// The room between two runs.
-const GAP: f64 = 10.0;
+const GAP_BETWEEN_RUNS: f64 = 10.0;
 /// The least width of a run.
-const NARROWEST: f64 = 3.0;
+const MIN_RUN_WIDTH: f64 = 3.0;
 /// The width of one value.
-const BIN: f64 = 4.0;
+const BIN_WIDTH: f64 = 4.0;
 /// The room for a time of day below the axis.
-const LABEL: f64 = 66.0;
+const TIME_LABEL_WIDTH: f64 = 66.0;
 /// The width of a letter of a stage.
-const LETTER: f64 = 6.4;
+const LETTER_WIDTH: f64 = 6.4;
 
 /// Top and height of each part.
-const RATE: (f64, f64) = (12.0, 170.0);
-const MEMORY: (f64, f64) = (202.0, 64.0);
-const STAGES: (f64, f64) = (278.0, 20.0);
-const TIMES: f64 = 316.0;
+const RATE_PANEL: (f64, f64) = (12.0, 170.0);
+const MEMORY_PANEL: (f64, f64) = (202.0, 64.0);
+const STAGES_PANEL: (f64, f64) = (278.0, 20.0);
+const TIME_LABELS_Y: f64 = 316.0;
 const HEIGHT: f64 = 324.0;
 
 /// Milliseconds between two marks of the time axis.
-const STEPS: [i64; 15] = [
+const TICK_STEPS_MILLIS: [i64; 15] = [
     1_000, 2_000, 5_000, 10_000, 30_000, 60_000, 120_000, 300_000, 600_000, 1_800_000, 3_600_000,
     7_200_000, 21_600_000, 43_200_000, 86_400_000,
 ];
@@ -57,7 +57,7 @@ impl Span<'_> {
 
     /// The number of values that fit.
     fn bin_count(&self) -> usize {
-        (self.width / BIN).max(1.0) as usize
+        (self.width / BIN_WIDTH).max(1.0) as usize
     }
 
     /// Start and end of a value, in milliseconds since the start of the run.
@@ -113,23 +113,23 @@ fn objects_at(run: &AttemptRecord, millis: f64) -> f64 {
 }
 
 fn spans(runs: &[AttemptRecord]) -> Vec<Span<'_>> {
-    let gaps = GAP * runs.len().saturating_sub(1) as f64;
-    let room = (WIDTH - LEFT - RIGHT - gaps).max(NARROWEST * runs.len() as f64);
+    let gaps = GAP_BETWEEN_RUNS * runs.len().saturating_sub(1) as f64;
+    let room = (WIDTH - LEFT_MARGIN - RIGHT_MARGIN - gaps).max(MIN_RUN_WIDTH * runs.len() as f64);
     let total: f64 = runs.iter().map(|run| run.duration_millis() as f64).sum();
     let widths = runs
         .iter()
-        .map(|run| (room * run.duration_millis() as f64 / total).max(NARROWEST));
+        .map(|run| (room * run.duration_millis() as f64 / total).max(MIN_RUN_WIDTH));
     let widths: Vec<f64> = widths.collect();
     // Short runs got more than their share.
     let scale = room / widths.iter().sum::<f64>();
-    let mut left = LEFT;
+    let mut left = LEFT_MARGIN;
     let mut place = |(run, width): (_, f64)| {
         let span = Span {
             run,
             left,
             width: width * scale,
         };
-        left += span.width + GAP;
+        left += span.width + GAP_BETWEEN_RUNS;
         span
     };
     runs.iter().zip(widths).map(&mut place).collect()
@@ -172,8 +172,8 @@ impl Panel {
         html! {
             @for (share, value) in [(0.0, top), (0.5, top / 2.0), (1.0, 0.0)] {
                 @let line = y + height * share;
-                line.grid x1=(LEFT) x2=(WIDTH - RIGHT) y1=(line) y2=(line) {}
-                text.axis x=(LEFT - 8.0) y=(line + 4.0) text-anchor="end" {
+                line.grid x1=(LEFT_MARGIN) x2=(WIDTH - RIGHT_MARGIN) y1=(line) y2=(line) {}
+                text.axis x=(LEFT_MARGIN - 8.0) y=(line + 4.0) text-anchor="end" {
                     @if value > 0.0 { ((self.show)(value)) } @else { "0" }
                 }
             }
@@ -195,13 +195,13 @@ pub fn timeline(history: &History) -> Markup {
     let spans = spans(&history.runs);
     let rates = Panel {
         class: "rate",
-        place: RATE,
+        place: RATE_PANEL,
         values: spans.iter().map(Span::rates).collect(),
         show: numbers::rate,
     };
     let memory = Panel {
         class: "memory",
-        place: MEMORY,
+        place: MEMORY_PANEL,
         values: spans.iter().map(Span::peak_memory_per_bin).collect(),
         show: |bytes| numbers::bytes(bytes as u64),
     };
@@ -232,11 +232,11 @@ pub fn timeline(history: &History) -> Markup {
 }
 
 fn render_outages(span: &Span<'_>) -> Markup {
-    let bottom = MEMORY.0 + MEMORY.1;
+    let bottom = MEMORY_PANEL.0 + MEMORY_PANEL.1;
     html! {
         @for outage in &span.run.outages {
             @let (from, to) = (span.x(outage.from), span.x(outage.to));
-            rect.outage x=(round_to_tenths(from)) y=(RATE.0) width=(round_to_tenths((to - from).max(1.5))) height=(bottom - RATE.0) {
+            rect.outage x=(round_to_tenths(from)) y=(RATE_PANEL.0) width=(round_to_tenths((to - from).max(1.5))) height=(bottom - RATE_PANEL.0) {
                 title { (clean(&outage.doing)) ": " (clean(&outage.describe_cause())) " (" (counted(outage.retries, "retry attempt")) ")" }
             }
         }
@@ -248,14 +248,14 @@ fn render_stage_strip(span: &Span<'_>) -> Markup {
     let stages = &span.run.stages;
     let ends = stages.iter().skip(1).map(|(at, _)| *at);
     let ends = ends.chain([span.run.last]);
-    let (y, height) = STAGES;
+    let (y, height) = STAGES_PANEL;
     html! {
         @for ((at, doing), end) in stages.iter().zip(ends) {
             @let doing = &activity(&clean(doing));
             @let (from, to) = (span.x(*at), span.x(end));
             @let width = (to - from - 1.0).max(0.5);
             rect.stage x=(round_to_tenths(from)) y=(y) width=(round_to_tenths(width)) height=(height) { title { (doing) } }
-            @if doing.chars().count() as f64 * LETTER + 8.0 < width {
+            @if doing.chars().count() as f64 * LETTER_WIDTH + 8.0 < width {
                 text.stage x=(round_to_tenths(from + 5.0)) y=(y + 14.0) { (doing) }
             }
         }
@@ -278,11 +278,13 @@ fn render_time_axis(spans: &[Span<'_>]) -> Markup {
         let round = round.take_while(|at| *at < run.last);
         for at in [run.started].into_iter().chain(round) {
             let x = span.x(at);
-            let has_room = marks.last().is_none_or(|(last, _)| x - last >= LABEL);
+            let has_room = marks
+                .last()
+                .is_none_or(|(last, _)| x - last >= TIME_LABEL_WIDTH);
             let Ok(time) = Timestamp::from_millisecond(at) else {
                 continue;
             };
-            if !has_room || x + LABEL > WIDTH {
+            if !has_room || x + TIME_LABEL_WIDTH > WIDTH {
                 continue;
             }
             let date = time.strftime("%-d %b").to_string();
@@ -294,19 +296,21 @@ fn render_time_axis(spans: &[Span<'_>]) -> Markup {
             marks.push((x, text));
         }
     }
-    let bottom = STAGES.0 + STAGES.1;
+    let bottom = STAGES_PANEL.0 + STAGES_PANEL.1;
     html! {
         @for (x, text) in marks {
             line.tick x1=(round_to_tenths(x)) x2=(round_to_tenths(x)) y1=(bottom) y2=(bottom + 6.0) {}
-            text.axis x=(round_to_tenths(x + 3.0)) y=(TIMES) { (text) }
+            text.axis x=(round_to_tenths(x + 3.0)) y=(TIME_LABELS_Y) { (text) }
         }
     }
 }
 
 /// The time between two marks, so that their labels have room.
 fn time_between_marks(span: &Span<'_>) -> i64 {
-    let least = span.run.duration_millis() as f64 * (LABEL + 10.0) / span.width;
-    let step = STEPS.into_iter().find(|step| *step as f64 >= least);
+    let least = span.run.duration_millis() as f64 * (TIME_LABEL_WIDTH + 10.0) / span.width;
+    let step = TICK_STEPS_MILLIS
+        .into_iter()
+        .find(|step| *step as f64 >= least);
     step.unwrap_or_else(|| least.ceil() as i64)
 }
 

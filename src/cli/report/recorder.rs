@@ -16,7 +16,7 @@ use crate::journal::history::{AttemptEnd, AttemptRecord, CLOSE, History, MOVING,
 const SAMPLES_AT_CHECKPOINT: usize = 60;
 
 /// A first retry within this time is not announced: one lost connection is routine, and the result counts it.
-const BRIEF: Duration = Duration::from_secs(1);
+const SILENT_RETRY_WINDOW: Duration = Duration::from_secs(1);
 
 /// What the history has to say while the process runs. Times are in milliseconds.
 #[derive(Debug, PartialEq, Eq)]
@@ -220,7 +220,7 @@ impl Recorder {
                     .run
                     .record_retry(now, millis(*delay), doing, error.message());
                 attempt.save(jobs, now);
-                let is_lasting = *tries > 1 || *delay >= BRIEF;
+                let is_lasting = *tries > 1 || *delay >= SILENT_RETRY_WINDOW;
                 if is_lasting && !std::mem::replace(&mut attempt.is_outage_told, true) {
                     // Before a job has started, the cause is often a wrong address.
                     let hint = error.hint().filter(|_| self.started.is_empty());

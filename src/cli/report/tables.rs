@@ -15,7 +15,7 @@ use crate::journal::history::{AttemptRecord, History, Outage};
 /// The most rows of a table.
 const MAX_ROWS: usize = 50;
 /// The most characters of a value, such as a list of tenants.
-const LONGEST: usize = 500;
+const MAX_VALUE_CHARS: usize = 500;
 
 /// A table; the first column of each row is its heading. The columns in `numbers` are right-aligned.
 struct Table<'a> {
@@ -68,7 +68,7 @@ pub fn fields(fields: &[(String, String)]) -> Markup {
 
 fn short(text: &str) -> String {
     let text = clean(text);
-    match text.char_indices().nth(LONGEST) {
+    match text.char_indices().nth(MAX_VALUE_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }

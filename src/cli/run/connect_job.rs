@@ -20,7 +20,7 @@ use crate::error::{Error, Kind, Result};
 use crate::journal::{KeyFrom, Reached};
 
 /// Flags whose values the job has recorded.
-const FLAGS: [&str; 9] = [
+const RECORDED_FLAGS: [&str; 9] = [
     "url",
     "grpc-url",
     "api-key-file",
@@ -90,7 +90,7 @@ impl Reconnection {
     /// Removes flags that were set by variables. Returns the headers among them.
     fn forget_variables(&mut self) -> Option<Vec<HeaderArg>> {
         let mut headers = None;
-        for flag in FLAGS {
+        for flag in RECORDED_FLAGS {
             if self.globals.variables.remove(flag).is_none() {
                 continue;
             }

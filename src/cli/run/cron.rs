@@ -11,12 +11,12 @@ use crate::cli::flags::{Environment, env_file};
 use crate::commands::quoted;
 use crate::error::{IoContext as _, Result};
 
-const PLACES: [&str; 2] = ["XDG_CONFIG_HOME", "XDG_STATE_HOME"];
+const DIRECTORY_VARIABLES: [&str; 2] = ["XDG_CONFIG_HOME", "XDG_STATE_HOME"];
 
 /// A relative path in them counts, and the second one is a list.
-const CERTIFICATES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
+const CERTIFICATE_VARIABLES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
 
-const PROXIES: &str =
+const PROXY_VARIABLES: &str =
     "HTTP_PROXY http_proxy HTTPS_PROXY https_proxy ALL_PROXY all_proxy NO_PROXY no_proxy";
 
 /// Vixie cron and its descendants refuse or cut a longer command.
@@ -69,13 +69,13 @@ fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
     let environment = &run.environment;
     let of_shell = |name| Some((name, env_file::unless_from_file(environment, name)?));
     let mut all = Vec::new();
-    for (name, value) in PLACES.into_iter().filter_map(of_shell) {
+    for (name, value) in DIRECTORY_VARIABLES.into_iter().filter_map(of_shell) {
         all.push((name, value.to_owned()));
     }
-    for (name, value) in CERTIFICATES.into_iter().filter_map(of_shell) {
+    for (name, value) in CERTIFICATE_VARIABLES.into_iter().filter_map(of_shell) {
         all.push((name, joined(absolute_paths(value))));
     }
-    for (name, value) in PROXIES.split(' ').filter_map(of_shell) {
+    for (name, value) in PROXY_VARIABLES.split(' ').filter_map(of_shell) {
         if value.contains('@') {
             run.screen.warn(&format!(
                 "`{name}` has credentials, so the line for cron leaves it out; if the backup \

@@ -32,7 +32,7 @@ const OF_KEYS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key"];
 const PATHS: [&str; 2] = ["log_file", "metrics_file"];
 const HOOKS: [&str; 2] = ["on_success", "on_failure"];
 /// With the paths of keys, the only flags that a checkpoint has. The request has the limits.
-const PORTABLE: [&str; 5] = ["timeout", "transport", "wait_for_server", "grace", "report"];
+const CHECKPOINT_FLAGS: [&str; 5] = ["timeout", "transport", "wait_for_server", "grace", "report"];
 /// Its path is a secret.
 const PING: &str = "ping_url";
 
@@ -120,7 +120,7 @@ impl Surroundings {
         if place.0.is_none() {
             return self;
         }
-        let is_harmless = |id: &str| PORTABLE.contains(&id) || OF_KEYS.contains(&id);
+        let is_harmless = |id: &str| CHECKPOINT_FLAGS.contains(&id) || OF_KEYS.contains(&id);
         self.flags.retain(|id, _| is_harmless(id));
         Surroundings {
             flags: self.flags,

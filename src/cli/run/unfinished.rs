@@ -27,7 +27,7 @@ use crate::journal::{Listed, State, StateDir, VERIFY};
 use crate::printed::{self, PrintedCommand, Verb};
 
 /// A job that has rested for longer may be forgotten, so only its id continues it.
-const RECENT: SignedDuration = SignedDuration::from_hours(7 * 24);
+const MAX_RECENT_JOB_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Turns a command without a job into `jobs resume ID` or `jobs show ID`, if there is no doubt about the job. Other lines
 /// stay as they are.
@@ -252,7 +252,7 @@ fn is_job_at_server(job: &State, server: &Address) -> bool {
 /// False for a job that has rested for so long that only its id continues it.
 pub(super) fn is_recent(job: &State) -> bool {
     let updated = job.updated.parse();
-    updated.is_ok_and(|it| Timestamp::now().duration_since(it) <= RECENT)
+    updated.is_ok_and(|it| Timestamp::now().duration_since(it) <= MAX_RECENT_JOB_AGE)
 }
 
 /// Why only its id continues a job.

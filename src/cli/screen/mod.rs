@@ -35,9 +35,9 @@ use plans::render_plans;
 pub use streams::{Settings, Streams};
 
 /// The time between two writes of a history.
-const TICK: Duration = Duration::from_secs(1);
+const HISTORY_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// The types of data that are sentences, which a terminal shows broken between words.
-const PROSE: [&str; 4] = ["finding", "job", "run", "backup"];
+const PROSE_DATA_TYPES: [&str; 4] = ["finding", "job", "run", "backup"];
 
 /// All listeners of a run.
 pub struct Screen {
@@ -163,7 +163,7 @@ impl Screen {
             self.with_recorder(Recorder::tick);
             ControlFlow::Continue(())
         };
-        Heartbeat::start("history", TICK, tick).ok()
+        Heartbeat::start("history", HISTORY_WRITE_INTERVAL, tick).ok()
     }
 
     /// Records that a second signal ends the process. A disk that hangs does not hold that up.
@@ -174,7 +174,7 @@ impl Screen {
             written.send(())
         };
         let _thread = std::thread::Builder::new().spawn(write);
-        let _ = wait.recv_timeout(TICK / 4);
+        let _ = wait.recv_timeout(HISTORY_WRITE_INTERVAL / 4);
     }
 
     /// Writes the reports, if they were recorded, and returns their paths. `error` has ended the run.
@@ -299,7 +299,9 @@ impl Screen {
                 kind,
                 serde_json::Map::from_iter([("value".to_owned(), value)]),
             ),
-            (None, _) if PROSE.contains(&kind) => self.stdout.data(&self.fitted(&text())),
+            (None, _) if PROSE_DATA_TYPES.contains(&kind) => {
+                self.stdout.data(&self.fitted(&text()))
+            }
             (None, _) => self.stdout.data(&text()),
         }
     }

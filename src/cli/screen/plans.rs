@@ -8,18 +8,18 @@ use crate::count::counted;
 use crate::event::Plan;
 
 /// Up to this number of plans are printed in full.
-const FEW: usize = 2;
+const MAX_FULL_PLANS: usize = 2;
 /// The fields in the line of a plan.
 const OBJECTS: &str = "objects";
 const SIZE: &str = "size estimate";
 /// The fields that no decision depends on.
-const DETAILS: [&str; 3] = ["properties", "vectors", "requests"];
+const DETAIL_FIELDS: [&str; 3] = ["properties", "vectors", "requests"];
 
 type Field = (String, String);
 
 /// Apart from the details, every field of every plan is shown: once if most plans have it, and otherwise below its plan.
 pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
-    if plans.len() <= FEW {
+    if plans.len() <= MAX_FULL_PLANS {
         return plans.iter().map(|it| render_plan(it, paint)).collect();
     }
     let usual = usual_fields(plans);
@@ -44,7 +44,7 @@ pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
 }
 
 fn is_listed((name, _): &&Field) -> bool {
-    name != OBJECTS && name != SIZE && !DETAILS.contains(&name.as_str())
+    name != OBJECTS && name != SIZE && !DETAIL_FIELDS.contains(&name.as_str())
 }
 
 /// The fields whose name is in every plan, and whose value is in more than half of them.

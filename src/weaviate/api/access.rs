@@ -16,7 +16,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::Reply;
 
 /// A name that is unlikely to match any pattern in a permission but `*`.
-const NOBODY: &str = "ELYSIACTL_no_such_name";
+const UNMATCHED_NAME: &str = "ELYSIACTL_no_such_name";
 /// The built-in roles that the API can assign.
 const BUILT_IN: [&str; 2] = ["admin", "viewer"];
 /// The built-in roles that only the server's environment assigns.
@@ -48,9 +48,9 @@ impl Client {
     /// All roles, users and assignments. Refuses a server without RBAC, and a key that may not read all of them.
     pub(crate) async fn access_rules(&self) -> Result<AccessRules> {
         let roles = self.roles().await?;
-        self.probe_permission_status(&format!("users/db/{NOBODY}"), "read_users")
+        self.probe_permission_status(&format!("users/db/{UNMATCHED_NAME}"), "read_users")
             .await?;
-        let groups = format!("authz/groups/{NOBODY}/roles/oidc");
+        let groups = format!("authz/groups/{UNMATCHED_NAME}/roles/oidc");
         // Older servers have no such path.
         let has_groups = self
             .probe_permission_status(&groups, "read_groups")
@@ -94,7 +94,7 @@ impl Client {
     async fn roles(&self) -> Result<Vec<ListedRole>> {
         let reply = self.get("authz/roles").await?;
         let roles: Option<Vec<ListedRole>> = self.parse("list roles", &reply)?;
-        self.probe_permission_status(&format!("authz/roles/{NOBODY}"), "read_roles")
+        self.probe_permission_status(&format!("authz/roles/{UNMATCHED_NAME}"), "read_roles")
             .await?;
         // With RBAC there are always the built-in ones.
         roles.filter(|roles| !roles.is_empty()).ok_or_else(|| {
@@ -137,7 +137,7 @@ impl Client {
 
     /// False if the server runs without `AUTHENTICATION_DB_USERS_ENABLED`.
     pub(crate) async fn has_database_users(&self) -> Result<bool> {
-        let path = format!("users/db/{NOBODY}");
+        let path = format!("users/db/{UNMATCHED_NAME}");
         Ok(self.probe_permission_status(&path, "read_users").await?
             != StatusCode::UNPROCESSABLE_ENTITY)
     }

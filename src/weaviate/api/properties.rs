@@ -75,11 +75,11 @@ impl PropertyRules {
 fn rules(properties: &[PropertyType]) -> HashMap<String, Rule> {
     properties
         .iter()
-        .filter_map(|property| Some((property.name.clone(), rule(property)?)))
+        .filter_map(|property| Some((property.name.clone(), rule_for_property(property)?)))
         .collect()
 }
 
-fn rule(property: &PropertyType) -> Option<Rule> {
+fn rule_for_property(property: &PropertyType) -> Option<Rule> {
     match &property.data_type {
         DataType::Reference(_) => Some(Rule::Reference),
         DataType::Int => Some(Rule::Int),

@@ -8,7 +8,7 @@ use crate::model::Definition;
 const QUANTIZERS: [&str; 4] = ["pq", "bq", "sq", "rq"];
 
 /// This flag matters only when a collection is created. The server stores it as it was sent.
-const DECLINES: &str = "skipDefaultQuantization";
+const SKIP_DEFAULT_QUANTIZATION_FLAG: &str = "skipDefaultQuantization";
 
 /// Returns the requested definition again, changed so that the server does not add the quantization that it added in
 /// `made`. `None` if it added none.
@@ -44,7 +44,7 @@ fn decline_index_quantization(asked: &mut Value, made: &Value) -> bool {
         return false;
     };
     if is_declined {
-        members.insert(DECLINES.to_owned(), true.into());
+        members.insert(SKIP_DEFAULT_QUANTIZATION_FLAG.to_owned(), true.into());
     }
     for inner in ["hnsw", "flat"] {
         if let Some(config) = members.get_mut(inner) {
@@ -76,7 +76,10 @@ mod tests {
         assert_eq!(declined(chosen, added.clone()), None);
         assert_eq!(declined(json!({"class": "A"}), added.clone()), None);
         let again = declined(plain, added).unwrap();
-        assert_eq!(again["vectorIndexConfig"][DECLINES], true);
+        assert_eq!(
+            again["vectorIndexConfig"][SKIP_DEFAULT_QUANTIZATION_FLAG],
+            true
+        );
     }
 
     #[test]
@@ -87,10 +90,10 @@ mod tests {
         };
         let again = declined(of(false, false), of(true, false)).unwrap();
         let x = &again["vectorConfig"]["x"]["vectorIndexConfig"];
-        assert_eq!(x["hnsw"][DECLINES], true);
-        assert_eq!(x["flat"][DECLINES], Value::Null);
+        assert_eq!(x["hnsw"][SKIP_DEFAULT_QUANTIZATION_FLAG], true);
+        assert_eq!(x["flat"][SKIP_DEFAULT_QUANTIZATION_FLAG], Value::Null);
         let y = &again["vectorConfig"]["y"]["vectorIndexConfig"];
-        assert_eq!(y[DECLINES], Value::Null);
+        assert_eq!(y[SKIP_DEFAULT_QUANTIZATION_FLAG], Value::Null);
     }
 
     #[test]

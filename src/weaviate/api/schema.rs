@@ -66,7 +66,7 @@ fn pin_automation(class: &mut Map<String, Value>) {
         .get_mut("multiTenancyConfig")
         .and_then(Value::as_object_mut)
     {
-        for flag in AUTOMATION {
+        for flag in AUTO_TENANT_FLAGS {
             if config.contains_key(flag) {
                 config.insert(flag.to_owned(), Value::Bool(false));
             }
@@ -128,13 +128,13 @@ fn is_skipped(vector: &Value) -> bool {
 }
 
 /// The flags for the automatic creation and activation of tenants.
-const AUTOMATION: [&str; 2] = ["autoTenantCreation", "autoTenantActivation"];
+const AUTO_TENANT_FLAGS: [&str; 2] = ["autoTenantCreation", "autoTenantActivation"];
 
 /// The automation flags that are enabled in a definition.
 pub fn automation(definition: &Definition) -> Result<Vec<String>> {
     let value = definition.value()?;
     let is_on = |flag: &&str| value["multiTenancyConfig"][*flag] == Value::Bool(true);
-    let on = AUTOMATION.into_iter().filter(is_on);
+    let on = AUTO_TENANT_FLAGS.into_iter().filter(is_on);
     Ok(on.map(str::to_owned).collect())
 }
 

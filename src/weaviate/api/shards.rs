@@ -26,7 +26,7 @@ const INDEXING: &str = "INDEXING";
 /// The number of shards that are changed or asked for in parallel.
 const AT_ONCE: usize = 8;
 /// A list of shards that takes longer may be waiting for inactive tenants.
-const LATE: Duration = Duration::from_secs(2);
+const SLOW_LISTING_THRESHOLD: Duration = Duration::from_secs(2);
 
 /// True if servers of this version report every object of a batch that a read-only shard refuses. Older ones report only
 /// the first one as failed, and the others as stored although they are not (1.27, 1.32).
@@ -65,7 +65,7 @@ pub struct ShardState {
 
 /// A shard as the server lists it. Servers before 1.40 do not report its nodes.
 #[derive(Deserialize)]
-struct Listed {
+struct ListedShard {
     name: String,
     #[serde(default)]
     status: Option<String>,
@@ -73,8 +73,8 @@ struct Listed {
     per_node_status: Option<BTreeMap<String, String>>,
 }
 
-impl From<Listed> for ShardState {
-    fn from(listed: Listed) -> Self {
+impl From<ListedShard> for ShardState {
+    fn from(listed: ListedShard) -> Self {
         let nodes = listed.per_node_status.unwrap_or_default();
         let all = nodes.values().chain(&listed.status);
         let told: Vec<&String> = all
@@ -164,7 +164,7 @@ impl Client {
         let listed = if self.is_cheaper_one_by_one(name, tenants.len()) {
             let path = |tenant: &Tenant| format!("schema/{name}/shards?tenant={tenant}");
             let lists = for_each_tenant(tenants.iter().map(|it| self.list_shards(path(it)))).await;
-            let lists: Vec<Vec<Listed>> = lists.into_iter().collect::<Result<_>>()?;
+            let lists: Vec<Vec<ListedShard>> = lists.into_iter().collect::<Result<_>>()?;
             lists.into_iter().flatten().collect()
         } else {
             self.listed_shards(name).await?
@@ -192,7 +192,7 @@ impl Client {
     /// A node asks the others for the shard of each inactive tenant, and gives up after 7 seconds for each of them (1.40).
     /// So if the list is late, only the active tenants are asked for, one by one.
     /// With 1.39 the list then fails, and those requests wait for it.
-    async fn listed_shards(&self, name: &CollectionName) -> Result<Vec<Listed>> {
+    async fn listed_shards(&self, name: &CollectionName) -> Result<Vec<ListedShard>> {
         let of_tenants = || {
             Box::pin(async move {
                 let listed = self.shards_of_tenants(name).await.ok()??;
@@ -207,7 +207,7 @@ impl Client {
         }
         let began = Instant::now();
         let if_late = async {
-            tokio::time::sleep(LATE).await;
+            tokio::time::sleep(SLOW_LISTING_THRESHOLD).await;
             of_tenants().await
         };
         let all = tokio::select! {
@@ -216,13 +216,15 @@ impl Client {
             Some(listed) = if_late => Ok(listed),
         };
         match all {
-            Err(error) if began.elapsed() >= LATE => of_tenants().await.ok_or(error),
+            Err(error) if began.elapsed() >= SLOW_LISTING_THRESHOLD => {
+                of_tenants().await.ok_or(error)
+            }
             all => all,
         }
     }
 
     /// `None` if all tenants are active.
-    async fn shards_of_tenants(&self, name: &CollectionName) -> Result<Option<Vec<Listed>>> {
+    async fn shards_of_tenants(&self, name: &CollectionName) -> Result<Option<Vec<ListedShard>>> {
         let tenants = self.tenants(name).await?.into_iter();
         let (active, inactive): (Vec<_>, Vec<_>) =
             tenants.partition(|tenant| tenant.status == TenantStatus::Hot);
@@ -232,7 +234,7 @@ impl Client {
         let path = |tenant: TenantState| format!("schema/{name}/shards?tenant={}", tenant.name);
         let lists = stream::iter(active).map(|tenant| self.list_shards(path(tenant)));
         let mut listed = lists.buffer_unordered(AT_ONCE).try_concat().await?;
-        listed.extend(inactive.into_iter().map(|tenant| Listed {
+        listed.extend(inactive.into_iter().map(|tenant| ListedShard {
             name: tenant.name,
             status: None,
             per_node_status: None,
@@ -240,7 +242,7 @@ impl Client {
         Ok(Some(listed))
     }
 
-    async fn list_shards(&self, path: String) -> Result<Vec<Listed>> {
+    async fn list_shards(&self, path: String) -> Result<Vec<ListedShard>> {
         self.parse("list shards", &self.get(&path).await?)
     }
 
@@ -303,7 +305,7 @@ mod tests {
                 ShardStatus::ReadOnly,
             ),
         ] {
-            let shard: Listed = serde_json::from_str(listed).unwrap();
+            let shard: ListedShard = serde_json::from_str(listed).unwrap();
             assert_eq!(ShardState::from(shard).status, expected, "{listed}");
         }
     }

@@ -26,7 +26,7 @@ use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::search_page::{Parts, SearchPage};
 
 /// The number of objects that are compared.
-const SAMPLE_SIZE: u32 = 16;
+const OBJECTS_TO_COMPARE: u32 = 16;
 
 /// Cursors that divide all ids evenly, from the start on.
 fn spread_cursors() -> Vec<Option<ObjectId>> {
@@ -239,7 +239,7 @@ impl Client {
         &self,
         grpc: &Grpc,
         request: &PageRequest<'_>,
-        is_alike: fn(&[Timed], &[Timed]) -> bool,
+        is_alike: fn(&[KeyWithTimes], &[KeyWithTimes]) -> bool,
     ) -> Result<Option<Shown>> {
         const TRIES: u32 = 3;
         let mut request = PageRequest { ..*request };
@@ -355,30 +355,30 @@ impl Client {
     }
 }
 
-type Timed = (Key, Times);
+type KeyWithTimes = (Key, Times);
 
 fn first_page_request<'a>(collection: &'a CollectionName, tenant: &'a Tenant) -> PageRequest<'a> {
     PageRequest {
         collection,
         tenant,
         after: None,
-        limit: SAMPLE_SIZE,
+        limit: OBJECTS_TO_COMPARE,
     }
 }
 
-fn times_from_rest_page(page: &ListedPage) -> Vec<Timed> {
+fn times_from_rest_page(page: &ListedPage) -> Vec<KeyWithTimes> {
     let keys = page.keys().cloned().enumerate();
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }
 
-fn times_from_grpc_page(page: &SearchPage) -> Vec<Timed> {
+fn times_from_grpc_page(page: &SearchPage) -> Vec<KeyWithTimes> {
     let keys = page.keys().cloned().enumerate();
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }
 
 /// True if most of the objects that both pages contain have the same times, or if both pages are empty. An object in
 /// only one page proves nothing, because it may have been written, deleted or expired in between.
-fn may_be_one_server(listed: &[Timed], found: &[Timed]) -> bool {
+fn may_be_one_server(listed: &[KeyWithTimes], found: &[KeyWithTimes]) -> bool {
     let (mut same, mut other) = (0, 0);
     for (key, times) in found {
         match listed.iter().find(|(listed, _)| listed == key) {
@@ -392,14 +392,14 @@ fn may_be_one_server(listed: &[Timed], found: &[Timed]) -> bool {
 
 /// True if both pages have the same objects with the same times, as far as both pages reach. A page that is not full
 /// reaches to the end.
-fn is_one_server(listed: &[Timed], found: &[Timed]) -> bool {
-    let is_full = |page: &&[Timed]| page.len() >= SAMPLE_SIZE as usize;
+fn is_one_server(listed: &[KeyWithTimes], found: &[KeyWithTimes]) -> bool {
+    let is_full = |page: &&[KeyWithTimes]| page.len() >= OBJECTS_TO_COMPARE as usize;
     let full = [listed, found].into_iter().filter(is_full);
     let end = full
         .filter_map(|page| page.last())
         .map(|(key, _)| key)
         .min();
-    let within = |object: &&Timed| end.is_none_or(|end| object.0 <= *end);
+    let within = |object: &&KeyWithTimes| end.is_none_or(|end| object.0 <= *end);
     let (listed, found) = (listed.iter().filter(within), found.iter().filter(within));
     listed.eq(found)
 }
@@ -408,7 +408,7 @@ fn is_one_server(listed: &[Timed], found: &[Timed]) -> bool {
 mod tests {
     use super::*;
 
-    fn objects(list: &[(u128, i64, i64)]) -> Vec<Timed> {
+    fn objects(list: &[(u128, i64, i64)]) -> Vec<KeyWithTimes> {
         let timed = |&(id, created, updated): &(u128, i64, i64)| {
             let key = Key::of(ObjectId::from_u128(id));
             (key, Times { created, updated })

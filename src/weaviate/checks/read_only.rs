@@ -10,7 +10,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::text::is_read_only;
 
 /// The maximum number of shards that a message names.
-const NAMED: usize = 3;
+const MAX_SHARDS_IN_MESSAGE: usize = 3;
 
 impl Client {
     /// Returns the outcome of a write. If it failed because of a read-only shard, the error names the shard and what
@@ -42,10 +42,10 @@ impl Client {
         };
         let named: Vec<String> = found
             .iter()
-            .take(NAMED)
+            .take(MAX_SHARDS_IN_MESSAGE)
             .map(|shard| format!("`{shard}`"))
             .collect();
-        let more = match found.len().saturating_sub(NAMED) {
+        let more = match found.len().saturating_sub(MAX_SHARDS_IN_MESSAGE) {
             0 => String::new(),
             more => format!(" and {more} more"),
         };

@@ -16,7 +16,7 @@ use crate::weaviate::read::source::CollectionSource;
 pub struct IdSource {
     objects: CollectionSource,
     /// The keys of each lane that were listed but not returned yet.
-    listed: Mutex<HashMap<LaneId, Listed>>,
+    listed: Mutex<HashMap<LaneId, ListedKeys>>,
     /// Keys that are never returned.
     held_back: BTreeSet<Key>,
     /// Objects that were updated later are skipped. Unix milliseconds on the server's clock.
@@ -24,7 +24,7 @@ pub struct IdSource {
 }
 
 /// Keys in order, and whether the listing reached the end of the lane.
-struct Listed {
+struct ListedKeys {
     after: Cursor,
     keys: VecDeque<Key>,
     end: Cursor,
@@ -75,7 +75,7 @@ impl IdSource {
         Ok(keys)
     }
 
-    fn listed(&self) -> MutexGuard<'_, HashMap<LaneId, Listed>> {
+    fn listed(&self) -> MutexGuard<'_, HashMap<LaneId, ListedKeys>> {
         self.listed.lock()
     }
 
@@ -93,7 +93,7 @@ impl IdSource {
     }
 }
 
-impl Listed {
+impl ListedKeys {
     /// Returns the first keys that belong to the lane, which may have been split since the listing, and the remaining
     /// keys.
     fn take(mut self, lane: &Lane, objects: usize) -> (Page, Option<Self>) {
@@ -152,7 +152,7 @@ impl Source for IdSource {
         let page = self.objects.fetch(lane, cursor, budget).await?;
         // If whole objects are read, the size of this page determines the size of the next one.
         let bytes = at_once.is_none().then_some(page.bytes);
-        let listed = Listed {
+        let listed = ListedKeys {
             after: cursor.clone(),
             keys: self.returned_keys(&page)?,
             end: page.end,

@@ -21,7 +21,7 @@ use crate::weaviate::http::tls::TlsProblem;
 use crate::weaviate::http::transfer::{Lost, Transfer};
 
 /// The bytes before each message: a compression flag and the length.
-const PREFIX: usize = 5;
+const MESSAGE_PREFIX_BYTES: usize = 5;
 
 /// The memory for a reply that announces more than this grows while the data arrives.
 const TAKEN_AT_ONCE: usize = 16 << 20;
@@ -122,7 +122,7 @@ impl Call {
 }
 
 fn framed(message: Bytes, is_packed: bool) -> [Bytes; 2] {
-    let mut prefix = BytesMut::with_capacity(PREFIX);
+    let mut prefix = BytesMut::with_capacity(MESSAGE_PREFIX_BYTES);
     prefix.put_u8(is_packed.into());
     prefix.put_u32(message.len() as u32);
     [prefix.freeze(), message]
@@ -221,7 +221,7 @@ impl<'a> Reply<'a> {
         Reply {
             limit,
             buffers,
-            prefix: Vec::with_capacity(PREFIX),
+            prefix: Vec::with_capacity(MESSAGE_PREFIX_BYTES),
             may_be_packed: false,
             message: None,
         }
@@ -229,7 +229,8 @@ impl<'a> Reply<'a> {
 
     fn add(&mut self, mut data: &[u8]) -> Result<(), Status> {
         if self.message.is_none() {
-            let (prefix, rest) = data.split_at(data.len().min(PREFIX - self.prefix.len()));
+            let (prefix, rest) =
+                data.split_at(data.len().min(MESSAGE_PREFIX_BYTES - self.prefix.len()));
             self.prefix.extend_from_slice(prefix);
             data = rest;
             if let [flag, a, b, c, d] = self.prefix[..] {

@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 
 /// How long an abandoned request runs on. A server that hangs must not keep a stopped command from ending.
-const PATIENCE: Duration = Duration::from_secs(5);
+const ABANDONED_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The abandoned requests of one command to one server.
 #[derive(Default)]
@@ -74,7 +74,8 @@ impl<F: Future + Send + Unpin + 'static> Drop for Tracked<F> {
             && self.abandoned.are_kept.load(Ordering::Acquire)
             && let Ok(runtime) = Handle::try_current()
         {
-            let run_on = async move { drop(tokio::time::timeout(PATIENCE, request).await) };
+            let run_on =
+                async move { drop(tokio::time::timeout(ABANDONED_REQUEST_TIMEOUT, request).await) };
             self.abandoned.tasks.spawn_on(run_on, &runtime);
         }
     }

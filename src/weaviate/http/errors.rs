@@ -14,7 +14,7 @@ use crate::weaviate::http::tls::TlsProblem;
 use crate::weaviate::http::transfer::Lost;
 use crate::weaviate::http::web_page::describe as describe_page;
 
-const LOST: &str = "lost the connection to";
+const LOST_CONNECTION_PREFIX: &str = "lost the connection to";
 const TIMED_OUT: Reaction = Reaction::TimedOut { after: None };
 
 impl Client {
@@ -157,9 +157,11 @@ impl Client {
 
     pub(super) fn lost_reply_error(&self, why: Lost) -> Error {
         match why {
-            Lost::Silent => self.unreachable(LOST, "timed out").with_reaction(TIMED_OUT),
+            Lost::Silent => self
+                .unreachable(LOST_CONNECTION_PREFIX, "timed out")
+                .with_reaction(TIMED_OUT),
             Lost::Cut(cause) => self
-                .unreachable(LOST, &innermost_cause(&cause))
+                .unreachable(LOST_CONNECTION_PREFIX, &innermost_cause(&cause))
                 .with_reaction(TIMED_OUT),
             Lost::Failed(cause) => self.no_reply(cause),
         }
@@ -198,7 +200,7 @@ impl Client {
         let what = if cause.is_connect() {
             "cannot reach Weaviate at"
         } else {
-            LOST
+            LOST_CONNECTION_PREFIX
         };
         match (cause.is_timeout(), cause.is_connect()) {
             (true, true) => self.unreachable(what, "timed out"),

@@ -10,7 +10,7 @@ use crate::weaviate::http::connection::Connection;
 use crate::weaviate::http::secret::usable_key;
 
 /// How long a key that has worked may be refused before that is final.
-const GRACE: Duration = Duration::from_mins(2);
+const REFUSED_KEY_GRACE_PERIOD: Duration = Duration::from_mins(2);
 /// How long a source may take for a key.
 const LONGEST_RENEWAL: Duration = Duration::from_mins(1);
 
@@ -120,7 +120,7 @@ impl RenewableKey {
     pub fn has_just_expired(&self) -> bool {
         self.expired
             .lock()
-            .is_some_and(|time| time.elapsed() < GRACE)
+            .is_some_and(|time| time.elapsed() < REFUSED_KEY_GRACE_PERIOD)
     }
 
     /// Records a refusal. True if a new key is worth waiting for.
@@ -130,6 +130,6 @@ impl RenewableKey {
             *acceptance = KeyAcceptance::RefusedSince(Instant::now());
         }
         self.source.is_some()
-            && matches!(*acceptance, KeyAcceptance::RefusedSince(time) if time.elapsed() < GRACE)
+            && matches!(*acceptance, KeyAcceptance::RefusedSince(time) if time.elapsed() < REFUSED_KEY_GRACE_PERIOD)
     }
 }

@@ -16,12 +16,12 @@ const FIRST_GAP: Duration = Duration::from_millis(10);
 const SHORTEST_GAP: Duration = Duration::from_millis(1);
 const LONGEST_GAP: Duration = Duration::from_secs(2);
 /// Each answer shortens the gap by this fraction.
-const EASING: u32 = 32;
+const GAP_DECAY_DIVISOR: u32 = 32;
 /// The number of answers after which one more request is sent at once. It doubles each time that proves too much.
 const FEWEST_ANSWERS: u32 = 8;
 const MOST_ANSWERS: u32 = 256;
 /// From this number of requests at once on, there is no limit.
-const WIDEST: usize = 64;
+const UNTHROTTLED_CONCURRENCY: usize = 64;
 /// A request that hangs keeps the others waiting for no longer than this.
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
 
@@ -141,7 +141,7 @@ impl ThrottleState {
 
     fn speed_up(&mut self) {
         self.is_answered = true;
-        self.gap -= self.gap / EASING;
+        self.gap -= self.gap / GAP_DECAY_DIVISOR;
         if self.gap < SHORTEST_GAP {
             self.gap = Duration::ZERO;
         }
@@ -154,7 +154,7 @@ impl ThrottleState {
                 self.answers_to_widen = FEWEST_ANSWERS.max(self.answers_to_widen / 2);
             }
             (self.answers, self.is_widened) = (0, true);
-            self.max_in_flight = Some(max_in_flight + 1).filter(|it| *it < WIDEST);
+            self.max_in_flight = Some(max_in_flight + 1).filter(|it| *it < UNTHROTTLED_CONCURRENCY);
         }
     }
 }
@@ -199,7 +199,7 @@ mod tests {
             state.slow_down();
         }
         assert_eq!((state.max_in_flight, state.gap), (Some(1), FIRST_GAP));
-        (0..WIDEST as u32 * FEWEST_ANSWERS).for_each(|_| state.speed_up());
+        (0..UNTHROTTLED_CONCURRENCY as u32 * FEWEST_ANSWERS).for_each(|_| state.speed_up());
         assert_eq!((state.max_in_flight, state.gap), (None, Duration::ZERO));
     }
 

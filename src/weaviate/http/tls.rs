@@ -53,7 +53,7 @@ const TLS_PROBLEMS: [TlsProblem; 7] = [
     },
 ];
 
-const OTHER: TlsProblem = TlsProblem {
+const OTHER_TLS_PROBLEM: TlsProblem = TlsProblem {
     words: "its certificate is not accepted",
     hint: "check the address, --ca-cert and the certificate of the server",
     signs: &["certificate"],
@@ -65,7 +65,11 @@ impl TlsProblem {
         let is_it = |trouble: &&TlsProblem| {
             why.contains(trouble.words) || trouble.signs.iter().any(|sign| why.contains(sign))
         };
-        TLS_PROBLEMS.iter().chain([&OTHER]).find(is_it).copied()
+        TLS_PROBLEMS
+            .iter()
+            .chain([&OTHER_TLS_PROBLEM])
+            .find(is_it)
+            .copied()
     }
 
     /// The description of the problem, with the text of rustls if it says more.

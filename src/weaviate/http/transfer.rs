@@ -22,10 +22,10 @@ use crate::weaviate::http::tls::TlsProblem;
 
 /// A body is sent in pieces of this size. If it is a single one, the HTTP client can repeat the request on a connection
 /// that was being closed.
-const PIECE: usize = 64 << 10;
+const UPLOAD_CHUNK_BYTES: usize = 64 << 10;
 
 /// If a connection breaks under a smaller transfer, its size is not the cause.
-const LARGE: usize = 32 << 10;
+const LARGE_TRANSFER_BYTES: usize = 32 << 10;
 
 /// Why a reply is missing or incomplete.
 pub(in crate::weaviate) enum Lost {
@@ -66,7 +66,7 @@ impl Transfer {
         self.bytes = length;
         let request = match parts {
             [] => request,
-            _ if length <= PIECE => request.body(parts.concat()),
+            _ if length <= UPLOAD_CHUNK_BYTES => request.body(parts.concat()),
             _ => request.body(Body::wrap(Upload {
                 parts: parts.iter().cloned().collect(),
                 moved: moved.clone(),
@@ -101,7 +101,7 @@ impl Transfer {
         let is_refused = cause.is_connect()
             || cause.is_builder()
             || TlsProblem::of(&innermost_cause(&cause)).is_some();
-        if self.bytes >= LARGE && !is_refused {
+        if self.bytes >= LARGE_TRANSFER_BYTES && !is_refused {
             Lost::Cut(cause)
         } else {
             Lost::Failed(cause)
@@ -125,7 +125,9 @@ impl http_body::Body for Upload {
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         *self.moved.lock() = Instant::now();
         let piece = match self.parts.front_mut() {
-            Some(part) if part.len() > PIECE => Some(part.split_to(PIECE)),
+            Some(part) if part.len() > UPLOAD_CHUNK_BYTES => {
+                Some(part.split_to(UPLOAD_CHUNK_BYTES))
+            }
             _ => self.parts.pop_front(),
         };
         Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))

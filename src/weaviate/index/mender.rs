@@ -31,7 +31,7 @@ use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points, Repl
 use crate::weaviate::read::list_page::ListedPage;
 
 /// How often an object is requested without a pause.
-const READS: usize = 4;
+const READS_WITHOUT_PAUSE: usize = 4;
 /// After this many rounds in which every object fails, the caller decides when to try again.
 const IDLE_ROUNDS: usize = 3;
 
@@ -366,7 +366,7 @@ impl Mender {
                 None => client.newest_object(request).await,
             };
             match read {
-                Err(error) if error.is_transient() && reads < READS => {}
+                Err(error) if error.is_transient() && reads < READS_WITHOUT_PAUSE => {}
                 read => break read?,
             }
         };

@@ -15,7 +15,7 @@ use crate::weaviate::read::search_page::{Parts, SearchPage, add_ids};
 use crate::weaviate::wire::protobuf::Add;
 
 /// The radius of a search by coordinates, in metres.
-const RADIUS: f32 = 1.0;
+const GEO_SEARCH_RADIUS_METRES: f32 = 1.0;
 
 /// A search in one tenant.
 #[derive(Clone, Copy)]
@@ -61,7 +61,9 @@ impl Query<'_> {
             message.add_message(40, |filter| {
                 filter.add_number(1, WITHIN_GEO_RANGE);
                 filter.add_message(13, |range| {
-                    for (field, number) in (1..).zip(self.near.numbers.iter().chain(&[RADIUS])) {
+                    for (field, number) in
+                        (1..).zip(self.near.numbers.iter().chain(&[GEO_SEARCH_RADIUS_METRES]))
+                    {
                         range.tag(field, FIXED_32);
                         range.extend(number.to_le_bytes());
                     }
@@ -106,7 +108,7 @@ impl Query<'_> {
                 json!(at.longitude)
             );
             arguments.push(format!(
-                "where:{{path:{path},operator:WithinGeoRange,valueGeoRange:{{geoCoordinates:{{{at}}},distance:{{max:{RADIUS:.1}}}}}}}"
+                "where:{{path:{path},operator:WithinGeoRange,valueGeoRange:{{geoCoordinates:{{{at}}},distance:{{max:{GEO_SEARCH_RADIUS_METRES:.1}}}}}}}"
             ));
         } else if !self.among.is_empty() {
             let ids = json!(self.among);

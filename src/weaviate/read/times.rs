@@ -13,7 +13,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::read::search_page::Parts;
 
 /// The server loads the whole objects of a page, and their size is not known here.
-const PAGE: u32 = 960;
+const OBJECTS_PER_PAGE: u32 = 960;
 /// The size of all pages that are requested at the same time, as far as the size of the objects is known.
 const PAGES_BYTES: usize = 16 << 20;
 
@@ -63,7 +63,7 @@ impl Client {
             return Vec::new();
         }
         let bytes = PAGES_BYTES / tenants.len().min(TENANTS_AT_ONCE);
-        let limit = (bytes / self.usual_object().max(1)).clamp(1, PAGE as usize) as u32;
+        let limit = (bytes / self.usual_object().max(1)).clamp(1, OBJECTS_PER_PAGE as usize) as u32;
         let listings =
             (tenants.iter()).map(|it| self.newest_update(name, it, i64::MAX, limit, excuse));
         let (offset, newest) = tokio::join!(self.clock_offset(), for_each_tenant(listings));

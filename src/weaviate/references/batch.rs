@@ -9,7 +9,7 @@ use crate::weaviate::references::links::Links;
 use crate::weaviate::write::lookout::Lookout;
 
 /// The maximum number of attempts to write the references of an object that differ when they are read back.
-const WRITES: u32 = 3;
+const MAX_WRITE_ATTEMPTS: u32 = 3;
 
 /// The state of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl Object {
     pub fn differs(&mut self) {
         self.differences += 1;
         self.state = ReferenceWriteState::Replacing(0);
-        if self.differences >= WRITES {
+        if self.differences >= MAX_WRITE_ATTEMPTS {
             self.give_up("its references differ from the written ones");
         }
     }

@@ -12,16 +12,19 @@ use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::replicas::Shard;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::replicas::options::Consistency;
-use crate::weaviate::replicas::state::{Evidence, Replicated, Replication};
+use crate::weaviate::replicas::state::{Evidence, ReplicatedCollection, ReplicationSettings};
 
 impl Client {
     /// The replication settings of a collection whose definition this client has read; `None` if it has one replica.
-    pub(crate) fn replication(&self, name: &CollectionName) -> Option<Replication> {
+    pub(crate) fn replication(&self, name: &CollectionName) -> Option<ReplicationSettings> {
         self.replicated.get(name).map(|it| it.settings())
     }
 
     /// The collection, if its pages are checked against other replicas.
-    pub(in crate::weaviate) fn checked(&self, name: &CollectionName) -> Option<Arc<Replicated>> {
+    pub(in crate::weaviate) fn checked(
+        &self,
+        name: &CollectionName,
+    ) -> Option<Arc<ReplicatedCollection>> {
         let is_wanted = self.replicas().consistency != Consistency::One;
         self.replicated.get(name).filter(|_| is_wanted)
     }
@@ -196,7 +199,7 @@ impl Client {
     /// The names of the nodes that may hold a replica in this tenant; empty if the key may not read them.
     pub(in crate::weaviate) async fn node_names(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         tenant: &Tenant,
     ) -> Result<Vec<String>> {
         let known = collection.nodes.lock().clone();
@@ -221,7 +224,7 @@ impl Client {
     /// does not: it means all nodes that are up. False if the server does not tell this key.
     pub(in crate::weaviate) async fn check_all_up(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         tenant: &Tenant,
     ) -> Result<bool> {
         let (name, factor) = (&collection.name, collection.settings().factor);

@@ -15,7 +15,7 @@ use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::replicas::options::{Consistency, Level};
-use crate::weaviate::replicas::state::Replicated;
+use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The server's text for a read on which the replicas disagree and that it could not repair.
 const NOT_REPAIRED: &str = "read repair error";
@@ -125,7 +125,7 @@ impl Client {
     /// The true version of an object. Where the server may, it repairs the replicas of this level.
     pub(in crate::weaviate) async fn read_true_version(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         request: ObjectRequest<'_>,
         level: Level,
     ) -> Result<Option<Bytes>> {
@@ -185,7 +185,7 @@ impl Client {
     /// Asks each replica for its own version, which repairs nothing. `None` if the nodes are not known.
     pub(in crate::weaviate) async fn poll(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         request: ObjectRequest<'_>,
     ) -> Result<Option<Poll>> {
         let (factor, tenant) = (collection.settings().factor, &request.key.tenant);

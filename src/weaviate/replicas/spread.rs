@@ -17,7 +17,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::text::is_read_only;
 use crate::weaviate::replicas::object::{Poll, is_undecided};
 use crate::weaviate::replicas::options::Level;
-use crate::weaviate::replicas::state::Replicated;
+use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The maximum number of ids in one request.
 const MAX_IDS: usize = 1_000;
@@ -117,7 +117,7 @@ impl Client {
     /// Those of these objects of one tenant that a listing does not show as equal on all replicas.
     async fn not_agreed<'k>(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         keys: &'k [Key],
     ) -> Result<Vec<&'k Key>> {
         let request = PageRequest {
@@ -156,7 +156,7 @@ impl Client {
     /// Makes the replicas of one object equal. Returns its key if it was written again.
     async fn align_object_replicas(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         key: &Key,
         effect: Effect,
     ) -> Result<Option<Key>> {
@@ -197,7 +197,7 @@ impl Client {
     }
 
     /// The versions of all replicas that must answer; `None` if the nodes are not known or none can read the object.
-    async fn poll_all(&self, collection: &Replicated, key: &Key) -> Result<Option<Poll>> {
+    async fn poll_all(&self, collection: &ReplicatedCollection, key: &Key) -> Result<Option<Poll>> {
         let request = ObjectRequest::whole(&collection.name, key);
         let Some(poll) = self.poll(collection, request).await? else {
             self.note_unknown_nodes(&collection.name);

@@ -20,7 +20,7 @@ use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::search_page::{Parts, SearchPage, with_ids};
 use crate::weaviate::replicas::options::Level;
-use crate::weaviate::replicas::state::Replicated;
+use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The update time of each listed object; `None` if the replicas disagree.
 pub(in crate::weaviate) type Stamps = BTreeMap<ObjectId, Option<i64>>;
@@ -33,20 +33,20 @@ impl Client {
 
     /// True if the repairs of a listing above level ONE do no harm.
     pub(in crate::weaviate) fn may_list_above_one(&self, collection: &CollectionName) -> bool {
-        let deletes = |it: Arc<Replicated>| it.settings().deletes_on_conflict;
+        let deletes = |it: Arc<ReplicatedCollection>| it.settings().deletes_on_conflict;
         Capability::WholeRepairs.is_in(self.version())
             && !self.replicated.get(collection).is_some_and(deletes)
     }
 
     /// The collections whose replicas must be compared object by object, each with the reason. Returns each only once.
     pub(crate) fn take_slow_comparisons(&self) -> Vec<(CollectionName, &'static str)> {
-        let is_news = |it: &Arc<Replicated>| {
+        let is_news = |it: &Arc<ReplicatedCollection>| {
             self.checks_replicas(&it.name)
                 && !self.lists_each_node()
                 && !self.may_list_above_one(&it.name)
                 && !it.is_cost_reported.swap(true, Ordering::Relaxed)
         };
-        let with_reason = |it: Arc<Replicated>| {
+        let with_reason = |it: Arc<ReplicatedCollection>| {
             let why = if it.settings().deletes_on_conflict {
                 "with `DeleteOnConflict`"
             } else {

@@ -17,7 +17,7 @@ const MAX_DISPUTED: usize = 10_000;
 
 /// The replication settings of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Replication {
+pub(crate) struct ReplicationSettings {
     /// Every shard has at least this many replicas.
     pub factor: usize,
     /// No shard has more.
@@ -29,10 +29,10 @@ pub(crate) struct Replication {
     pub repairs_in_background: bool,
 }
 
-impl Replication {
+impl ReplicationSettings {
     fn of(definition: &Definition) -> Result<Self> {
         let settings = &definition.value()?["replicationConfig"];
-        Ok(Replication {
+        Ok(ReplicationSettings {
             factor: definition.replicas()?,
             most: definition.replicas()?,
             deletes_on_conflict: settings["deletionStrategy"] == "DeleteOnConflict",
@@ -86,9 +86,9 @@ impl Evidence {
 }
 
 /// A collection with more than one replica.
-pub(in crate::weaviate) struct Replicated {
+pub(in crate::weaviate) struct ReplicatedCollection {
     pub name: CollectionName,
-    pub settings: Mutex<Replication>,
+    pub settings: Mutex<ReplicationSettings>,
     pub evidence: Mutex<Evidence>,
     pub block: Mutex<Block>,
     /// The names of the nodes that may hold a replica; empty until they are needed.
@@ -109,8 +109,8 @@ pub(in crate::weaviate) struct Block {
     pub disputed: BTreeSet<Key>,
 }
 
-impl Replicated {
-    pub fn settings(&self) -> Replication {
+impl ReplicatedCollection {
+    pub fn settings(&self) -> ReplicationSettings {
         *self.settings.lock()
     }
 
@@ -147,17 +147,17 @@ pub(in crate::weaviate) type ReplicaCounts = BTreeMap<String, usize>;
 /// The replicated collections whose definitions a client has seen. Clones share them.
 #[derive(Clone, Default)]
 pub(in crate::weaviate) struct ReplicatedCollections {
-    all: Arc<Mutex<BTreeMap<CollectionName, Arc<Replicated>>>>,
+    all: Arc<Mutex<BTreeMap<CollectionName, Arc<ReplicatedCollection>>>>,
     /// The shards with more replicas than the factor, for each collection that was examined.
     added: Arc<Mutex<BTreeMap<CollectionName, ReplicaCounts>>>,
 }
 
 impl ReplicatedCollections {
-    pub fn get(&self, name: &CollectionName) -> Option<Arc<Replicated>> {
+    pub fn get(&self, name: &CollectionName) -> Option<Arc<ReplicatedCollection>> {
         self.all.lock().get(name).cloned()
     }
 
-    pub fn all(&self) -> Vec<Arc<Replicated>> {
+    pub fn all(&self) -> Vec<Arc<ReplicatedCollection>> {
         self.all.lock().values().cloned().collect()
     }
 
@@ -201,7 +201,7 @@ impl ReplicatedCollections {
 
     /// Takes the settings from a definition that the server has returned.
     pub fn learn(&self, definition: &Definition) -> Result<()> {
-        let (name, mut settings) = (definition.name()?, Replication::of(definition)?);
+        let (name, mut settings) = (definition.name()?, ReplicationSettings::of(definition)?);
         if let Some(added) = self.added.lock().get(&name) {
             settings.most = added.values().copied().fold(settings.most, usize::max);
         }
@@ -210,7 +210,7 @@ impl ReplicatedCollections {
             all.remove(&name);
             return Ok(());
         }
-        let new = || Replicated {
+        let new = || ReplicatedCollection {
             name: name.clone(),
             settings: Mutex::new(settings),
             evidence: Mutex::default(),

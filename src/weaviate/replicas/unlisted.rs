@@ -16,7 +16,7 @@ use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
-use crate::weaviate::replicas::state::{Replicated, ids_within};
+use crate::weaviate::replicas::state::{ReplicatedCollection, ids_within};
 
 /// The maximum number of ids that are searched during one block. Each takes about a hundred requests.
 const MAX_UNLISTED: usize = 256;
@@ -46,7 +46,7 @@ impl Client {
     /// tell, or if they are too many.
     pub(in crate::weaviate) async fn unlisted(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         tenant: &Tenant,
         range: &RangeInclusive<ObjectId>,
         listed: Vec<ObjectId>,
@@ -89,7 +89,7 @@ impl Client {
 
 struct Search<'a> {
     client: &'a Client,
-    collection: &'a Replicated,
+    collection: &'a ReplicatedCollection,
     tenant: &'a Tenant,
     /// Sorted.
     known: Vec<u128>,

@@ -47,7 +47,7 @@ struct StoredError {
 /// Texts for failures that are caused by the state of the server and not by the object, so the batch is retried. Up
 /// to 1.39, a read-only shard reports only its first object as failed, although it stores none. The last five texts
 /// concern a node that cannot be reached or has just restarted.
-const PASSING: [&str; 12] = [
+const TRANSIENT_ERROR_TEXTS: [&str; 12] = [
     "too many open files",
     "store is read-only",
     "cannot reach enough replicas",
@@ -141,11 +141,11 @@ pub(in crate::weaviate) fn error_if_postponed(outcomes: &[Outcome]) -> Option<Er
 }
 
 /// The text for a panic in a module. Then the whole batch has failed, and not only the objects that are named.
-const COLLATERAL: &str = "panic occurred";
+const MODULE_PANIC_TEXT: &str = "panic occurred";
 
 /// Why the whole batch failed although the reply lists single objects. One of them may be the cause.
 pub(in crate::weaviate) fn common_failure(outcomes: &[Outcome]) -> Option<&str> {
-    let is_collateral = |outcome: &Outcome| matches!(outcome, Outcome::Rejected(reason) if reason.contains(COLLATERAL));
+    let is_collateral = |outcome: &Outcome| matches!(outcome, Outcome::Rejected(reason) if reason.contains(MODULE_PANIC_TEXT));
     match outcomes {
         [Outcome::Rejected(reason), _, ..] if outcomes.iter().all(is_collateral) => Some(reason),
         _ => None,
@@ -209,7 +209,10 @@ pub(in crate::weaviate) fn outcome_from_rest_result(result: &StoredResult) -> Re
 
 /// True if the state of the server has caused a failure, and not the object.
 pub(in crate::weaviate) fn is_temporary(reason: &str) -> bool {
-    PASSING.iter().any(|passing| reason.contains(passing)) || Sign::of(reason).is_some()
+    TRANSIENT_ERROR_TEXTS
+        .iter()
+        .any(|passing| reason.contains(passing))
+        || Sign::of(reason).is_some()
 }
 
 /// A rejection, or a transient error if the reason may disappear.

@@ -39,11 +39,11 @@ const OF_DEFINITION: [(&str, &str); 7] = [
         "does not have configuration for vector",
         "declare the vector with --schema-patch, or leave the vectors out with --skip-vectors",
     ),
-    ("mismatched data type", TYPES),
-    (" property '", TYPES),
+    ("mismatched data type", TYPE_MISMATCH_HINT),
+    (" property '", TYPE_MISMATCH_HINT),
 ];
 
-const TYPES: &str = "give the property the type of its values with --schema-patch, or restore into a new collection with --name <NEW>";
+const TYPE_MISMATCH_HINT: &str = "give the property the type of its values with --schema-patch, or restore into a new collection with --name <NEW>";
 
 /// The server's text for a vector of another length than the first one of its index, with the hint.
 const OF_DIMENSIONS: (&str, &str) = (

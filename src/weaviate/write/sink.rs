@@ -44,7 +44,7 @@ use repeat::Repeats;
 pub use batch::Batch;
 
 /// An object is rejected after it has failed this many times while the server accepted another one.
-const TRIALS: u32 = 6;
+const FAILURES_BEFORE_REJECTION: u32 = 6;
 /// No proxy limits requests to fewer bytes, so the refusal of a smaller one has another cause.
 const LOWEST_SIZE_LIMIT: usize = 4 << 10;
 
@@ -259,7 +259,11 @@ impl CollectionSink {
     /// requests fail at random. Returns `failure` as an error if the server does not accept the other object either.
     async fn is_to_blame(&self, batch: &mut Batch, index: usize, failure: Error) -> Result<bool> {
         let has_witness = batch.settled.contains(&Some(Outcome::Accepted));
-        for _ in 0..if has_witness { TRIALS } else { 1 } {
+        for _ in 0..if has_witness {
+            FAILURES_BEFORE_REJECTION
+        } else {
+            1
+        } {
             if !self.is_server_working(batch).await {
                 return Err(failure);
             }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use crate::archive::layout::Taken;
+use crate::archive::layout::UnitPage;
 use crate::error::Result;
 use crate::model::{Key, Times};
 use crate::pipe::{Budget, Mask, Masked, Vector, Visit, Walk, with_begin};
@@ -15,7 +15,7 @@ pub(super) struct Interleaved {
     keys: Vec<Key>,
     bytes: usize,
     /// The page of the base, and which of its objects are shown.
-    base: Option<(Arc<Taken>, Vec<bool>)>,
+    base: Option<(Arc<UnitPage>, Vec<bool>)>,
     inserted: Vec<Object>,
 }
 
@@ -30,7 +30,7 @@ impl Interleaved {
     }
 
     /// Adds an object of the base. All of them must be of the same page.
-    pub fn show(&mut self, page: &Arc<Taken>, at: usize) {
+    pub fn show(&mut self, page: &Arc<UnitPage>, at: usize) {
         let hidden = || (page.clone(), vec![false; page.keys.len()]);
         self.base.get_or_insert_with(hidden).1[at] = true;
         self.keys.push(page.keys[at].clone());
@@ -43,9 +43,9 @@ impl Interleaved {
         self.inserted.push(object);
     }
 
-    pub fn into_taken(self) -> Taken {
-        let masked = |(page, shown): (Arc<Taken>, _)| Masked(page.objects.clone(), Shown(shown));
-        Taken {
+    pub fn into_taken(self) -> UnitPage {
+        let masked = |(page, shown): (Arc<UnitPage>, _)| Masked(page.objects.clone(), Shown(shown));
+        UnitPage {
             keys: self.keys,
             objects: Arc::new(Merged {
                 base: self.base.map(masked),

@@ -11,10 +11,10 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use interleaved::Interleaved;
-use streams::{Changed, Deleted, Kept};
+use streams::{BaseObjectStream, Changed, Deleted};
 pub(in crate::archive) use streams::{Rescue, SortedParts};
 
-use super::{Taken, UnitReader, Units};
+use super::{UnitPage, UnitReader, Units};
 use crate::archive::trailer::{Frame, Trailer};
 use crate::error::{Error, Result};
 use crate::format::damaged;
@@ -51,7 +51,7 @@ struct Shared {
 
 #[derive(Default)]
 struct StreamPositions {
-    kept: Kept,
+    kept: BaseObjectStream,
     changed: Changed,
     deleted: Deleted,
 }
@@ -159,7 +159,7 @@ impl StreamPositions {
 }
 
 impl UnitReader for RangeReader {
-    fn take(&mut self, budget: Budget) -> Result<Taken> {
+    fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let Some(mut place) = self.place.take() else {
             return Ok(Interleaved::default().into_taken());
         };

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use super::interleaved::{Interleaved, Object};
 use super::{Range, Sources};
-use crate::archive::layout::{Taken, UnitReader, Units};
+use crate::archive::layout::{UnitPage, UnitReader, Units};
 use crate::archive::trailer::Frame;
 use crate::error::{Error, Kind, Result};
 use crate::model::Key;
 use crate::pipe::Budget;
 
 /// How many changed objects are copied at a time.
-const CHANGED: Budget = Budget::of(200, 1 << 20);
+const CHANGED_OBJECTS_BUDGET: Budget = Budget::of(200, 1 << 20);
 
 pub(super) fn range_of(frame: &Frame) -> Option<(&Key, &Key)> {
     Some((&frame.first.as_ref()?.0, &frame.last.as_ref()?.0))
@@ -91,7 +91,12 @@ struct PartCursor {
 
 impl PartCursor {
     /// The next objects; `None` if no further part has keys of the range.
-    fn take(&mut self, parts: &SortedParts, range: &Range, most: Budget) -> Result<Option<Taken>> {
+    fn take(
+        &mut self,
+        parts: &SortedParts,
+        range: &Range,
+        most: Budget,
+    ) -> Result<Option<UnitPage>> {
         loop {
             if let Some(reader) = &mut self.reader {
                 let taken = reader.take(most);
@@ -114,14 +119,14 @@ impl PartCursor {
 
 /// The objects of the base.
 #[derive(Default)]
-pub(super) struct Kept {
+pub(super) struct BaseObjectStream {
     parts: PartCursor,
-    page: Option<Arc<Taken>>,
+    page: Option<Arc<UnitPage>>,
     /// The place of the next object in the page.
     at: usize,
 }
 
-impl Kept {
+impl BaseObjectStream {
     fn key(&self) -> Option<&Key> {
         self.page.as_ref()?.keys.get(self.at)
     }
@@ -178,7 +183,7 @@ impl Changed {
             match self.objects.front() {
                 Some(object) if object.key < *range.start() => drop(self.objects.pop_front()),
                 Some(_) => break,
-                None => match self.parts.take(parts, range, CHANGED)? {
+                None => match self.parts.take(parts, range, CHANGED_OBJECTS_BUDGET)? {
                     Some(taken) => self.objects = Object::all_of(&*taken.objects)?.into(),
                     None => break,
                 },

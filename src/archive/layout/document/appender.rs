@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use crate::archive::header::Header;
 use crate::archive::layout::lines::{Limit, LineEncoder};
-use crate::archive::layout::{Encoder, Location, Placed, UnitWriter};
+use crate::archive::layout::{Encoder, Location, UnitPlacement, UnitWriter};
 use crate::error::Result;
 use crate::format::{Codec, SEPARATOR};
 use crate::job::{LaneId, Place};
@@ -79,7 +79,7 @@ impl UnitWriter for Appender {
     }
 
     /// The first frame has no separator in front.
-    fn place(&self, _: LaneId, _: u64, mut stored: &[u8]) -> Result<Placed> {
+    fn place(&self, _: LaneId, _: u64, mut stored: &[u8]) -> Result<UnitPlacement> {
         let mut hash = blake3::hash(stored);
         let mut state = self.state.lock();
         if state.end == self.start && !stored.is_empty() {
@@ -101,7 +101,7 @@ impl UnitWriter for Appender {
         };
         state.end += length;
         state.frames += u64::from(length > 0);
-        Ok(Placed {
+        Ok(UnitPlacement {
             place: Some(place),
             length,
             hash: *hash.as_bytes(),

@@ -9,7 +9,7 @@ use super::appender::frame_encoder;
 use super::bytes::{head, tail};
 use super::contiguity::Contiguous;
 use crate::archive::header::{Header, format_time};
-use crate::archive::layout::{Encoder, Placed, UnitWriter};
+use crate::archive::layout::{Encoder, UnitPlacement, UnitWriter};
 use crate::archive::trailer::{Ending, Trailer, hex};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, SEPARATOR};
@@ -91,13 +91,13 @@ impl UnitWriter for Arc<StreamedDocument> {
     }
 
     /// The first frame has no separator in front.
-    fn place(&self, _: LaneId, _: u64, mut stored: &[u8]) -> Result<Placed> {
+    fn place(&self, _: LaneId, _: u64, mut stored: &[u8]) -> Result<UnitPlacement> {
         let mut state = self.state.lock();
         if state.end == self.head.len() as u64 && !stored.is_empty() {
             stored = &stored[self.codec.stored_length(SEPARATOR.len())..];
         }
         let place = state.append(stored);
-        Ok(Placed {
+        Ok(UnitPlacement {
             place: Some(place),
             length: place.length,
             hash: *blake3::hash(stored).as_bytes(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::part_format::PartFormat;
 use crate::archive::header::Header;
-use crate::archive::layout::{Encoder, Location, Placed, UnitReader, UnitWriter, Uploads};
+use crate::archive::layout::{Encoder, Location, UnitPlacement, UnitReader, UnitWriter, Uploads};
 use crate::archive::trailer::{Frame, hex};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{LaneId, Receipt};
@@ -39,7 +39,7 @@ impl Parts {
         lane: LaneId,
         seq: u64,
         stored: &[u8],
-    ) -> Result<Placed> {
+    ) -> Result<UnitPlacement> {
         let (length, hash) = (stored.len() as u64, *blake3::hash(stored).as_bytes());
         if length > 0 {
             self.at.check_space(length)?;
@@ -49,7 +49,7 @@ impl Parts {
             let written = storage.write(&key, stored)?;
             self.unsynced.lock().push(written);
         }
-        Ok(Placed {
+        Ok(UnitPlacement {
             place: None,
             length,
             hash,
@@ -58,7 +58,7 @@ impl Parts {
 }
 
 impl Uploads for Parts {
-    fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed> {
+    fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement> {
         let storage = self.impatient.as_ref().unwrap_or(&self.at.storage);
         self.write(&**storage, lane, seq, stored)
     }
@@ -77,7 +77,7 @@ impl UnitWriter for Parts {
         self.format.encoder(&self.header, part_bytes)
     }
 
-    fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed> {
+    fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement> {
         self.write(&*self.at.storage, lane, seq, stored)
     }
 

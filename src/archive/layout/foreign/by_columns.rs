@@ -5,16 +5,16 @@ use std::ops::Range;
 use crate::format::values::json::{Line, MAX_COLUMNS, elements_of, members_of};
 
 /// The maximum size of the text, in bytes.
-pub(super) const LONGEST: u64 = 256 << 20;
+pub(super) const MAX_TEXT_BYTES: u64 = 256 << 20;
 
 /// A table whose columns are lists, or objects by row number.
-pub(super) struct ByColumns {
+pub(super) struct ColumnOrientedTable {
     text: String,
     /// Where the values of each column are in the text.
     columns: Vec<(String, Vec<Range<usize>>)>,
 }
 
-impl ByColumns {
+impl ColumnOrientedTable {
     /// `None` for any other text.
     pub fn parse(text: String) -> Option<Self> {
         let range = |value: &str| {
@@ -46,7 +46,7 @@ impl ByColumns {
         let count = columns.first()?.1.len();
         let is_table = has_scalars && columns.iter().all(|(_, values)| values.len() == count);
         (is_table && (2..=MAX_COLUMNS).contains(&columns.len()))
-            .then_some(ByColumns { text, columns })
+            .then_some(ColumnOrientedTable { text, columns })
     }
 
     pub fn has(&self, name: &str) -> bool {

@@ -109,7 +109,7 @@ pub(super) fn all_collections(
             || !is_general(list)
                 && list
                     .findings
-                    .classes
+                    .named_collections
                     .names()
                     .all(|it| Some(it) == name.as_ref())
     };
@@ -214,7 +214,7 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
                 continue;
             }
         }
-        named.extend(list.findings.classes.names().cloned());
+        named.extend(list.findings.named_collections.names().cloned());
     }
     named
 }
@@ -242,7 +242,7 @@ pub(super) fn owner_of_list(
     match name_of(list) {
         _ if is_general(list) => Owner::Collection,
         Some(name) if name == *own => Owner::Collection,
-        _ if is_classed && findings.classes.names().any(|it| it == own) => Owner::ByClass,
+        _ if is_classed && findings.named_collections.names().any(|it| it == own) => Owner::ByClass,
         _ if findings.objects == 0 => Owner::Sibling,
         Some(name) if siblings.contains(&name) => Owner::Sibling,
         Some(name) if list.path.len() > 1 && LISTS.contains(&list.path[0].as_str()) => {
@@ -271,7 +271,7 @@ pub(super) fn drop_unchosen(
         };
         !is_general(list)
             && list.findings.recognised > 0
-            && list.findings.classes.names().all(|it| it != own)
+            && list.findings.named_collections.names().all(|it| it != own)
             && name_of(list).is_some_and(|name| name != *own && is_collection(&name))
     };
     let dropped = Vec::from_iter(outline.lists.extract_if(.., is_unchosen));

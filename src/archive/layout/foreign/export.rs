@@ -19,7 +19,7 @@ use crate::storage::{Storage, Stream, if_found};
 
 pub(in crate::archive) const METADATA: &str = "export_metadata.json";
 /// No status file is longer, in bytes.
-const LONGEST: u64 = 256 << 20;
+const MAX_STATUS_FILE_BYTES: u64 = 256 << 20;
 
 /// One collection of an export.
 #[derive(Clone, Debug, Default)]
@@ -196,8 +196,9 @@ fn read<T: serde::de::DeserializeOwned>(storage: &dyn Storage, key: &str) -> Res
     let Some(handle) = if_found(storage.read(key))? else {
         return Ok(None);
     };
-    let parsed =
-        serde_json::from_reader(std::io::BufReader::new(Stream::new(handle).take(LONGEST)));
+    let parsed = serde_json::from_reader(std::io::BufReader::new(
+        Stream::new(handle).take(MAX_STATUS_FILE_BYTES),
+    ));
     parsed.map(Some).map_err(|cause| {
         let path = storage.path(key);
         damaged(format!("`{}` is damaged: {cause}", path.display())).with_cause(cause)

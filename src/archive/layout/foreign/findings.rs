@@ -16,7 +16,7 @@ use crate::format::values::json::{MAX_COLUMNS, beginning};
 /// Names of members beyond this number are not kept.
 const MAX_NAMES: usize = 100;
 /// The maximum number that a message names.
-const NAMED: usize = 5;
+const MAX_NAMES_IN_MESSAGE: usize = 5;
 
 /// The maximum size of an object that is kept as a sample, in bytes.
 const MAX_SAMPLE: usize = 1 << 20;
@@ -46,7 +46,7 @@ pub(super) struct Findings {
     /// The words for missing values in each property, or in vectors: their number, and the first with its place.
     missing: BTreeMap<Option<String>, (u64, String)>,
     /// The collections that they name.
-    pub classes: Classes,
+    pub named_collections: Classes,
     pub columns: Columns,
     /// The first object, so that it need not be read again for a check.
     pub sample: Option<Row>,
@@ -73,7 +73,7 @@ impl Findings {
     fn try_add(&mut self, converter: &Converter, row: &Row) -> Result<()> {
         let converted = converter.convert(row, Some(&mut self.columns))?;
         Lines::default().push(&converted.line)?;
-        self.classes.add(&converted.line)?;
+        self.named_collections.add(&converted.line)?;
         self.first_lacks_id |= self.objects == 0 && converted.lacks_id;
         self.recognised += u64::from(converted.is_recognised);
         self.flat += u64::from(converted.flat.is_some());
@@ -115,7 +115,7 @@ impl Findings {
         self.invented += other.invented;
         self.first_invented = self.first_invented.take().or(other.first_invented);
         self.failure = self.failure.take().or(other.failure);
-        self.classes.join(other.classes);
+        self.named_collections.join(other.named_collections);
         self.columns.join(other.columns);
         for (name, (count, first)) in other.missing {
             self.missing.entry(name).or_insert((0, first)).0 += count;
@@ -131,10 +131,10 @@ impl Findings {
             return Err(Error::new(error.kind(), error.message()).with_hint_of(&error));
         }
         if !self.unknown.is_empty() {
-            let named = self.unknown.iter().take(NAMED);
+            let named = self.unknown.iter().take(MAX_NAMES_IN_MESSAGE);
             let named = named.map(|(name, count)| format!("`{}` ({count})", beginning(name)));
             let mut named: Vec<String> = named.collect();
-            if self.unknown.len() > NAMED {
+            if self.unknown.len() > MAX_NAMES_IN_MESSAGE {
                 named.push("others".to_owned());
             }
             let message = format!(
@@ -206,13 +206,18 @@ impl Findings {
                 .filter(|(name, _)| name.as_deref().is_none_or(is_emptied)),
         );
         let (_, (_, first)) = all.first()?;
-        let named = all.iter().take(NAMED).map(|(name, (count, _))| {
-            format!(
-                "`{}` ({count})",
-                beginning(name.as_deref().unwrap_or("vector"))
-            )
-        });
-        let named = Vec::from_iter(named.chain((all.len() > NAMED).then(|| "others".to_owned())));
+        let named = all
+            .iter()
+            .take(MAX_NAMES_IN_MESSAGE)
+            .map(|(name, (count, _))| {
+                format!(
+                    "`{}` ({count})",
+                    beginning(name.as_deref().unwrap_or("vector"))
+                )
+            });
+        let named = Vec::from_iter(
+            named.chain((all.len() > MAX_NAMES_IN_MESSAGE).then(|| "others".to_owned())),
+        );
         let cells = counted(all.iter().map(|(_, (count, _))| count).sum(), "cell");
         Some(format!(
             "{cells} read as empty, such as {first}: {}",
@@ -231,7 +236,7 @@ impl Findings {
 
     /// True if every object names its collection.
     pub fn are_all_classed(&self) -> bool {
-        self.classes.count() == self.objects
+        self.named_collections.count() == self.objects
     }
 
     /// Why not all of them come back.

@@ -8,7 +8,7 @@ use super::outline::ListLocation;
 use super::source::{Rows, Source};
 use super::text::{Text, next_object};
 use crate::archive::layout::lines::{has_room, push, taken};
-use crate::archive::layout::{Taken, UnitReader};
+use crate::archive::layout::{UnitPage, UnitReader};
 use crate::error::Result;
 use crate::format::{Lines, damaged};
 use crate::model::CollectionName;
@@ -109,7 +109,7 @@ impl Objects {
 }
 
 impl UnitReader for Objects {
-    fn take(&mut self, budget: Budget) -> Result<Taken> {
+    fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let mut lines = Lines::with_room(budget.bytes, &self.buffers);
         let mut unreadable = Vec::new();
         while has_room(&lines, &unreadable, budget) && self.next()? {

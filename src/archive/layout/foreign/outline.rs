@@ -205,7 +205,7 @@ impl Outline {
     fn take_plain(&mut self, text: &mut Text, name: &str) -> Result<()> {
         self.has_seal |= name == "seal";
         let value = checked_text(text)?;
-        self.note_next_page(name, &value);
+        self.detect_pagination_field(name, &value);
         match name {
             "object_count" | "totalResults" => self.stated_count = value.parse().ok(),
             "class" | "collection" => self.class = serde_json::from_str(&value).ok(),
@@ -219,7 +219,7 @@ impl Outline {
         Ok(())
     }
 
-    fn note_next_page(&mut self, name: &str, value: &str) {
+    fn detect_pagination_field(&mut self, name: &str, value: &str) {
         if NEXT_PAGE.contains(&name) && !matches!(value, "null" | "false" | "\"\"") {
             self.next_page = Some(name.to_owned());
         }
@@ -281,7 +281,7 @@ impl Outline {
                     let below = path.iter().cloned().chain([name]).collect();
                     self.descend(text, below, converter)?;
                 }
-                _ => self.note_next_page(&name, &checked_text(text)?),
+                _ => self.detect_pagination_field(&name, &checked_text(text)?),
             }
             if text.peek_token()? != Some(b',') {
                 return text.token(b'}');

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{BufReader, Read};
 use std::sync::Arc;
 
-use super::by_columns::{self, ByColumns};
+use super::by_columns::{self, ColumnOrientedTable};
 use super::convert::Row;
 use super::export::Export;
 use super::files::{File, Files, Syntax};
@@ -30,7 +30,7 @@ pub(super) struct Source {
 #[derive(Clone)]
 pub(super) enum SourceKind {
     File(Syntax),
-    ByColumns(Arc<ByColumns>),
+    ColumnOrientedTable(Arc<ColumnOrientedTable>),
     /// The tables in a folder, in the order of their names. With the names of its other files.
     Folder(Vec<String>),
     /// Files of the server's own export, and what it says of them.
@@ -76,11 +76,11 @@ impl Source {
         let mut text = String::new();
         let read = self
             .decoded(0)?
-            .take(by_columns::LONGEST)
+            .take(by_columns::MAX_TEXT_BYTES)
             .read_to_string(&mut text);
-        let table = read.ok().and_then(|_| ByColumns::parse(text));
+        let table = read.ok().and_then(|_| ColumnOrientedTable::parse(text));
         Ok(table.map(|table| Source {
-            kind: SourceKind::ByColumns(Arc::new(table)),
+            kind: SourceKind::ColumnOrientedTable(Arc::new(table)),
             ..self.clone()
         }))
     }
@@ -110,7 +110,7 @@ impl Source {
                     reading.vector_column,
                 ) = (Vec::new(), None, None)
             }
-            SourceKind::ByColumns(table) if table.has("ids") => {
+            SourceKind::ColumnOrientedTable(table) if table.has("ids") => {
                 // These are the names of Chroma.
                 let present = |name: &str| table.has(name).then(|| name.to_owned());
                 reading.id_column = reading.id_column.take().or(present("ids"));
@@ -210,7 +210,7 @@ enum Reader {
     Csv(Box<Table<Decoder<BufReader<Stream>>>>),
     Parquet(Box<ForeignReader>),
     Lines(Text),
-    ByColumns(Arc<ByColumns>),
+    ColumnOrientedTable(Arc<ColumnOrientedTable>),
 }
 
 impl Rows {
@@ -247,8 +247,8 @@ impl Rows {
 
     fn open(&mut self, index: usize) -> Result<Reader> {
         let source = &self.source;
-        if let SourceKind::ByColumns(table) = &source.kind {
-            return Ok(Reader::ByColumns(table.clone()));
+        if let SourceKind::ColumnOrientedTable(table) = &source.kind {
+            return Ok(Reader::ColumnOrientedTable(table.clone()));
         }
         Ok(match source.files.all[index].syntax {
             Syntax::Csv => {
@@ -272,7 +272,7 @@ impl Reader {
         match self {
             Reader::Csv(table) => Some(OwnNames::of(table.names.iter().map(String::as_str))),
             Reader::Parquet(reader) => Some(OwnNames::of(reader.cell_names())),
-            Reader::Lines(_) | Reader::ByColumns(_) => None,
+            Reader::Lines(_) | Reader::ColumnOrientedTable(_) => None,
         }
     }
 
@@ -280,7 +280,7 @@ impl Reader {
         let text = match self {
             Reader::Csv(table) => return table.next(row),
             Reader::Lines(text) => return next_object(text, Shape::Lines, row.number, row),
-            Reader::ByColumns(table) => table.row(row.number as usize),
+            Reader::ColumnOrientedTable(table) => table.row(row.number as usize),
             Reader::Parquet(reader) => {
                 row.origin = reader
                     .collection()

@@ -78,7 +78,7 @@ pub(super) struct FirstPass {
     pub(super) source: Source,
     pub(super) outline: Outline,
     /// The files of a folder that hold rows and are not named like tables.
-    passed_over: Vec<String>,
+    unread_files_with_rows: Vec<String>,
 }
 
 impl FirstPass {
@@ -87,7 +87,7 @@ impl FirstPass {
         if let SourceKind::Folder(others) = &pass.source.kind {
             for name in others {
                 if holds_rows(&Location::new(&at.storage, at.within(name)), file_options)? {
-                    pass.passed_over.push(name.clone());
+                    pass.unread_files_with_rows.push(name.clone());
                 }
             }
         }
@@ -105,7 +105,7 @@ impl FirstPass {
         Ok(FirstPass {
             source,
             outline,
-            passed_over: Vec::new(),
+            unread_files_with_rows: Vec::new(),
         })
     }
 }
@@ -146,13 +146,17 @@ fn choose_definition(
 }
 
 /// What a user should know about the files that are read: which are left out, empty or joined.
-fn notes_about_files(source: &Source, passed_over: &[String], columns: &ColumnPlan) -> Vec<String> {
+fn notes_about_files(
+    source: &Source,
+    unread_files_with_rows: &[String],
+    columns: &ColumnPlan,
+) -> Vec<String> {
     let mut notes = Vec::new();
     match &source.kind {
-        SourceKind::Folder(others) if others.len() > passed_over.len() => {
+        SourceKind::Folder(others) if others.len() > unread_files_with_rows.len() => {
             let others: Vec<_> = others
                 .iter()
-                .filter(|it| !passed_over.contains(it))
+                .filter(|it| !unread_files_with_rows.contains(it))
                 .collect();
             let others = some_of(others.into_iter());
             notes.push(format!("files that are not tables are left out: {others}"));
@@ -178,13 +182,13 @@ fn notes_about_files(source: &Source, passed_over: &[String], columns: &ColumnPl
 }
 
 /// The doubt about the files of a folder that hold rows, but are not read because of their names.
-fn unread_files_doubt(passed_over: &[String]) -> Option<String> {
-    (!passed_over.is_empty()).then(|| {
+fn unread_files_doubt(unread_files_with_rows: &[String]) -> Option<String> {
+    (!unread_files_with_rows.is_empty()).then(|| {
         format!(
             "not restored: the rows of {}; a table in a folder is not hidden, and its name \
              ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by \
              itself with --merge",
-            some_of(passed_over.iter())
+            some_of(unread_files_with_rows.iter())
         )
     })
 }
@@ -204,7 +208,7 @@ impl Survey {
         let FirstPass {
             source,
             mut outline,
-            passed_over,
+            unread_files_with_rows,
         } = pass;
         let file_options = &source.file_options(file_options);
         let (definition, mut foreign) = choose_definition(&source, &mut outline, file_options)?;
@@ -245,11 +249,13 @@ impl Survey {
         if !foreign.lacks_definition && findings.flat == 0 && file_options.columns.is_plain() {
             columns.lines.clear();
         }
-        foreign
-            .notes
-            .extend(notes_about_files(&source, &passed_over, &columns));
+        foreign.notes.extend(notes_about_files(
+            &source,
+            &unread_files_with_rows,
+            &columns,
+        ));
         foreign.notes.extend(findings.read_as_empty(&mapping));
-        doubts.extend(unread_files_doubt(&passed_over));
+        doubts.extend(unread_files_doubt(&unread_files_with_rows));
         if findings.objects > 0 {
             header.contents = Contents::Full;
         }
@@ -284,7 +290,10 @@ impl Survey {
             );
         }
         doubts.extend_from_slice(&doubts_beside_objects);
-        let wrong_class = findings.classes.clone().wrong_class(&header.collection);
+        let wrong_class = findings
+            .named_collections
+            .clone()
+            .wrong_class(&header.collection);
         doubts.extend(wrong_class.doubt());
         Ok(Survey {
             doubt: (!doubts.is_empty()).then(|| doubts.join("; ")),

@@ -34,7 +34,7 @@ const DRILL: &str = "drill";
 pub struct Metrics {
     clock: Clock,
     numbers: Arc<Numbers>,
-    current: Mutex<Slots<Current>>,
+    running_jobs: Mutex<Slots<JobMetrics>>,
     collections: Mutex<Collections>,
     file: Option<TextFile>,
     server: Option<Server>,
@@ -64,7 +64,7 @@ impl Collections {
 
 /// The current job.
 #[derive(Default)]
-struct Current {
+struct JobMetrics {
     /// Empty while no job runs.
     labels: Labels,
     /// The number of jobs in this slot so far.
@@ -104,7 +104,7 @@ impl Metrics {
         let metrics = Metrics {
             clock,
             numbers,
-            current: Mutex::default(),
+            running_jobs: Mutex::default(),
             collections: Mutex::default(),
             file,
             server,
@@ -145,7 +145,7 @@ impl Metrics {
             self.numbers.attempted(&labels, time);
         }
         // A run that is killed every night never reaches its end.
-        self.record(&mut Current::default())
+        self.record(&mut JobMetrics::default())
     }
 
     /// Records the result of a drill. The file is written at the end of the run.
@@ -167,7 +167,7 @@ impl Metrics {
     }
 
     /// Records the success of the last job, and writes the file.
-    fn record(&self, current: &mut Current) -> Result<()> {
+    fn record(&self, current: &mut JobMetrics) -> Result<()> {
         if let Some((labels, time)) = current.success.take() {
             self.numbers.succeeded(&labels, time);
             if current.is_unproven {
@@ -199,7 +199,7 @@ fn is_whole(backup: &BackupOptions) -> bool {
 impl Reporter for Metrics {
     fn notice(&self, notice: Notice<'_>) {
         if let Notice::Gathered(objects) = notice {
-            let slots = self.current.lock();
+            let slots = self.running_jobs.lock();
             self.numbers
                 .count_gathered(&slots.current().labels, objects);
         }
@@ -207,7 +207,7 @@ impl Reporter for Metrics {
 
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
-        let mut slots = self.current.lock();
+        let mut slots = self.running_jobs.lock();
         let current = slots.of(event);
         match event {
             Event::Started {
@@ -264,7 +264,7 @@ impl Reporter for Metrics {
 
 impl Listener for Metrics {
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
-        let mut slots = self.current.lock();
+        let mut slots = self.running_jobs.lock();
         let jobs: usize = slots.all().iter().map(|current| current.jobs).sum();
         let is_alone = jobs == 1 && self.collections.lock().selected <= 1;
         slots.all().iter_mut().try_for_each(|current| {

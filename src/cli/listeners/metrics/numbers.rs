@@ -19,13 +19,13 @@ use crate::job::{JobId, JobKind, Tally};
 pub(super) type Labels = Vec<(&'static str, String)>;
 
 /// The time of the last success, which is read back from the file.
-const SUCCESS: &str = "elysiactl_last_success_timestamp_seconds";
+const LAST_SUCCESS_METRIC: &str = "elysiactl_last_success_timestamp_seconds";
 /// The time of the last success whose read of replicas was not proven, which is read back, too.
-const UNPROVEN: &str = "elysiactl_last_unproven_timestamp_seconds";
+const LAST_UNPROVEN_METRIC: &str = "elysiactl_last_unproven_timestamp_seconds";
 /// The time when a collection was first selected, which is read back, too.
 const FIRST_ATTEMPT: &str = "elysiactl_first_attempt_timestamp_seconds";
 /// The start of the last complete sync of a standby, which is read back, too.
-const SYNCED: &str = "elysiactl_standby_synced_timestamp_seconds";
+const STANDBY_SYNCED_METRIC: &str = "elysiactl_standby_synced_timestamp_seconds";
 /// What the last drill has measured, which is read back, too.
 const DRILL_SECONDS: &str = "elysiactl_drill_restore_seconds";
 const DRILL_RECALL: &str = "elysiactl_drill_recall_ratio";
@@ -150,12 +150,12 @@ impl Numbers {
             self.commit_seconds.clone(),
         );
         registry.register(
-            SUCCESS,
+            LAST_SUCCESS_METRIC,
             "When the last complete job of a collection ended, in Unix time",
             self.successes.clone(),
         );
         registry.register(
-            UNPROVEN,
+            LAST_UNPROVEN_METRIC,
             "When the last complete job ended that did not prove that it read all replicas, in Unix time",
             self.unproven.clone(),
         );
@@ -185,7 +185,7 @@ impl Numbers {
             self.saved_bytes.clone(),
         );
         registry.register(
-            SYNCED,
+            STANDBY_SYNCED_METRIC,
             "When the last complete sync started, in Unix time; the standby has every earlier write",
             self.synced.clone(),
         );
@@ -318,11 +318,11 @@ impl Numbers {
                 self.successes.remove(&labels);
                 self.unproven.remove(&labels);
                 self.first_attempts.remove(&labels);
-            } else if line.metric == SUCCESS {
+            } else if line.metric == LAST_SUCCESS_METRIC {
                 self.succeeded(&labels, line.value as i64);
-            } else if line.metric == UNPROVEN {
+            } else if line.metric == LAST_UNPROVEN_METRIC {
                 self.was_unproven(&labels, line.value as i64);
-            } else if line.metric == SYNCED {
+            } else if line.metric == STANDBY_SYNCED_METRIC {
                 self.was_synced(&labels, line.value as i64);
             } else if line.metric == FIRST_ATTEMPT {
                 self.attempted(&labels, line.value as i64);

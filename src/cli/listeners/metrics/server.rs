@@ -23,7 +23,7 @@ const MAX_CONNECTIONS: usize = 16;
 /// The time limit for a request with its reply. Prometheus gives up after 10 s, too.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// The delay after a connection could not be accepted, for example because too many files are open.
-const PAUSE: Duration = Duration::from_millis(200);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -80,7 +80,7 @@ async fn serve(listener: tokio::net::TcpListener, numbers: &Arc<Numbers>) {
     let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     while let Ok(place) = places.clone().acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
         let numbers = numbers.clone();

@@ -9,7 +9,7 @@ use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 
 /// Every file with our metrics begins with this.
-const START: &str = "# HELP elysiactl_";
+const OWN_FILE_PREFIX: &str = "# HELP elysiactl_";
 
 /// The file with the metrics.
 pub(super) struct TextFile {
@@ -31,7 +31,7 @@ impl TextFile {
                 .doing(|| format!("cannot read `{}`", path.display()))
                 .map_err(refused)?,
         };
-        if !found.is_empty() && !found.starts_with(START) {
+        if !found.is_empty() && !found.starts_with(OWN_FILE_PREFIX) {
             let what = format!(
                 "`{}` is not a file with metrics of elysiactl",
                 path.display()

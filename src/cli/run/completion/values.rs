@@ -20,7 +20,7 @@ use crate::storage::{self, Destination};
 use crate::weaviate::{Client, Role};
 
 /// A server that needs longer offers no names. Together with the start of the program this is less than 200 ms.
-const LIMIT: Duration = Duration::from_millis(120);
+const SERVER_TIMEOUT: Duration = Duration::from_millis(120);
 
 /// The variable with another limit, for a distant server.
 const OTHER_LIMIT: &str = "ELYSIACTL_COMPLETION_LIMIT";
@@ -138,7 +138,7 @@ impl Line {
     fn limit(&self) -> Duration {
         let other = self.environment.get(OTHER_LIMIT);
         let other = other.and_then(|limit| humantime::parse_duration(limit).ok());
-        other.unwrap_or(LIMIT)
+        other.unwrap_or(SERVER_TIMEOUT)
     }
 
     /// True if the last word begins like a flag.

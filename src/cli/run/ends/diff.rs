@@ -80,7 +80,7 @@ async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
 }
 
 /// The maximum number of differences that a verification prints.
-const SHOWN: usize = 20;
+const MAX_PRINTED_DIFFERENCES: usize = 20;
 
 /// `col verify FILE --live [NAME]`, after the archive was checked for damage.
 pub(in crate::cli::run) async fn verify_live(
@@ -115,7 +115,7 @@ pub(in crate::cli::run) async fn verify_live(
     let request = DiffRequest {
         one: End::Archive(path.to_owned()),
         two: live,
-        limit: SHOWN,
+        limit: MAX_PRINTED_DIFFERENCES,
         skip_inactive: args.skip_inactive,
     };
     let found = commands::verify_live_with_replicas(

@@ -19,7 +19,7 @@ use crate::error::{Error, Kind, Result};
 /// How much of the output of a hook that failed is shown.
 const SHOWN_OUTPUT: usize = 1000;
 /// How long the output of a hook is read after its end. A process in the background may keep it open.
-const REST: Duration = Duration::from_millis(100);
+const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Parts of the names of variables with secrets.
 const SECRET_NAMES: [&str; 6] = [
@@ -31,7 +31,7 @@ const SECRET_NAMES: [&str; 6] = [
     "AUTHORIZATION",
 ];
 /// Variables for the flags of this run that a hook must not see: they may contain secrets, or would start hooks again.
-const OWN: [&str; 8] = [
+const VARIABLES_HIDDEN_FROM_HOOKS: [&str; 8] = [
     env_file::USED,
     "ELYSIACTL_HEADER",
     "ELYSIACTL_PING_URL",
@@ -144,7 +144,7 @@ async fn run_to_end(child: &mut Child, input: String) -> std::result::Result<(),
         }
     };
     if !has_talked {
-        let _ = tokio::time::timeout(REST, &mut talking).await;
+        let _ = tokio::time::timeout(OUTPUT_DRAIN_TIMEOUT, &mut talking).await;
     }
     drop(talking);
     out.extend(err);
@@ -183,7 +183,7 @@ fn is_secret(name: &str, value: &str) -> bool {
         let authority = rest.split('/').next()?;
         authority.rsplit_once('@')
     });
-    OWN.contains(&name)
+    VARIABLES_HIDDEN_FROM_HOOKS.contains(&name)
         || SECRET_NAMES.iter().any(|part| upper.contains(part))
         || credentials.is_some_and(|(user, _)| user.contains(':'))
 }

@@ -17,9 +17,9 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// The number of attempts at the end of a run.
 const TRIES: usize = 3;
 /// The delay between two attempts.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// What healthchecks.io answers, with status 200, to a ping that it ignores.
-const IGNORED: [&str; 2] = ["OK (not found)", "OK (rate limited)"];
+const IGNORED_PING_REPLIES: [&str; 2] = ["OK (not found)", "OK (rate limited)"];
 /// No more bytes of an answer are needed.
 const LONGEST_ANSWER: usize = 64;
 
@@ -77,7 +77,7 @@ impl Ping {
                 ));
             }
             tries += 1;
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         Ok(())
     }
@@ -139,7 +139,7 @@ async fn send(url: &Url) -> std::result::Result<(), String> {
     {
         start.extend_from_slice(&bytes);
     }
-    let mut ignored = IGNORED.iter();
+    let mut ignored = IGNORED_PING_REPLIES.iter();
     match ignored.find(|answer| start.starts_with(answer.as_bytes())) {
         Some(answer) => Err(format!("it ignored the ping and answered `{answer}`")),
         None => Ok(()),

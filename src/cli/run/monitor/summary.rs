@@ -12,7 +12,7 @@ use crate::cli::render::clean;
 use crate::sync::Mutex;
 
 /// The maximum length of a variable. The system refuses to start a program with very long ones.
-const LONGEST: usize = 4096;
+const MAX_VARIABLE_LENGTH: usize = 4096;
 
 /// Keeps the last line of the JSON output, which is the summary.
 #[derive(Clone, Default)]
@@ -80,7 +80,7 @@ fn hook_variables(summary: &Value, names: &str) -> Vec<(&'static str, String)> {
         ),
         ("ELYSIACTL_ARCHIVE", text(&summary["archives"][0])),
     ];
-    let short = |text: String| text[..text.floor_char_boundary(LONGEST)].to_owned();
+    let short = |text: String| text[..text.floor_char_boundary(MAX_VARIABLE_LENGTH)].to_owned();
     variables.map(|(name, value)| (name, short(value))).into()
 }
 

@@ -24,7 +24,7 @@ use crate::journal::{Holder, Listed, State, StateDir};
 use crate::printed;
 
 /// The time between two looks at the job.
-const EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The same for a job at a checkpoint, where each look takes requests.
 const AT_CHECKPOINT: Duration = Duration::from_secs(2);
 /// How long a scheduler may take to start the next task of a partitioned job.
@@ -76,7 +76,7 @@ pub(in crate::cli::run) async fn watch(
             holder = listed.holder.clone().or(holder);
             view.show(&listed.state?, jobs.progress(&id)?, &jobs.read_history(&id))?;
         }
-        let every = jobs.checkpoint().map_or(EVERY, |_| AT_CHECKPOINT);
+        let every = jobs.checkpoint().map_or(POLL_INTERVAL, |_| AT_CHECKPOINT);
         tokio::time::sleep(every).await;
         reload_job_shares(&jobs, Some(&id))?;
     };

@@ -33,15 +33,15 @@ use crate::weaviate::wire::protobuf::{Fields, Wire};
 pub(in crate::weaviate) use signs::Sign;
 
 /// A count that takes longer may be waiting for a shard that does not load.
-const LATE: Duration = Duration::from_secs(3);
+const SLOW_COUNT_THRESHOLD: Duration = Duration::from_secs(3);
 /// No server restarts within this time, so an index that it had is still there.
-const FRESH: Duration = Duration::from_secs(2);
+const MIN_SERVER_RESTART_TIME: Duration = Duration::from_secs(2);
 /// The maximum number of tenants that one check makes the server load.
 const MOST_TENANTS: usize = 1_000;
 const AT_ONCE: usize = 8;
 
 /// The first steps for the user. Nothing may be deleted before them.
-const SKIPPING: &str = "with --skip-inactive and without --activate-tenants, and with --restart if a job is unfinished";
+const SKIP_INACTIVE_ADVICE: &str = "with --skip-inactive and without --activate-tenants, and with --restart if a job is unfinished";
 const FIRST_STEPS: &str = "let the server finish starting; if that does not help, a shard is \
                            damaged: copy the server's data folder, which may have writes that no \
                            archive holds";
@@ -168,7 +168,7 @@ impl Client {
         let mut evidence = Evidence::from_message(&reply.server_message());
         if evidence.is_none() && reply.status == StatusCode::NOT_FOUND {
             let last_seen = self.loading.last_seen.lock().get(&name).copied();
-            let is_stale = self.age() > last_seen.unwrap_or_default() + FRESH;
+            let is_stale = self.age() > last_seen.unwrap_or_default() + MIN_SERVER_RESTART_TIME;
             // A list gives 404 only if the index is missing.
             if path.starts_with("objects?") && self.lacks_index(&name).await? != Some(false) {
                 evidence = Some(Evidence::NoIndex);
@@ -216,7 +216,7 @@ impl Client {
             error.unloaded().is_some().then_some(error)
         };
         let if_late = async {
-            tokio::time::sleep(LATE).await;
+            tokio::time::sleep(SLOW_COUNT_THRESHOLD).await;
             // The other replicas may still answer.
             let may_succeed = self.allows_degraded() && self.replication(name).is_some();
             if may_succeed && !self.loading.is_final.load(Ordering::Relaxed) {
@@ -327,7 +327,11 @@ impl Client {
                 );
                 let body = Some(json!({"query": query}).to_string().into());
                 let count = self.exchange(&Method::POST, "graphql", body, Patience::Read);
-                async { tokio::time::timeout(LATE, count).await.is_ok() }
+                async {
+                    tokio::time::timeout(SLOW_COUNT_THRESHOLD, count)
+                        .await
+                        .is_ok()
+                }
             };
             let answers = futures_util::future::join_all(some.iter().map(is_counted)).await;
             silent.extend(some.iter().zip(answers).filter(|it| !it.1).map(|it| it.0));
@@ -440,11 +444,11 @@ impl Client {
         );
         match self.deactivation_command(unloaded) {
             Some(command) => format!(
-                "{FIRST_STEPS}; after {command}, backups and copies take the other tenants {SKIPPING}; {way_back}"
+                "{FIRST_STEPS}; after {command}, backups and copies take the other tenants {SKIP_INACTIVE_ADVICE}; {way_back}"
             ),
             None if has_tenants => format!(
                 "{FIRST_STEPS}; if the server's log names tenants, deactivate these and restart \
-                 it, so that backups and copies take the others {SKIPPING}; {way_back}"
+                 it, so that backups and copies take the others {SKIP_INACTIVE_ADVICE}; {way_back}"
             ),
             None => format!("{FIRST_STEPS}; then {way_back}"),
         }

@@ -17,7 +17,7 @@ const NO_INDEX: [&str; 3] = [
 /// Each is followed by the name of a shard.
 const BEFORE_SHARD: [&str; 2] = ["Unable to load shard ", "init shard "];
 /// A shard also fails to load for these reasons, which say nothing about its files.
-const PASSING: [&str; 4] = [
+const TRANSIENT_LOAD_ERRORS: [&str; 4] = [
     "memory pressure",
     "too many open files",
     "context canceled",
@@ -35,7 +35,10 @@ impl<'a> Sign<'a> {
         if NO_INDEX.iter().any(|words| said.contains(words)) {
             return Some(Sign::NoIndex);
         }
-        if PASSING.iter().any(|words| said.contains(words)) {
+        if TRANSIENT_LOAD_ERRORS
+            .iter()
+            .any(|words| said.contains(words))
+        {
             return None;
         }
         let rest = BEFORE_SHARD

@@ -14,8 +14,8 @@ fn lane(until: Option<u128>) -> Lane {
     })
 }
 
-fn listed(numbers: std::ops::RangeInclusive<u128>, is_last: bool) -> Listed {
-    Listed {
+fn listed(numbers: std::ops::RangeInclusive<u128>, is_last: bool) -> ListedKeys {
+    ListedKeys {
         after: Cursor::Start,
         end: Cursor::After(key(*numbers.end() + 100)),
         keys: numbers.map(key).collect(),
@@ -24,7 +24,7 @@ fn listed(numbers: std::ops::RangeInclusive<u128>, is_last: bool) -> Listed {
 }
 
 /// The number of keys in each page, the end of the last one, and whether it is the last of the lane.
-fn pages(mut listed: Listed, lane: &Lane, objects: usize) -> (Vec<usize>, Cursor, bool) {
+fn pages(mut listed: ListedKeys, lane: &Lane, objects: usize) -> (Vec<usize>, Cursor, bool) {
     let mut counts = Vec::new();
     loop {
         let (page, rest) = listed.take(lane, objects);
@@ -44,7 +44,7 @@ fn listed_keys_are_returned_in_pages_up_to_the_end_of_the_listing() {
         assert_eq!(counts, [3, 3, 1]);
         assert_eq!((end, was_last), (Cursor::After(key(107)), is_last));
     }
-    let none = Listed {
+    let none = ListedKeys {
         keys: VecDeque::new(),
         ..listed(1..=1, true)
     };

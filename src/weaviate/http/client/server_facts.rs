@@ -70,7 +70,7 @@ pub(in crate::weaviate) struct CachedAnswers {
 pub(in crate::weaviate) struct CountMethods {
     pub has_no_aggregate: AtomicBool,
     pub has_no_graphql: AtomicBool,
-    pub listing: AtomicU8,
+    pub listing_fallback_state: AtomicU8,
 }
 
 /// Whether objects had to be listed in order to count them, and whether this was reported.
@@ -82,7 +82,9 @@ impl CountMethods {
     /// Changes the state; true if it was `from`.
     pub fn step(&self, from: u8, to: u8) -> bool {
         let order = Ordering::Relaxed;
-        let stepped = self.listing.compare_exchange(from, to, order, order);
+        let stepped = self
+            .listing_fallback_state
+            .compare_exchange(from, to, order, order);
         stepped.is_ok()
     }
 }

@@ -13,7 +13,7 @@ use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
 use crate::weaviate::read::read_ahead::ReadAhead;
 use crate::weaviate::replicas::stamps::Stamps;
-use crate::weaviate::replicas::state::{Replicated, ids_within};
+use crate::weaviate::replicas::state::{ReplicatedCollection, ids_within};
 use crate::weaviate::replicas::unlisted::round_end;
 
 /// The number of objects that are requested one by one at the same time.
@@ -42,7 +42,7 @@ impl Client {
     /// Like [`Client::read_page`], with the true version of each object that any listing shows.
     pub(in crate::weaviate) async fn read_checked_page(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         plan: ReadPlan,
         request: &PageRequest<'_>,
     ) -> Result<ReadPage> {
@@ -163,7 +163,7 @@ impl Client {
     /// One list for each node, or one for all at the highest level, or none if the server must not or cannot be asked.
     async fn stamps_of_replicas(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         request: &PageRequest<'_>,
     ) -> Result<Vec<Stamps>> {
         if self.lists_each_node() {
@@ -205,7 +205,7 @@ impl Client {
     /// Adds the true version of these objects. Returns their update times.
     async fn add_by_id(
         &self,
-        collection: &Replicated,
+        collection: &ReplicatedCollection,
         page: &mut ReadPage,
         request: &PageRequest<'_>,
         ids: BTreeSet<ObjectId>,

@@ -15,13 +15,13 @@ use crate::weaviate::read::source::{CollectionSource, collect};
 /// The maximum number of ids in one request.
 const MAX_IDS: usize = 1_000;
 /// The size of the objects in one request.
-const BYTES: usize = 16 << 20;
+const OBJECT_BYTES_PER_REQUEST: usize = 16 << 20;
 
 /// All objects are read at once instead, if there are fewer than this number for each id.
 const WORTH_READING_ALL: u64 = 50;
 
 /// The reason for an object that was to be read again.
-const DELETED: &str = "it was deleted from the source in the meantime";
+const DELETED_FROM_SOURCE_REASON: &str = "it was deleted from the source in the meantime";
 
 impl CollectionSource {
     /// The selected objects with these keys, which must be sorted and of active tenants. Missing objects are left out.
@@ -76,7 +76,7 @@ impl CollectionSource {
 
     /// The number of objects to ask for together, so that they fit into memory and into one reply.
     pub(crate) fn ids_at_once(&self) -> usize {
-        let fitting = BYTES / self.client.usual_object().max(1);
+        let fitting = OBJECT_BYTES_PER_REQUEST / self.client.usual_object().max(1);
         fitting
             .min(self.most_ids.load(Ordering::Relaxed) as usize)
             .clamp(1, MAX_IDS)
@@ -101,8 +101,8 @@ impl CollectionSource {
                         Err(_) => read(ReadPlan::Rest).await?,
                         Ok(page) => page,
                     };
-                    if page.bytes() > BYTES {
-                        let fitting = page.len() * BYTES / page.bytes();
+                    if page.bytes() > OBJECT_BYTES_PER_REQUEST {
+                        let fitting = page.len() * OBJECT_BYTES_PER_REQUEST / page.bytes();
                         self.most_ids.fetch_min(fitting as u32, Ordering::Relaxed);
                     }
                     pages.push(page);
@@ -135,7 +135,7 @@ impl CollectionSource {
         let deleted: Vec<Reject> = deleted
             .map(|key| Reject {
                 key: key.clone(),
-                reason: DELETED.to_owned(),
+                reason: DELETED_FROM_SOURCE_REASON.to_owned(),
             })
             .collect();
         page.unreadable.extend(deleted);

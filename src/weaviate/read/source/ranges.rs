@@ -11,7 +11,7 @@ use crate::retry::Policy;
 use crate::weaviate::read::source::CollectionSource;
 
 /// The number of ids in a sample. The error of its density is about 4.5 %.
-const SAMPLE: u32 = 500;
+const IDS_PER_SAMPLE: u32 = 500;
 
 /// Of a sample, only one id in this number is kept.
 const STRIDE: usize = 10;
@@ -54,7 +54,7 @@ impl Piece {
     /// Where to list next, in a tenant with this number of objects.
     fn next_listing_point(&self, count: f64) -> u128 {
         let last = self.last().0;
-        if self.estimated_unlisted_objects() <= f64::from(SAMPLE) {
+        if self.estimated_unlisted_objects() <= f64::from(IDS_PER_SAMPLE) {
             return last;
         }
         let farthest = 2.0 * count * self.spacing.unwrap_or(1.0);
@@ -72,7 +72,7 @@ fn next_piece_to_halve(pieces: &[Piece], count: f64, share: f64) -> Option<usize
         .iter()
         .map(|it| it.estimated_unlisted_objects().powi(2))
         .sum();
-    let noise = 3.0 * (variance / f64::from(SAMPLE)).sqrt();
+    let noise = 3.0 * (variance / f64::from(IDS_PER_SAMPLE)).sqrt();
     let is_plausible = (total - count).abs() <= noise + share / 4.0;
     let rests = pieces
         .iter()
@@ -152,7 +152,14 @@ impl CollectionSource {
         (count, share): (f64, f64),
     ) -> Result<Vec<Piece>> {
         let sample = async |after: Option<u128>, until: u128| {
-            let list = || self.list(tenant, after.map(ObjectId::from_u128), SAMPLE, self.plan);
+            let list = || {
+                self.list(
+                    tenant,
+                    after.map(ObjectId::from_u128),
+                    IDS_PER_SAMPLE,
+                    self.plan,
+                )
+            };
             let page = match policy.run("sample ids", list).await {
                 // The share that meets the unreadable object reports it.
                 Err(error) if super::is_unreadable(&error) => return Ok(None),
@@ -164,7 +171,7 @@ impl CollectionSource {
             });
             super::check_order(&page, after.as_ref())?;
             let ids: Vec<u128> = page.keys().map(|key| key.id.to_u128()).collect();
-            let asked = SAMPLE.min(self.cap.load(std::sync::atomic::Ordering::Relaxed));
+            let asked = IDS_PER_SAMPLE.min(self.cap.load(std::sync::atomic::Ordering::Relaxed));
             Ok::<_, crate::error::Error>(Piece::of(&ids, page.returned() >= asked as usize, until))
         };
         let mut pieces = Vec::from_iter(sample(None, u128::MAX).await?);

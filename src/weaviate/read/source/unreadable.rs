@@ -9,7 +9,7 @@ use crate::pipe::{Nothing, Page, Reject};
 use crate::weaviate::read::source::{CollectionSource, collect, range};
 
 /// The result of reading a single object.
-enum Next {
+enum SingleReadOutcome {
     /// There is no further object.
     None,
     Readable,
@@ -29,10 +29,10 @@ impl CollectionSource {
         for tenant in self.tenants_from(from, until) {
             let after = from.filter(|key| key.tenant == *tenant).map(|key| key.id);
             match self.look_at_next(tenant, after).await? {
-                Next::None => continue,
+                SingleReadOutcome::None => continue,
                 // The object can be read now, so nothing may be skipped.
-                Next::Readable => return Ok(None),
-                Next::Unreadable => {}
+                SingleReadOutcome::Readable => return Ok(None),
+                SingleReadOutcome::Unreadable => {}
             }
             // The object is the cause only if other pages can be read. The page after the largest id is empty.
             self.list(tenant, Some(ObjectId::MAX), 1, self.plan).await?;
@@ -64,11 +64,17 @@ impl CollectionSource {
     }
 
     /// Tries to read the first object after `after`.
-    async fn look_at_next(&self, tenant: &Tenant, after: Option<ObjectId>) -> Result<Next> {
+    async fn look_at_next(
+        &self,
+        tenant: &Tenant,
+        after: Option<ObjectId>,
+    ) -> Result<SingleReadOutcome> {
         match self.list(tenant, after, 1, self.plan).await {
-            Ok(page) if page.len() == 0 => Ok(Next::None),
-            Ok(_) => Ok(Next::Readable),
-            Err(error) if error.reaction() == Reaction::Suspect => Ok(Next::Unreadable),
+            Ok(page) if page.len() == 0 => Ok(SingleReadOutcome::None),
+            Ok(_) => Ok(SingleReadOutcome::Readable),
+            Err(error) if error.reaction() == Reaction::Suspect => {
+                Ok(SingleReadOutcome::Unreadable)
+            }
             Err(error) => Err(error),
         }
     }

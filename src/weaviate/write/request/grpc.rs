@@ -28,7 +28,7 @@ struct Containers {
     empty: u32,
 }
 
-const TOP: Containers = Containers {
+const TOP_LEVEL_CONTAINERS: Containers = Containers {
     plain: 1,
     numbers: 4,
     texts: 6,
@@ -38,7 +38,7 @@ const TOP: Containers = Containers {
     empty: 10,
 };
 
-const NESTED: Containers = Containers {
+const NESTED_CONTAINERS: Containers = Containers {
     plain: 1,
     numbers: 2,
     texts: 4,
@@ -61,7 +61,7 @@ impl Default for GrpcObject {
     fn default() -> Self {
         GrpcObject {
             head: Vec::new(),
-            properties: Properties::new(TOP),
+            properties: Properties::new(TOP_LEVEL_CONTAINERS),
             vectors: Vec::new(),
             floats: Vec::new(),
             decoded: Vec::new(),
@@ -278,7 +278,7 @@ impl ListKind {
 
 /// Encodes a nested object.
 fn encode_nested_object(name: &str, json: &str) -> Result<Properties> {
-    let mut properties = Properties::new(NESTED);
+    let mut properties = Properties::new(NESTED_CONTAINERS);
     let add = |member: &str, value: &str| properties.add(member, value);
     members(json, add, |cause| unwritable_property_error(name, cause))?;
     Ok(properties)

@@ -11,7 +11,7 @@ use crate::weaviate::write::reasons::reason_of;
 use crate::weaviate::write::sink::Batch;
 
 /// The number of equal rejections that is enough to stop the job.
-const ENOUGH: u64 = 10;
+const EQUAL_REJECTIONS_TO_STOP: u64 = 10;
 
 /// The state of the first batch.
 pub(super) struct FirstBatch {
@@ -27,7 +27,7 @@ pub(super) struct FirstBatch {
 #[derive(Default)]
 struct FirstBatchRejections {
     /// Set after the job was refused.
-    refused: Option<Refused>,
+    refused: Option<FirstBatchRefused>,
     /// The number of objects with the same rejection, and its text.
     alike: u64,
     words: String,
@@ -40,12 +40,12 @@ pub(super) struct FirstBatchPermit<'a> {
 }
 
 /// The error for a first batch without stored objects.
-struct Refused {
+struct FirstBatchRefused {
     words: String,
     hint: Option<&'static str>,
 }
 
-impl Refused {
+impl FirstBatchRefused {
     fn to_error(&self) -> Error {
         let error = Error::new(Kind::Incompatible, &self.words).with_no_object_written();
         match self.hint {
@@ -110,7 +110,7 @@ impl FirstBatchPermit<'_> {
         }
         state.alike += batch.request.len() as u64;
         state.words = words;
-        if state.alike < ENOUGH.min(self.first.objects) {
+        if state.alike < EQUAL_REJECTIONS_TO_STOP.min(self.first.objects) {
             return Ok(());
         }
         let error = refused.to_error();
@@ -120,7 +120,7 @@ impl FirstBatchPermit<'_> {
 }
 
 /// Why all objects of a batch were rejected, if the definition is the only reason; with the text of the reason.
-fn refused_alike(batch: &Batch) -> Option<(Refused, String)> {
+fn refused_alike(batch: &Batch) -> Option<(FirstBatchRefused, String)> {
     let mut found = None;
     for outcome in &batch.settled {
         let Some(Outcome::Rejected(words)) = outcome else {
@@ -145,5 +145,5 @@ fn refused_alike(batch: &Batch) -> Option<(Refused, String)> {
         ),
     };
     let hint = reason.hint;
-    Some((Refused { words, hint }, reason.words.to_string()))
+    Some((FirstBatchRefused { words, hint }, reason.words.to_string()))
 }

@@ -17,7 +17,7 @@ use crate::archive::layout::folder::manifest::{not_an_archive, read_head};
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::{check_written, frames, remove_unlisted};
 use crate::archive::layout::{
-    Encoder, End, Layout, LayoutContents, Location, Placed, Sealed, UnitWriter, Uploads,
+    Encoder, End, Layout, LayoutContents, Location, Sealed, UnitPlacement, UnitWriter, Uploads,
 };
 use crate::archive::trailer::{self, Frame, KeyText, Trailer, hex};
 use crate::archive::workspace::{List, Workspace};
@@ -359,7 +359,7 @@ impl UnitWriter for Indexing {
         self.parts.encoder(part_bytes)
     }
 
-    fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<Placed> {
+    fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement> {
         self.parts.place(lane, seq, stored)
     }
 
