@@ -2,6 +2,9 @@
 //!
 //! That point is the last one with twice the objects. It may be too new, because it has read the first damaged tenants
 //! already. It may also be too old, if the collection had become smaller before the accident.
+//!
+//! An accepted loss covers only what backups had found when it showed. An accepted archive still has the last good copy
+//! of each tenant that rested on it then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,7 +34,7 @@ pub(crate) struct LossOnset {
 
 impl Holdings {
     /// The onset of a loss that follows the archive `place`. There is none unless that archive or a later one was made
-    /// with `--activate-every`. It reaches back no further than to an archive whose loss is accepted.
+    /// with `--activate-every`. It has no earlier archives if that loss is accepted.
     pub fn onset_of_loss_after(&self, place: usize) -> Option<LossOnset> {
         let history = self.history_of_archive(place);
         let nth = history.iter().position(|at| *at == place)?;
@@ -45,10 +48,8 @@ impl Holdings {
         };
         let mut archives = Vec::new();
         let mut named = BTreeSet::new();
-        for &at in history[nth..]
-            .iter()
-            .take_while(|at| !self.archives[**at].is_accepted)
-        {
+        let is_open = !self.archives[place].is_accepted;
+        for &at in history[nth..].iter().filter(|_| is_open) {
             let (archive, age) = (&self.archives[at], self.time_between(at, place));
             // The copy that a backup replaces is older by the interval, and by the wait for the next backup.
             let is_near = age <= 3 * length || named.contains(archive.entry.id.as_str());
@@ -108,12 +109,13 @@ impl Holdings {
         // Each tenant has the number of objects in its next later copy, once the walk has met one.
         let mut later = BTreeMap::from_iter(wanted.map(|it| (it, None::<u64>)));
         let mut shrunk = TenantsByArchive::new();
-        for &at in archives {
+        for (nth, &at) in archives.iter().enumerate() {
             let is_within = self.time_between(at, archives[0]) <= length;
             later.retain(|_, count| is_within || count.is_some());
             if later.is_empty() {
                 break;
             }
+            let is_accepted = self.is_shrinkage_accepted(&archives[nth + 1..]);
             let shown = lists(at)?;
             let is_counted = |it: &&BTreeMap<_, Option<u64>>| it.values().all(Option::is_some);
             let Some(held) = shown.held.as_ref().filter(is_counted) else {
@@ -127,10 +129,18 @@ impl Holdings {
                     shrunk.entry(at).or_default().insert(*tenant);
                 }
                 *count = *own;
-                is_within
+                is_within && !is_accepted
             });
         }
         Ok(Some(shrunk))
+    }
+
+    /// True if the user has accepted the shrinkage that a backup has found, which holds if the last good archive before
+    /// that backup is accepted. `earlier` has the archives before it, newest first.
+    pub(super) fn is_shrinkage_accepted(&self, earlier: &[usize]) -> bool {
+        let mut archives = earlier.iter().map(|at| &self.archives[*at]);
+        let last = archives.find(|it| it.condition == Condition::Good);
+        last.is_some_and(|it| it.is_accepted)
     }
 
     /// The time from the start of the archive `earlier` to that of the archive `later`.

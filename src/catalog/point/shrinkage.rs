@@ -57,14 +57,15 @@ impl Holdings {
                     .unwrap_or(0)
                     .min(LONGEST_LOSS_ONSET.as_secs());
                 let age = self.timeline.seconds_between_archive_starts(later, newest);
-                if age.unsigned_abs() >= wait || oldest.started >= archive.entry.timestamp {
+                let earlier = &history[nth + 1..];
+                if age.unsigned_abs() >= wait
+                    || oldest.started >= archive.entry.timestamp
+                    || self.is_shrinkage_accepted(earlier)
+                {
                     continue;
                 }
-                let earlier = history[nth + 1..].iter().copied();
-                let holders = Vec::from_iter(earlier.clone().filter(|at| {
-                    let holder = &self.archives[*at];
-                    !holder.is_accepted && backup.shrunk.contains(&holder.entry.id)
-                }));
+                let is_named = |at: &&usize| backup.shrunk.contains(&self.archives[**at].entry.id);
+                let holders = Vec::from_iter(earlier.iter().filter(is_named));
                 if !holders.is_empty() {
                     found.insert(later);
                     found.extend(holders);
@@ -75,10 +76,10 @@ impl Holdings {
         found
     }
 
-    /// The first good one of these `archives` together with its holders; nothing if its loss is accepted.
-    fn first_good_restore_point(&self, mut archives: impl Iterator<Item = usize>) -> Vec<usize> {
+    /// The first good one of these `archives` together with its holders.
+    fn first_good_restore_point(&self, archives: &[usize]) -> Vec<usize> {
+        let mut archives = archives.iter().copied();
         let good = archives.find(|at| self.archives[*at].condition == Condition::Good);
-        let good = good.filter(|at| !self.archives[*at].is_accepted);
         let summary = good.and_then(|at| self.archives[at].summary.as_ref());
         let named = summary.into_iter().flat_map(|it| it.named_archives());
         let holders = named.filter_map(|it| self.find_named(it));

@@ -311,6 +311,24 @@ fn tenants_that_shrank_shortly_before_a_loss_are_found_and_their_archives_stay()
 }
 
 #[test]
+fn an_accepted_loss_covers_only_the_tenants_that_had_been_read_when_it_showed() {
+    let mut nights = Nights {
+        activate_every: Some(5 * 3_600),
+        ..Nights::default()
+    };
+    nights.back_up("abc", 20, "");
+    nights.back_up("a", 0, "bc");
+    nights.back_up("b", 0, "ac");
+    nights.archives[0].is_accepted = true;
+    let holdings = nights.holdings();
+    let onset = holdings.onset_of_loss_after(2).unwrap();
+    let found = holdings.tenants_shrunk_during(&onset, "abc".chars().map(hash), &nights.lists());
+    assert_eq!(found.unwrap(), Some([(0, [hash('b')].into())].into()));
+    let kept = holdings.archives_around_recent_shrinkage(&[2].into());
+    assert_eq!(Vec::from_iter(kept), [0, 1, 2]);
+}
+
+#[test]
 fn the_earlier_copy_of_a_shrunken_tenant_stays_until_a_loss_would_have_shown() {
     // The third backup reads `objects` in `a`, which had 20. The fourth reads the tenants in `read`.
     for (hours, is_encrypted, objects, read, expected) in [

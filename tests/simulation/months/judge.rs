@@ -120,9 +120,16 @@ impl Month {
         if let Some(loss) =
             unseen.filter(|it| self.site.setup.is_encrypted || !it.asleep.is_empty())
         {
-            self.has_hidden_loss = true;
+            let lost = writes_in(&loss.objects).into_iter();
+            self.hidden_losses.extend(lost.map(|it| (it.0, it.1)));
             self.has_hidden_unsaved_tenants |= loss.has_unsaved_tenants;
         }
+    }
+
+    /// True if an earlier accident that nothing has shown can still cause an alarm, because an archive has its objects.
+    pub fn has_hidden_loss(&self) -> bool {
+        let mut stored = self.site.vault.objects().into_iter();
+        stored.any(|it| self.hidden_losses.contains(&(it.0, it.1)))
     }
 
     /// The saved objects of the tenants that a lost server lacks, or of which it has half the number or fewer.
@@ -191,7 +198,7 @@ impl Month {
             }
         }
         // If encryption has hidden an earlier loss, the alarm may be about that one, and this one is hidden in turn.
-        let may_be_hidden = self.site.setup.is_encrypted && self.has_hidden_loss;
+        let may_be_hidden = self.site.setup.is_encrypted && !self.hidden_losses.is_empty();
         lacking.retain(|it| {
             !(loss.is_declared_uncounted && (may_be_hidden || loss.asleep.contains(it)))
         });
@@ -346,7 +353,7 @@ impl Month {
         if status.code != Some(0) {
             let is_unsaved = self.ledger.has_unsaved_repair(&self.site.home.activities());
             return require(
-                self.is_troubled || self.has_hidden_loss || is_unsaved,
+                self.is_troubled || self.has_hidden_loss() || is_unsaved,
                 "`status` raises a false alarm",
                 "",
             );

@@ -37,8 +37,8 @@ pub struct Month {
     pub loss: Option<Loss>,
     /// The archives that an accident has deleted.
     pub lost_archives: BTreeSet<String>,
-    /// True once an accident has taken objects that `status` could not see and nobody has restored.
-    pub has_hidden_loss: bool,
+    /// The tenants and numbers of the objects that accidents have taken, while `status` could not see that.
+    pub hidden_losses: BTreeSet<(Place, u32)>,
     /// True if such an accident has damaged a tenant that had no copy.
     pub has_hidden_unsaved_tenants: bool,
     /// False while nothing has happened that `status` may report.
@@ -104,7 +104,7 @@ impl Month {
             held: BTreeSet::new(),
             loss: None,
             lost_archives: BTreeSet::new(),
-            has_hidden_loss: false,
+            hidden_losses: BTreeSet::new(),
             has_hidden_unsaved_tenants: false,
             is_troubled: false,
             follows_restore: false,
@@ -135,6 +135,7 @@ impl Month {
             "bring-back" => self.bring_back(rest),
             "fix" => self.fix_problems(rest == "smoothly"),
             "look" => self.look_at_status(),
+            "accept" => self.accept_losses(),
             "slip" => self.slip(rest),
             "check" => self.check_status(),
             "probe" => self.try_recovery(Seat::Elsewhere, rest).map(drop),

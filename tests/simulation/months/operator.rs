@@ -101,8 +101,9 @@ impl Month {
             "",
         )?;
         // After an earlier loss that nobody has dealt with, the operator must choose, and gives up all that came later.
-        self.loss
-            .take_if(|_| is_at_home && ended.code == Some(15) && self.has_hidden_loss);
+        if is_at_home && ended.code == Some(15) && self.has_hidden_loss() {
+            self.loss = None;
+        }
         if let Some(loss) = self.loss.as_mut().filter(|_| is_at_home) {
             loss.is_awaited &= !has(words, "--accept-loss");
             loss.is_visible |= before.as_ref().is_some_and(|found| {
@@ -295,6 +296,17 @@ impl Month {
             Some(0) => Ok(()),
             _ => self.fix_problems(false),
         }
+    }
+
+    /// Accepts the losses that `status` reports, and repairs nothing.
+    pub fn accept_losses(&mut self) -> Judged {
+        let status = self.run_line("status --json")?;
+        let commands = printed::fixes(&status, true).concat();
+        for words in commands.iter().filter(|it| has(it, "--accept-loss")) {
+            let ended = self.run(Seat::Home, words)?;
+            require(ended.code == Some(0), "a loss cannot be accepted", "")?;
+        }
+        Ok(())
     }
 
     /// Runs the fixes of `status` in their order until it reports no problem. If `is_smooth`, no command may fail.
