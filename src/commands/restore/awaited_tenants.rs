@@ -107,13 +107,14 @@ impl CollectionRestore<'_> {
             return Ok(BTreeSet::new());
         }
         let address = self.target.client.address();
+        let may_await = !request.restores_to_unrelated_server(archive, address);
         let (mut missing, mut dwindled) = (BTreeSet::new(), BTreeSet::new());
-        if !request.restores_to_unrelated_server(archive, address) {
+        if may_await {
             missing = self.find_tenants_server_lacks().await?;
-            for tenant in Box::pin(self.find_shrunken_tenants(job)).await? {
-                missing.extend(tenant.is_halved.then(|| tenant.name.clone()));
-                dwindled.insert(tenant.name);
-            }
+        }
+        for tenant in Box::pin(self.find_shrunken_tenants(job, may_await)).await? {
+            missing.extend((may_await && tenant.is_halved).then(|| tenant.name.clone()));
+            dwindled.insert(tenant.name);
         }
         let missing = hash_tenant_names(missing.iter().map(String::as_str));
         let restored = selected_backed_up_tenants(archive, &self.selection)?;
@@ -158,19 +159,24 @@ impl CollectionRestore<'_> {
     }
 
     /// The existing tenants that the restore has left unchanged, and that have fewer objects than their holders. A tenant
-    /// that a gap reports anyway is returned only at half or less. Warns of the tenants that may be part of a loss, and
-    /// that are neither reported nor counted.
+    /// that a gap reports anyway is returned only at half or less, and only if the job `may_await` tenants. Warns of the
+    /// tenants that may be part of a loss, and that are neither reported nor counted.
     ///
     /// Counting activates an inactive tenant, so that is done only in a recovery: if the plan has found a loss, or if the
     /// server lacked half of the merged objects.
-    async fn find_shrunken_tenants(&self, job: &Job) -> Result<Vec<ShrunkenTenant>> {
+    async fn find_shrunken_tenants(
+        &self,
+        job: &Job,
+        may_await: bool,
+    ) -> Result<Vec<ShrunkenTenant>> {
         let Some(sources) = &self.request.tenant_sources else {
             return Ok(Vec::new());
         };
         let is_recovery = sources.is_recovery
             || MergeOutcomeCounts::from_receipts(job, self.number).are_at_least_half_new();
         let reported = sources.tenants_with_gap_cause(|it| *it == GapCause::OnServer);
-        let names = BTreeSet::from_iter(sources.left_alone.keys().cloned());
+        let mut names = BTreeSet::from_iter(sources.left_alone.keys().cloned());
+        names.retain(|it| may_await || !reported.contains(it));
         let server = self.session.server_handle(&self.target.client);
         let (mut active, mut inactive, mut uncounted) = (Vec::new(), Vec::new(), sources.uncounted);
         for state in server.states_among(&self.target.name, &names).await? {

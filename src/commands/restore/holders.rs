@@ -298,8 +298,9 @@ impl PendingHolderSearch {
         if !counted.is_empty() {
             let search = new_holder_search(session, stock, &self.archive, HolderCheck::Outline);
             let (found, held) = search.find_holders(&counted)?;
-            let unknown =
-                found.tenants_with_gap_cause(|it| matches!(it, GapCause::UnusableHolder(_)));
+            let unknown = found.tenants_with_gap_cause(|it| {
+                matches!(it, GapCause::UnusableHolder(_) | GapCause::Outdated(_))
+            });
             sources.uncounted = self.existing.count_unreported_among(&unknown);
             let counts = held.iter().flat_map(HeldTenants::counts);
             sources.left_alone = counts
@@ -342,18 +343,26 @@ fn refuse_replacing_with_older_copy(
         let mut all = holdings.archives.iter();
         all.position(|it| it.entry.file == older.file)
     });
+    let time = place.and_then(|at| holdings.time_that_selects_archive(at));
+    let choice = time.map(|it| format!("--at {it}"));
+    Err(older_copy_error(tenant, why, choice))
+}
+
+/// The refusal to replace `tenant` with an older copy, which stands in for its last one for the reason `why`. `choice` is
+/// the flag with which the user chooses that copy.
+fn older_copy_error(tenant: &str, why: &str, choice: Option<String>) -> Error {
     let mut hint =
         "to add the objects of that copy and delete none, use --merge with --on-conflict skip"
             .to_owned();
-    if let Some(time) = place.and_then(|at| holdings.time_that_selects_archive(at)) {
-        hint += &format!("; to go back to that copy all the same, choose it with `--at {time}`");
+    if let Some(choice) = choice {
+        hint += &format!("; to go back to that copy all the same, choose it with `{choice}`");
     }
     let message = format!(
         "tenant `{tenant}` would be replaced with an older copy and lose its later changes, because {why}"
     );
-    Err(Error::new(Kind::Incompatible, message)
+    Error::new(Kind::Incompatible, message)
         .with_kept("nothing was changed")
-        .with_hint(hint))
+        .with_hint(hint)
 }
 
 /// Builds a search for the holders of the `newest` archive. The search accepts only holders whose objects fit the
@@ -414,6 +423,20 @@ fn first_mismatched_property<'a>(old: &'a [PropertyType], new: &[PropertyType]) 
 }
 
 impl ArchivePlan {
+    /// Fails if the `replaced` tenants would come from an archive that stands in for a later one, which is damaged or
+    /// missing. That is the case of [`refuse_replacing_with_older_copy`] for the tenants that the later one had read.
+    pub(super) fn refuse_replacing_from_superseded_archive<'t>(
+        &self,
+        replaced: impl IntoIterator<Item = &'t Tenant>,
+    ) -> Result<()> {
+        let tenant = replaced.into_iter().find_map(Tenant::name);
+        let Some((tenant, why)) = tenant.zip(self.request.superseded_by.as_ref()) else {
+            return Ok(());
+        };
+        let choice = format!("--use-archive {}", self.archive.place().1);
+        Err(older_copy_error(tenant, why, Some(choice)))
+    }
+
     /// Writes the record of the holders into the folder of the job.
     pub(super) fn save_holders(&self, folder: &JobFolder) -> Result<()> {
         let sources = self.request.tenant_sources.as_ref();

@@ -143,6 +143,7 @@ impl CollectionRestore<'_> {
                 group,
                 CollectionRestore::tenants_restorable_later,
                 &TenantRestore::flags_for_merging_restore(),
+                MAX_PRINTED_TENANTS,
             )?;
             notes.extend(adding.map(|command| format!("{when}, run {command}")));
             let mode = match self.request.replace {
@@ -163,7 +164,8 @@ impl CollectionRestore<'_> {
             } else {
                 "them"
             };
-            let consent = self.tenant_restore_command(group, on_server, &mode)?;
+            let consent =
+                self.tenant_restore_command(group, on_server, &mode, MAX_PRINTED_TENANTS)?;
             notes.extend(consent.map(|command| {
                 format!("to restore the existing tenants from their older archives all the same, name {them}: {command}")
             }));
@@ -188,10 +190,12 @@ impl CollectionRestore<'_> {
         if unreported(self).is_empty() {
             return Ok(None);
         }
+        // Without their names, the command would leave these tenants alone again.
         let adding = self.tenant_restore_command(
             group,
             unreported,
             &TenantRestore::flags_for_merging_restore(),
+            usize::MAX,
         )?;
         Ok(adding.map(|command| {
             format!("unless their objects were deleted on purpose, add them with {command}")
@@ -199,12 +203,13 @@ impl CollectionRestore<'_> {
     }
 
     /// The printed command that restores the `tenants` of this collection. `None` if there are none, or if an earlier
-    /// collection of the `group` prints the same command.
+    /// collection of the `group` prints the same command. It names the tenants if there are at most `max_named`.
     fn tenant_restore_command<'m>(
         &self,
         group: &[CollectionRestore<'m>],
         tenants: impl Fn(&CollectionRestore<'m>) -> BTreeSet<String>,
         mode: &[Flag],
+        max_named: usize,
     ) -> Result<Option<String>> {
         let wanted = BTreeSet::from_iter(group.iter().flat_map(&tenants));
         let mut all = Vec::new();
@@ -220,11 +225,12 @@ impl CollectionRestore<'_> {
             }
         }
         let mut flags = self.request.flags_to_repeat(&self.archive, mode);
-        if wanted.len() > MAX_PRINTED_TENANTS {
+        if wanted.len() > max_named {
             flags.push(Flag::Tenants(self.request.tenants.clone()));
         }
         let own = self.archive.header().collection.as_str();
-        let mut commands = TenantRestore::printed_commands(&all, &flags).into_iter();
+        let mut commands =
+            TenantRestore::printed_commands_naming_up_to(max_named, &all, &flags).into_iter();
         Ok(commands.find(|it| it.0[0] == own).map(|it| it.1))
     }
 }

@@ -1,6 +1,7 @@
 //! What a restore or a backup says and records if it cannot take a tenant to be saved or whole.
 
 use elysiactl::sandbox::Activity::{Cold, Frozen};
+use elysiactl::sandbox::sample_definition;
 use support::budget;
 use support::program::{Moment, World};
 
@@ -119,6 +120,84 @@ fn the_merge_after_a_loss_warns_of_the_tenants_that_it_cannot_count() {
         &merged,
         "not counted: 1 inactive or offloaded tenant of `Doc`",
     );
+}
+
+/// A collection that has lost its active tenant `a`, while each of the `sleeping` tenants has lost one of its ten objects
+/// unseen. Returns it with the merge that `status` prints.
+fn site_after_partial_loss(sleeping: &[&str]) -> (World, String) {
+    let world = site(
+        &[&["a"], sleeping].concat(),
+        "activate_every = '7d'\nformat = 'jsonl'",
+    );
+    (0..20 * sleeping.len() as u128).for_each(|id| write(&world, "a", id));
+    (0..2).for_each(|_| night(&world, "a"));
+    world.store().remove_tenant("Doc", "a");
+    for tenant in sleeping {
+        let mut all = world.store().dump("Doc").into_iter();
+        let object = all.find(|it| it.tenant == *tenant).unwrap();
+        world.store().put("Doc", tenant, object.id, None);
+    }
+    night(&world, "");
+    let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
+    (world, remedy)
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_merge_after_a_loss_names_a_shrunken_tenant_also_through_another_address() {
+    let (world, remedy) = site_after_partial_loss(&["z"]);
+    let other = world.sandbox.url().replace("127.0.0.1", "localhost");
+    let merged = follow(&world, &remedy, 0, &format!("--force --url {other}")).with(3);
+    assert_says(&merged, "fewer objects than their older archives: z");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_command_for_many_shrunken_tenants_repairs_them_all() {
+    let names = Vec::from_iter((0..25).map(|it| format!("z{it}")));
+    let names = Vec::from_iter(names.iter().map(String::as_str));
+    let (world, remedy) = site_after_partial_loss(&names);
+    let merged = follow(&world, &remedy, 0, "--force").with(3);
+    let advice = merged.stderr.split_once("add them with").unwrap().1;
+    follow(&world, advice, 0, "--force").with(0);
+    assert!(names.iter().all(|it| objects_in(&world, it) == 10));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_replace_takes_the_archive_before_a_lost_one_only_if_the_user_chooses_it() {
+    let world = site(&["a", "b"], "activate_every = '7d'\nformat = 'jsonl'");
+    night(&world, "ab");
+    write(&world, "b", 1);
+    night(&world, "ab");
+    std::fs::remove_dir_all(newest(&world, "Doc")).unwrap();
+    let replace = "col restore --all --tenant b --replace --force";
+    let refused = world.run(replace).with(14);
+    assert_eq!(objects_in(&world, "b"), 11);
+    let choice = refused.stderr.split_once("choose it with `").unwrap().1;
+    let choice = choice.split_once('`').unwrap().0;
+    world.run(&format!("{replace} {choice}")).with(0);
+    assert_eq!(objects_in(&world, "b"), 10);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_prune_keeps_the_mark_for_the_first_backup_while_that_is_unfinished() {
+    let world = site(&["a", "b"], "skip_inactive = true\nformat = 'jsonl'");
+    let archive = world.run("col backup Doc -o other").with(0).path();
+    write(&world, "b", 1);
+    world.store().set_activity("Doc", "b", Cold);
+    let deactivation = ("PUT", "/v1/schema/Doc/tenants");
+    let backup = "col backup --activate-tenants";
+    world.run_killed(backup, 4, deactivation, Moment::After);
+    let archive = archive.display();
+    let replace = format!("col restore {archive} --tenant b --replace --force");
+    world.run(&replace).with(0);
+    assert!(has_mark(&world));
+    world.store().create(&sample_definition("Other")).unwrap();
+    world.run("col backup Other --keep-last 1").with(0);
+    world.run("backups prune --keep-last 1 --force").with(0);
+    assert!(has_mark(&world));
 }
 
 const MERGE: &str = "col restore --all --merge --on-conflict skip --force --resume";

@@ -1,5 +1,5 @@
 //! Describes one archive as a row of a table and as the members of a JSON line. `backups ls` and `backups prune` both
-//! use these, so that their output agrees.
+//! use these, and the table of `backups ls` then describes the archive's whole restore point.
 
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use crate::commands::inventory::parent_folder;
 use crate::commands::inventory::tenants::left_out_tenant_names;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
-/// The greatest number of tenants that a printed command names.
+/// The greatest number of tenants that a printed command names, if it also works without their names.
 pub(in crate::commands) const MAX_PRINTED_TENANTS: usize = 20;
 
 /// Returns the command that restores these `archives` together with their holders. Each archive is given with its
@@ -68,6 +68,15 @@ impl TenantRestore {
     /// Collections that refer to each other must get a tenant together. Others share a command only if they lack the
     /// same tenants, because a merge into an existing tenant would bring back its deleted objects.
     pub fn printed_commands(all: &[TenantRestore], flags: &[Flag]) -> Vec<(Vec<String>, String)> {
+        TenantRestore::printed_commands_naming_up_to(MAX_PRINTED_TENANTS, all, flags)
+    }
+
+    /// Like [`TenantRestore::printed_commands`], with commands that name up to `max_named` tenants.
+    pub fn printed_commands_naming_up_to(
+        max_named: usize,
+        all: &[TenantRestore],
+        flags: &[Flag],
+    ) -> Vec<(Vec<String>, String)> {
         let mut groups: Vec<Vec<&TenantRestore>> = Vec::new();
         for next in all {
             let is_joined = |group: &mut Vec<&TenantRestore>| {
@@ -83,7 +92,8 @@ impl TenantRestore {
         let each = groups.iter().filter_map(|group| {
             let lacking = group.iter().filter(|it| !it.tenants.is_empty());
             let names = Vec::from_iter(lacking.map(|it| it.collection.clone()));
-            (!names.is_empty()).then(|| (names, tenant_restore_command_text(group, flags)))
+            (!names.is_empty())
+                .then(|| (names, tenant_restore_command_text(group, flags, max_named)))
         });
         each.collect()
     }
@@ -101,9 +111,13 @@ impl TenantRestore {
     }
 }
 
-/// The command that restores the tenants of `group`, between backticks. For many tenants it names none, and merges the
-/// whole restore points.
-fn tenant_restore_command_text(group: &[&TenantRestore], flags: &[Flag]) -> String {
+/// The command that restores the tenants of `group`, between backticks. For more than `max_named` tenants it names
+/// none, and merges the whole restore points.
+fn tenant_restore_command_text(
+    group: &[&TenantRestore],
+    flags: &[Flag],
+    max_named: usize,
+) -> String {
     let archives = group
         .iter()
         .map(|it| (it.collection.as_str(), it.archive.as_path()));
@@ -113,7 +127,7 @@ fn tenant_restore_command_text(group: &[&TenantRestore], flags: &[Flag]) -> Stri
     });
     let tenants = BTreeSet::from_iter(group.iter().flat_map(|it| it.tenants.iter().cloned()));
     let command = restore_command_for_points(&Vec::from_iter(archives)).with(names);
-    if tenants.len() > MAX_PRINTED_TENANTS {
+    if tenants.len() > max_named {
         let command = command.with(flags.to_vec());
         return format!(
             "`{command}` (which also adds the objects that the other tenants have lost since)"

@@ -87,14 +87,24 @@ impl DestinationContents {
 }
 
 /// Removes the marks at a destination that are no longer needed. Opens archives only if there are marks.
+///
+/// The marks of a collection stay while a backup of it is unfinished, because that backup may have read their tenants too
+/// early. The finished archives are listed afterwards, so that one which is published meanwhile is among them.
 pub(in crate::commands::inventory) fn remove_obsolete_restore_marks(
     storage: &Arc<dyn Storage>,
 ) -> Result<()> {
-    let names = BTreeMap::from_iter(storage.list("")?);
-    let marks = RestoreMark::read_among(&**storage, names.keys().map(String::as_str), |_| true)?;
+    let hidden = storage.list_starting(".")?;
+    let mut marks =
+        RestoreMark::read_among(&**storage, hidden.iter().map(|it| it.0.as_str()), |_| true)?;
+    for collection in BTreeSet::from_iter(marks.iter().map(|it| it.short_name.clone())) {
+        if has_unfinished_archive(&**storage, &collection)? {
+            marks.retain(|it| it.short_name != collection);
+        }
+    }
     if marks.is_empty() {
         return Ok(());
     }
+    let names = BTreeMap::from_iter(storage.list("")?);
     let is_marked = |name: &str| {
         let collection = split_collection_from_archive_name(name).map(|it| it.0);
         marks

@@ -149,6 +149,12 @@ impl ArchivePlan {
             others.retain(|it| !tenants.contains(&Tenant::named(&it.name)));
             selection.tenants = Some(tenants.clone());
         }
+        let replaced = || {
+            hot.iter()
+                .chain(&inactive)
+                .filter(|it| tenants.contains(it))
+        };
+        self.refuse_replacing_from_superseded_archive(replaced())?;
         let files = create_temporary_key_lists(session)?;
 
         let ((counts, seen_until), witnesses) = match new_job
@@ -191,12 +197,7 @@ impl ArchivePlan {
             seen_until,
             files,
             shards,
-            replaced: hot
-                .iter()
-                .chain(&inactive)
-                .filter(|it| tenants.contains(it))
-                .cloned()
-                .collect(),
+            replaced: replaced().cloned().collect(),
             witnesses,
             has_other_tenants: !others.is_empty(),
         });
