@@ -308,7 +308,8 @@ impl CollectionRestore<'_> {
         if request.has_later_backup && takes_its_place && !request.skip_data {
             remarks.push(format!(
                 "`{archived}` has a later backup, which may hold what this restore has undone; \
-                 make a new backup, so that the next restore does not take that one"
+                 make a new backup, so that the next restore does not take that one; a backup that only \
+                 resumes a stopped one is not enough"
             ));
         }
         Ok(remarks)
