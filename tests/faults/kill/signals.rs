@@ -282,8 +282,10 @@ fn a_signal_ends_the_wait_for_an_unavailable_server() {
         .sandbox
         .faults()
         .add(Rule::new(PAGES.0, PAGES.1, When::Nth(3..=u64::MAX), away));
-    let running = world.start("col backup Article -o out --batch-size 40 --workers 1");
+    let running = world.start("col backup Article -o out --batch-size 40 --workers 1 -vv");
     running.says("outage: ");
+    // Pages are read ahead, so the outage may begin before anything is written.
+    running.says("batch 0 is committed");
     running.signal(Signal::TERM);
     let ended = running.wait().with(4);
     // The third page is requested while the second one is being written, and the signal may arrive before that is
