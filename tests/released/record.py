@@ -282,7 +282,13 @@ STAGED_BY_COMMIT = {"9f697fac": STAGED_SINCE_089ECC31, "1d5e8d88": STAGED_SINCE_
 SINCE_1D5E8D88 = {
     "clear-saved": Job(f"col clear Article --force --method by-id --backup-to saved {SMALL}", "DELETE /v1/batch/objects", 2),
 }
-JOBS_BY_COMMIT = {"f60ddd8b": SINCE_F60DDD8B, "5044785b": SINCE_1D5E8D88}
+JOBS_BY_COMMIT = {"f60ddd8b": SINCE_F60DDD8B, "5044785b": SINCE_1D5E8D88, "23556f45": SINCE_1D5E8D88}
+
+# These record the seal of their safety archive, or the ids that a merge was about to write.
+STAGED_BY_COMMIT["23556f45"] = {
+    "replace-saved": STAGED_SINCE_1D5E8D88["replace-saved"],
+    "merge-skip": staged(f"{RESTORE} --merge --on-conflict skip", "objects", change_notes),
+}
 
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
 STATES = {
@@ -870,6 +876,28 @@ def record_points(options, target):
         customers.save(target / "points/encrypted")
 
 
+def record_shrinkage(options, target):
+    """Destinations whose backups have recorded a tenant that has shrunk, and a server without collections."""
+    with World(options) as world:
+        customers = Customers(world)
+        profile = world.root / ".config/elysiactl/config.toml"
+        profile.write_text(profile.read_text().replace("skip_inactive = true", 'activate_every = "30d"'))
+        customers.deactivate("bcde")
+        for _ in range(2):  # Only the shrinkage keeps the second archive.
+            customers.back_up()
+        world.request("DELETE", f"/v1/objects/Doc/{uuid.UUID(int=1)}?tenant=a")
+        customers.back_up()
+        customers.save(target / "points/shrunk")
+    with World(options) as world:
+        customers = Customers(world)
+        customers.deactivate("e")
+        customers.back_up()
+        for name in reversed(customers.NAMES):
+            world.request("DELETE", f"/v1/schema/{name}")
+        world.run("col backup")
+        customers.save(target / "points/emptied")
+
+
 def earlier_lines(target, name):
     """The lines of a list in the other releases."""
     lists = (it for it in target.parent.glob(f"*/{name}") if it.parent != target)
@@ -1028,6 +1056,7 @@ def main():
         "nights": record_nights,
         "recovery": record_recovery,
         "points": record_points,
+        "shrinkage": record_shrinkage,
         "metrics": record_metrics,
         "output": record_output,
         "commands": record_commands,

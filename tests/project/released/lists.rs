@@ -271,8 +271,8 @@ fn the_json_schema_has_the_released_lines_members_and_types() {
     for (kind, line) in schema::schema()["$defs"].as_object().unwrap() {
         describe(line, kind, &mut today);
     }
-    // The last release added none.
-    for release in &RELEASES[1..7] {
+    // `5044785b` added none.
+    for release in RELEASES[1..].iter().filter(|it| **it != "5044785b") {
         assert_none_is_missing(&list(&format!("{release}/schema.txt")), &today);
     }
 }
@@ -305,7 +305,7 @@ fn members(value: &Value, path: &str, lines: &mut BTreeSet<String>) {
 #[test]
 #[ignore = "thorough"]
 fn commands_print_the_json_members_and_exit_codes_of_every_release() {
-    // The last release added none.
+    // The later releases added none to the output of these commands.
     for release in &RELEASES[..7] {
         let world = world();
         for command in sections(&format!("{release}/output.txt")) {

@@ -21,6 +21,9 @@ mod library_of_089ecc31;
 #[path = "../../released/1d5e8d88/library.rs"]
 mod library_of_1d5e8d88;
 #[rustfmt::skip]
+#[path = "../../released/23556f45/library.rs"]
+mod library_of_23556f45;
+#[rustfmt::skip]
 #[path = "../../released/5044785b/library.rs"]
 mod library_of_5044785b;
 #[rustfmt::skip]
@@ -40,8 +43,9 @@ use support::program::World;
 use uuid::Uuid;
 
 /// The released commits, oldest first.
-const RELEASES: [&str; 8] = [
+const RELEASES: [&str; 9] = [
     "791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31", "9f697fac", "1d5e8d88", "5044785b",
+    "23556f45",
 ];
 
 /// A path below this folder.

@@ -4,6 +4,7 @@
 //! `Doc` refers to `User`, and both have the tenants `a` to `e`. In `restored`, `e` was deleted, brought back and deactivated.
 //! In `marked`, no backup has seen the mark of that restore yet.
 //! In `awaited`, a restore has left `e` missing. In `encrypted`, the archives are differentials, and `d` and `e` are inactive.
+//! In `shrunk` of `23556f45`, `a` has lost a document. In `emptied`, the last backup has found no collection.
 
 use elysiactl::sandbox::{Settings, Store};
 use support::program::{Ended, World, start};
@@ -94,5 +95,38 @@ fn a_tenant_that_a_release_awaits_is_kept_and_reported_until_it_is_restored() {
         for name in NAMES {
             assert_eq!(world.store().dump(name), saved.store().dump(name));
         }
+    }
+}
+
+/// The archives of `Doc`, oldest first.
+fn archives_of_doc(world: &World) -> Vec<String> {
+    let mut names = world.archives("vault");
+    names.retain(|it| it.contains("Doc_"));
+    names.sort();
+    names
+}
+
+#[test]
+fn the_copy_of_a_tenant_that_a_release_has_seen_shrink_is_kept() {
+    let world = recorded("23556f45", "shrunk");
+    let before = archives_of_doc(&world);
+    assert_eq!(before.len(), 4);
+    // Without the profile, only the newest archive is kept for its own sake.
+    std::fs::remove_dir_all(world.at("config")).unwrap();
+    let pruned = world
+        .run("backups prune --from vault --keep-last 1 --force")
+        .with(0);
+    let deleted = pruned.stdout.lines().filter(|it| it.starts_with("Doc_"));
+    assert_eq!(Vec::from_iter(deleted), [before[0].as_str()]);
+    assert_is_recovered(&world);
+}
+
+#[test]
+fn a_backup_of_a_release_that_has_met_an_empty_server_hides_no_archive() {
+    let world = recorded("23556f45", "emptied");
+    world.run("col restore --all --verify --resume").with(0);
+    let saved = server(&released("1d5e8d88/points/restored/server.json"));
+    for name in NAMES {
+        assert_eq!(world.store().dump(name), saved.store().dump(name));
     }
 }

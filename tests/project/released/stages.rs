@@ -1,6 +1,6 @@
 //! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages, and later releases
 //! in some. `1d5e8d88` has also left a backup in its verification. The jobs of `5044785b` have the progress of a stage, or
-//! a safety archive.
+//! a safety archive, and those of `23556f45` also its seal.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -14,7 +14,7 @@ use crate::released::{entries, released};
 
 /// Runs the check on every recording whose name starts with `prefix`, and names those that fail.
 fn for_each_stage(prefix: &str, check: fn(&KilledJob)) {
-    let mut folders = ["089ecc31", "9f697fac", "1d5e8d88", "5044785b"]
+    let mut folders = ["089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45"]
         .map(|it| entries(&released(it).join("jobs")))
         .concat();
     folders.retain(|it| {
