@@ -202,6 +202,22 @@ fn every_command_block_runs() {
 }
 
 #[test]
+fn each_of_the_first_ten_pages_shows_a_command_with_its_output() {
+    let docs = pages::root().join("docs");
+    let summary = std::fs::read_to_string(docs.join("SUMMARY.md")).unwrap();
+    let has_output = |step: &Step| {
+        step.command.contains("elysiactl ") && step.shown.as_ref().is_some_and(|it| !it.is_empty())
+    };
+    let mut names: Vec<&str> = pages::links(&summary).take(10).collect();
+    assert_eq!(names.len(), 10);
+    names.retain(|name| {
+        let text = std::fs::read_to_string(docs.join(name)).unwrap();
+        !steps(&text).iter().any(has_output)
+    });
+    assert!(names.is_empty(), "these pages show no output: {names:?}");
+}
+
+#[test]
 fn a_block_that_is_not_run_has_its_reason() {
     let mut ignored = 0;
     for page in pages::all() {

@@ -1,4 +1,4 @@
-//! The slow connection of the page on interrupted jobs.
+//! The slow connection of the page on flaky networks.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};

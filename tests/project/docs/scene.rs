@@ -27,13 +27,13 @@ impl Scene {
             ..Settings::default()
         });
         let (store, spare) = (main.store(), World::new(Settings::default()));
-        let is_large = matches!(name, "README" | "tutorial" | "after-a-crash");
+        let is_large = matches!(name, "install" | "resuming" | "flaky-network");
         store.fill("Article", if is_large { 2_000 } else { 300 }, 64, 1);
         let mut grpc_url = main.sandbox.grpc_url();
         match name {
             "go-back" | "moving-servers" => store.add_alias("Live", "Article"),
             "searches" => store.unindex("Article", "", &[sample_id("Article", 1, 0)], None),
-            "after-a-crash" => grpc_url = link::slow_and_cut_once(main.sandbox.grpc_addr()),
+            "flaky-network" => grpc_url = link::slow_and_cut_once(main.sandbox.grpc_addr()),
             "runbook" => {
                 store.enable_roles();
                 spare.store().enable_roles();

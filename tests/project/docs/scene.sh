@@ -19,6 +19,11 @@ one_night() {
   elysiactl col backup
 }
 
+# The job stays out of `jobs ls`, which has no fixed order for jobs of the same second.
+one_backup() {
+  elysiactl col backup Article --state-dir elsewhere
+}
+
 key_file() {
   echo token > ~/key
 }
