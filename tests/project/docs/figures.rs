@@ -20,9 +20,6 @@ fn unfounded_figures(readme: &str) -> Vec<String> {
     for line in readme.split("```").step_by(2).flat_map(str::lines) {
         let linked = pages::links(line).filter_map(|target| pages::linked_text(&page, target));
         let linked = linked.collect::<Vec<_>>().join("\n");
-        // The number of a step, as in `**2. Back up.**`, is no figure.
-        let step = line.strip_prefix("**").and_then(|it| it.split_once(". "));
-        let line = step.filter(|it| it.0.len() == 1).map_or(line, |it| it.1);
         let prose: String = line.split('`').step_by(2).collect();
         let (mut own, known) = (figures(&prose), figures(&linked));
         own.retain(|figure| !known.contains(figure));
@@ -38,8 +35,7 @@ fn each_figure_of_the_readme_stands_in_the_page_to_which_it_links() {
 
 #[test]
 fn a_figure_without_a_source_is_found() {
-    let text =
-        "**1. Step.** `--dims 63` [Apache](LICENSE) 2.0 took 127,001 s.\nIt is 2.0.\n```\n5\n```";
+    let text = "`--dims 63` [Apache](LICENSE) 2.0 took 127,001 s.\nIt is 2.0.\n```\n5\n```";
     assert_eq!(unfounded_figures(text), ["127,001", "2.0"]);
 }
 
