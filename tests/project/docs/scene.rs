@@ -89,6 +89,7 @@ impl Scene {
             .envs(variables.filter_map(|(name, value)| Some((name, value?))))
             .envs(self.bucket.environment())
             .env("BUCKET_FOLDER", self.bucket.file(""))
+            .env("TEST_DATA", pages::root().join("tests/data"))
             .env("WEAVIATE_GRPC_URL", &self.grpc_url)
             .env("PATH", format!("{}:{path}", bin.display()))
             .stdin(Stdio::null())

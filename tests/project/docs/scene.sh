@@ -24,6 +24,10 @@ one_backup() {
   elysiactl col backup Article --state-dir elsewhere
 }
 
+python_backups() {
+  cp -R "$TEST_DATA/python-folder" old
+}
+
 key_file() {
   echo token > ~/key
 }
