@@ -1,15 +1,18 @@
 //! Stops an attempt early: no new work starts, the batches in progress finish, and then the attempt ends.
 
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{Error, Kind, Result};
+use crate::retry::Policy;
 
 /// The request to stop an attempt early, as after Ctrl-C. It is cheap to clone, and all clones share one state.
 #[derive(Clone)]
 pub struct Stop {
     token: CancellationToken,
+    asked_at: Arc<OnceLock<Instant>>,
     grace: Duration,
 }
 
@@ -19,12 +22,14 @@ impl Stop {
     pub fn new(grace: Duration) -> Self {
         Stop {
             token: CancellationToken::new(),
+            asked_at: Arc::default(),
             grace,
         }
     }
 
     /// Asks the attempt to stop. Asking again changes nothing.
     pub fn ask(&self) {
+        self.asked_at.get_or_init(Instant::now);
         self.token.cancel();
     }
 
@@ -45,6 +50,33 @@ impl Stop {
             outcome = work => outcome,
             () = self.asked() => Err(interrupted_error()),
         }
+    }
+
+    /// Runs an `operation` that completes what has begun, and retries it by `policy` even after a stop. Fails with
+    /// [`Kind::Interrupted`] at the end of the grace period.
+    pub(crate) async fn retry_within_grace<T, F: Future<Output = Result<T>>>(
+        &self,
+        policy: &Policy,
+        doing: &str,
+        operation: impl FnMut() -> F,
+    ) -> Result<T> {
+        let policy = Policy {
+            stop: CancellationToken::new(),
+            // A longer delay could outlast the grace period.
+            longest_delay: policy.longest_delay.min(Duration::from_secs(2)),
+            ..policy.clone()
+        };
+        tokio::select! {
+            outcome = policy.run(doing, operation) => outcome,
+            () = self.grace_ended() => Err(interrupted_error()),
+        }
+    }
+
+    /// Waits until a stop was requested and its grace period is over.
+    pub(crate) async fn grace_ended(&self) {
+        self.asked().await;
+        let used = self.asked_at.get().map_or(Duration::ZERO, Instant::elapsed);
+        tokio::time::sleep(self.grace.saturating_sub(used)).await;
     }
 
     /// How long batches in progress may take after a stop was requested.

@@ -231,23 +231,37 @@ impl Target<'_> {
 
     /// Points the alias of `--switch-alias` at the target, and does nothing if the job has no such alias. Applications
     /// see the switch as one step. Does not retry, because the proof holds only for now.
-    pub async fn switch_alias(&self, _: &ReadyForSwitch) -> Result<()> {
+    pub async fn switch_alias(&self, proof: &ReadyForSwitch) -> Result<()> {
         let Some(AliasSwitch { alias, .. }) = self.recorded_alias_switch()? else {
             return Ok(());
         };
         self.guard.require_same_collection().await?;
         self.record_expected_alias(alias.as_str())?;
-        let client = &self.client;
         let name = &self.name;
-        if let Err(error) = client.point_alias(alias.as_str(), name).await {
-            // The server may have switched the alias, and only its reply was lost.
-            let found = client.alias_target(&alias).await;
-            if !found.is_ok_and(|it| it.as_ref() == Some(name)) {
-                return Err(error);
-            }
-        }
+        proof
+            .point_alias(&self.session.stop, &self.client, alias.as_str(), name)
+            .await?;
         let note = format!("alias `{alias}` now leads to `{name}`");
         self.session.emit_note(&note);
         Ok(())
+    }
+
+    /// Switches the alias like [`Self::switch_alias`], for a proof that stays true while the job retries by `policy`. A
+    /// stop ends the retries only if no alias of the group has moved.
+    pub async fn switch_alias_with_retries(
+        &self,
+        proof: &ReadyForSwitch,
+        policy: &Policy,
+    ) -> Result<()> {
+        let doing = "switch the alias";
+        let switch = || self.switch_alias(proof);
+        if proof.has_begun() {
+            return self
+                .session
+                .stop
+                .retry_within_grace(policy, doing, switch)
+                .await;
+        }
+        policy.run(doing, switch).await
     }
 }
