@@ -17,7 +17,7 @@ use crate::commands::receiver::group::{Receiver, Supplier};
 use crate::commands::receiver::{Stage, Target, TargetFacts};
 use crate::count::counted;
 use crate::engine::Stage as _;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::job::{Job, Verdict};
 
 impl<M: Supplier> Receiver<'_, M> {
@@ -128,11 +128,25 @@ impl<M: Supplier> Receiver<'_, M> {
             let Some(proof) = ReadyForSwitch::after(check).await? else {
                 break in_use;
             };
+            if in_use.contains(&true) {
+                proof.mark_as_begun();
+            }
             match self.switch_pending_aliases(group, &in_use, &proof).await {
                 Ok(()) => break vec![true; group.len()],
                 Err(error) => {
                     let tries = tries.get_or_insert_with(|| policy.tries("switch the alias"));
-                    tries.pause(error).await?;
+                    let is_halfway = proof.has_begun() && proof.may_have_switched();
+                    match tries.pause(error).await {
+                        // A stop ends every new check, so this proof serves the rest of the group.
+                        Err(error) if error.kind() == Kind::Interrupted && is_halfway => {
+                            for (member, _) in &*group {
+                                let target = member.target();
+                                target.switch_alias_with_retries(&proof, &policy).await?;
+                            }
+                            break vec![true; group.len()];
+                        }
+                        paused => paused?,
+                    }
                 }
             }
         };
