@@ -137,6 +137,10 @@ impl Server {
         Ok(())
     }
 
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the benchmark has created the collection"
+    )]
     async fn drop_collection(&self, name: &str) -> Result<(), Failure> {
         Ok(self
             .client()

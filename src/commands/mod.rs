@@ -75,6 +75,7 @@ pub(crate) use live::indexes::Miss;
 pub use live::lookup::hint_for;
 pub(crate) use live::lookup::{absolute_path, sort_by_absolute_path};
 pub use live::source::Inactive;
+pub(crate) use live::tenants::borrowed::find_all_leftovers;
 pub use receiver::Reshape;
 pub use released::{
     BackupRequest, ClearRequest, CopyAnswer, CopyRequest, RestoreRequest, backup, backup_into,

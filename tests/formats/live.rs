@@ -3,6 +3,11 @@
 //!
 //! Only collections whose names begin with `ElysiactlLive` are made and removed.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the test has created the collection"
+)]
+
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;

@@ -102,7 +102,9 @@ pub(super) async fn unblock_writes_after_failure(
     };
     if let Err(why) = unblock().await {
         let name = &request.collection;
-        session.warn(&format!("writes to `{name}` are still blocked: {why}"));
+        session.warn(&format!(
+            "writes to `{name}` could not be allowed again: {why}"
+        ));
     }
     error
 }

@@ -35,7 +35,7 @@ use super::session::cancel::delete_job_and_notify;
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
-use super::session::{ClaimedJob, OperationFuture, Outcome, Session};
+use super::session::{ClaimedJob, OperationFuture, Outcome, Session, describe_job_progress};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note, Obligation, State};
@@ -225,7 +225,7 @@ impl Operation for ClearOperation<'_> {
                         );
                         Box::pin(plan).await?
                     }
-                    plan => plan?,
+                    plan => plan.map_err(|error| mention_earlier_deletions(error, earlier))?,
                 };
                 self.session.show_plan(&plan.plan);
                 if plan.clears_inactive_tenants {
@@ -430,6 +430,18 @@ impl ClearOperation<'_> {
     }
 }
 
+/// Keeps the refusal of a plan from denying what the `earlier`, unfinished clear has deleted.
+fn mention_earlier_deletions(error: Error, earlier: Option<&Earlier>) -> Error {
+    match earlier.filter(|_| error.kept() == Some("nothing was deleted")) {
+        Some(it) => error.with_kept(describe_job_progress(
+            &it.folder,
+            &it.state,
+            &it.state.tally,
+        )),
+        None => error,
+    }
+}
+
 /// Deletes a failed job if it cannot be resumed, and returns the error to report. That is so if the collection has
 /// changed since the plan, if the server refused before anything was deleted, or if the collection is deleted for good.
 fn discard_job_unless_resumable(
@@ -489,6 +501,7 @@ fn build_clear_verb<'a>(
             with_new: request.with_new,
             is_blocked: request.block_writes,
             delete_schema: request.delete_schema,
+            stop: session.stop.clone(),
             is_sent: AtomicBool::new(false),
         }),
         is_vouched_for: session.is_moved,

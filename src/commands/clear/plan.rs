@@ -455,9 +455,17 @@ fn check_inactive_and_offloaded_tenants(
 ) -> Result<()> {
     let name = &request.collection;
     let count = inactive.len() as u64;
-    let uncounted = match method {
-        ClearMethod::ById => "",
-        _ => "--with-inactive to clear them without counting, ",
+    let uncounted = if method == ClearMethod::ById || request.backup_to.is_some() {
+        ""
+    } else {
+        "--with-inactive to clear them without counting, "
+    };
+    let advice = if request.block_writes {
+        "activate the inactive tenants on the server first, because --block-writes needs all of them active".to_owned()
+    } else {
+        format!(
+            "pass --activate-tenants to count them first, --skip-inactive to keep them, {uncounted}or select others with --tenant"
+        )
     };
     match (inactive.first(), request.inactive) {
         (Some(first), ClearInactive::Refuse) => return Err(Error::new(
@@ -468,19 +476,32 @@ fn check_inactive_and_offloaded_tenants(
             ),
         )
         .with_kept("nothing was deleted")
-        .with_hint(format!("pass --activate-tenants to count them first, --skip-inactive to keep them, {uncounted}or select others with --tenant"))),
-        (Some(_), ClearInactive::Delete) if method == ClearMethod::ById => return Err(usage_error(
-            "objects of inactive tenants cannot be deleted by id",
-            "pass --activate-tenants or --skip-inactive",
-        )),
-        (Some(_), ClearInactive::Activate) if method == ClearMethod::ById && inactive.len() > TENANTS_PER_WINDOW => return Err(usage_error(
-            &format!("{} inactive tenants are too many to delete by id; at most {TENANTS_PER_WINDOW} are activated at the same time", grouped(count)),
-            "select fewer with --tenant",
-        )),
-        (Some(_), ClearInactive::Skip) if method == ClearMethod::Recreate || request.delete_schema => return Err(usage_error(
-            "inactive tenants cannot be kept when the collection is re-created",
-            "leave --skip-inactive out, or pass --method by-id",
-        )),
+        .with_hint(advice)),
+        (Some(_), ClearInactive::Delete) if method == ClearMethod::ById => {
+            return Err(usage_error(
+                "objects of inactive tenants cannot be deleted by id",
+                "pass --activate-tenants or --skip-inactive",
+            ));
+        }
+        (Some(_), ClearInactive::Activate)
+            if method == ClearMethod::ById && inactive.len() > TENANTS_PER_WINDOW =>
+        {
+            return Err(usage_error(
+                &format!(
+                    "{} inactive tenants are too many to delete by id; at most {TENANTS_PER_WINDOW} are activated at the same time",
+                    grouped(count)
+                ),
+                "select fewer with --tenant",
+            ));
+        }
+        (Some(_), ClearInactive::Skip)
+            if method == ClearMethod::Recreate || request.delete_schema =>
+        {
+            return Err(usage_error(
+                "inactive tenants cannot be kept when the collection is re-created",
+                "leave --skip-inactive out, or pass --method by-id",
+            ));
+        }
         _ => {}
     }
     match method == ClearMethod::Recreate && !request.delete_schema {

@@ -4,6 +4,7 @@ use crate::commands::clear::recreate::{
     Recreation, create_collection_from_schema, not_deleted_error,
 };
 use crate::commands::live::obligations::definition::SavedSchema;
+use crate::commands::proof::Deletion;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::journal::Obligation;
 use crate::model::{CollectionName, Definition};
@@ -94,7 +95,7 @@ impl Recreation {
     /// Deletes a scratch collection and checks that it is gone. The server answers with an empty 200 both when it
     /// deletes and when its handler panics.
     pub(in crate::commands) async fn delete_scratch(&self, name: &CollectionName) -> Result<()> {
-        self.client.delete(name).await?;
+        Deletion::Scratch.send(&self.client, name).await?;
         match self.client.collection(name).await? {
             Collection::Found(_) => Err(not_deleted_error(name)),
             Collection::Alias(_) | Collection::Missing => Ok(()),

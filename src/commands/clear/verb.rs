@@ -240,6 +240,7 @@ impl Clear<'_> {
         }
         let proof = self.recreation.prove_safety()?;
         self.record_identity_before_witness_deletion().await?;
+        self.recreation.record_uncounted_deletion()?;
         let mut deleted = 0;
         for witness in &marks.witnesses {
             let times = self.client.times(name, &witness.key).await?;
@@ -438,7 +439,7 @@ impl Verb for Clear<'_> {
                 self.announce_stage("delete and re-create the collection");
                 let passed = SchemaCheck::Passed(self.version.clone());
                 let is_checked = facts.check.as_ref() == Some(&passed);
-                facts.differs = self.recreation.recreate(is_checked).await?;
+                facts.differs = self.recreation.recreate(self.session, is_checked).await?;
             }
             Stage::CountLeft => facts.set_remaining_object_counts(
                 self.delete_witnesses_and_count_remaining(&facts).await?,

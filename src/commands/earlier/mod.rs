@@ -155,7 +155,7 @@ impl Earlier {
             _ => "pass --resume to continue, or --restart to start over".to_owned(),
         };
         Error::new(Kind::Mismatch, message)
-            .with_kept(describe_job_progress(&self.state, &tally))
+            .with_kept(describe_job_progress(&self.folder, &self.state, &tally))
             .with_hint(hint)
     }
 

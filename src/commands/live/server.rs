@@ -77,7 +77,6 @@ retried! {
     "check the permissions of the key": sees_aliases(name: &CollectionName) -> bool;
     "check the permissions of the key": check_reads_objects(name: &CollectionName) -> ();
     "check the permissions of the key": check_sees_tenants(name: &CollectionName) -> ();
-    "remove the collection": delete(name: &CollectionName) -> ();
     "update the collection": update(name: &CollectionName, definition: &serde_json::Value) -> ();
     "create tenants": create_tenants(name: &CollectionName, tenants: &[TenantState]) -> ();
     "delete tenants": delete_tenants(name: &CollectionName, tenants: &[String]) -> ();

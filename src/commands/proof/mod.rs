@@ -6,6 +6,7 @@
 //! | act | proof |
 //! |---|---|
 //! | the switch of an alias | [`ReadyForSwitch`] |
+//! | the deletion of a collection | [`Deletion`] |
 //! | a deletion or an overwrite for which `--backup-to` has promised a safety archive | [`SafetyProof`] |
 //! | the marks "verified" and "drilled", and the lifting of a mark of damage | [`IntactArchive`] |
 //! | the prune after a backup | [`IntactArchive`] |
@@ -13,9 +14,14 @@
 //! A proof has private fields, and must never implement `Default`, `Serialize` or `Deserialize`. Give a new act of this
 //! kind a proof as a parameter, and add it to the table. A check that makes a proof records no progress, so it needs
 //! one whole attempt.
+//!
+//! After a stop was asked for, no deletion of a collection and no switch of an alias begins. What has begun is completed
+//! within the grace period, and cleanup still runs. `clippy.toml` keeps other modules from sending these requests.
 
 mod archive;
+mod deletion;
 mod switch;
 
 pub(super) use archive::{IntactArchive, SafetyPromise, SafetyProof, announce_check_from_start};
+pub(super) use deletion::{BegunDeletion, Deletion};
 pub(super) use switch::ReadyForSwitch;

@@ -1,50 +1,11 @@
 //! Tells the user about earlier jobs in the state directory.
 //!
-//! A command that repeats a finished job gets that job's recorded outcome again. Every job that starts warns about
-//! collections whose writes an interrupted job has left blocked. Nothing is changed here: `jobs cancel` allows the
-//! writes again.
-
-use std::collections::BTreeSet;
+//! A command that repeats a finished job gets that job's recorded outcome again.
 
 use crate::commands::session::{Outcome, Session};
 use crate::error::{Error, Kind, Restart, Result};
-use crate::job::JobKind;
-use crate::journal::{Obligation, State};
+use crate::journal::State;
 use crate::printed;
-
-impl Session {
-    /// Warns about each collection whose writes are still blocked because the job that blocked them was killed.
-    /// Finished backups are checked too, because a backup may have finished before the clear that it belongs to was
-    /// killed.
-    pub(super) fn warn_of_blocked_writes(&self) -> Result<()> {
-        for listed in self.state.jobs_with_work_left()? {
-            let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
-            let is_left =
-                |state: &State| !listed.is_running && (!state.is_done || is_backup(state));
-            if !listed.state.as_ref().is_ok_and(is_left) {
-                continue;
-            }
-            let owed = self.state.obligations_of(&listed.id)?.into_iter();
-            let blocked: BTreeSet<(String, String)> = owed
-                .filter_map(|owed| match owed {
-                    Obligation::BlockedWrites {
-                        url, collection, ..
-                    } => Some((url, collection)),
-                    _ => None,
-                })
-                .collect();
-            for (url, name) in blocked {
-                let job = &listed.id;
-                self.warn(&format!(
-                    "writes to `{name}` at {url} are still blocked, because job {job} was \
-                     interrupted; `{}` allows them again",
-                    printed::jobs_cancel(&job)
-                ));
-            }
-        }
-        Ok(())
-    }
-}
 
 /// Rewords a hint that advises other flags for a command that resumes `job`, because a job refuses other settings. A hint
 /// with a remedy stays as it is.

@@ -10,6 +10,8 @@ pub(super) mod cancel;
 mod earlier_jobs;
 pub(super) mod estimate;
 pub(super) mod facts;
+mod kept;
+pub(crate) mod leftovers;
 pub(super) mod notes;
 pub mod pipes;
 pub(super) mod progress_counter;
@@ -24,7 +26,6 @@ pub(super) mod subset;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::count::counted_of;
 use crate::engine::{self, Context, Stop, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
@@ -33,6 +34,7 @@ use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKi
 use crate::printed;
 use crate::retry::Policy;
 pub(super) use earlier_jobs::{advise_cancelling_first, outcome_of_finished_job};
+pub(super) use kept::describe_job_progress;
 use notes::{PUBLISHED, RESUME_COUNT};
 pub(super) use report::add_to_report;
 use shares::{PLANNED, PartOfPartitionedJob, SHARE};
@@ -395,7 +397,7 @@ impl Session {
         // writes.
         let error = match error.kept() {
             Some(_) if !error.denies_writes() || state.tally.accepted == 0 => error,
-            _ => error.with_kept(describe_job_progress(&state, &state.tally)),
+            _ => error.with_kept(describe_job_progress(folder, &state, &state.tally)),
         };
         match error.kind() {
             Kind::Interrupted | Kind::Exhausted if SHARE.is_in(&state) => {
@@ -441,34 +443,6 @@ pub(super) fn describe_source_and_target(identity: &Identity) -> String {
         _ if identity.is_repair() => format!("`{}`", identity.target),
         _ if identity.is_drill() => format!("`{}` from `{}`", identity.target, identity.source),
         _ => format!("`{}` into `{}`", identity.source, identity.target),
-    }
-}
-
-/// Describes for an error message what an unfinished job has done so far, such as the number of objects in the target
-/// collection.
-pub(super) fn describe_job_progress(state: &State, tally: &Tally) -> String {
-    if has_published_archive(state) {
-        let archive = state.archives.first().map_or("", String::as_str);
-        return format!("the archive `{archive}` is finished");
-    }
-    let done = counted_of(tally.accepted, state.total, "object");
-    match state.spec.identity.kind {
-        _ if state.spec.identity.is_repair() => "what was repaired so far".to_owned(),
-        JobKind::Backup => format!("{done} in the unfinished archive"),
-        // The first pass of a merge counts the existing objects that only the second one overwrites.
-        JobKind::Restore | JobKind::Copy
-            if state.stage == State::MOVING_REFERENCES
-                || state.stage == State::MOVING_OBJECTS && state.spec.identity.merge =>
-        {
-            format!(
-                "{done} in the target collection; \
-                 some may still have their old contents or lack their references"
-            )
-        }
-        JobKind::Restore | JobKind::Copy => {
-            format!("{done} in the target collection")
-        }
-        JobKind::Clear => format!("{done} deleted so far"),
     }
 }
 

@@ -25,6 +25,10 @@ pub(in crate::commands) const REPLACES_A_JOB: Flag = Flag::named("replaces a job
 pub(in crate::commands) const REPLACED_JOB: Note<String> = Note::named("replaced job");
 /// Set if an unfinished batch of the job may have stored objects in a collection that existed before the job.
 pub(in crate::commands) const MAY_HAVE_STORED_OBJECTS: Flag = Flag::named("stored objects");
+/// Set once the collection that a clear deletes is gone. Any collection with its name that is found later is a new one.
+pub(in crate::commands) const DELETED: Flag = Flag::named("deleted");
+/// Set before a clear deletes what neither a batch nor an obligation records: its witnesses, or a collection for good.
+pub(in crate::commands) const UNCOUNTED_DELETION: Flag = Flag::named("uncounted deletion");
 /// The note that is true if the latest attempt of the job was started with `--no-wait-for-index`.
 pub(in crate::commands) const SKIPS_INDEX_WAIT: Note<bool> = Note::named("skips index wait");
 

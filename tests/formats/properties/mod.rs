@@ -327,6 +327,10 @@ async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
     old["class"] = new["class"].clone();
     assert_eq!(old, new);
     let client = Client::new(&Connection::to(sandbox.url()), Role::Target).unwrap();
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the test has created the collection"
+    )]
     for name in [class, copy] {
         client
             .delete(&CollectionName::parse(&name).unwrap())

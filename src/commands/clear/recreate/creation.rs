@@ -7,10 +7,10 @@ use futures_util::future::join_all;
 
 use crate::commands::clear::compression::requests_to_recreate_collection;
 use crate::commands::clear::recreate::creator::{Creator, SchemaMatch};
-use crate::commands::clear::recreate::{CREATED, Recreation};
+use crate::commands::clear::recreate::{CREATED, DELETED, Recreation};
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::commands::live::tenants::change;
-use crate::commands::proof::SafetyProof;
+use crate::commands::proof::BegunDeletion;
 use crate::error::{Error, Result};
 use crate::model::{CollectionName, Definition, set_member};
 use crate::weaviate::{Client, Collection, Incarnation, TenantState, definitions_match};
@@ -32,7 +32,7 @@ impl Recreation {
     pub(super) async fn recreate_despite_auto_schema(
         &self,
         kept: &SavedSchema,
-        proof: &SafetyProof,
+        proof: &BegunDeletion,
     ) -> Result<bool> {
         for _ in 0..MAX_RACES {
             if self.delete_and_race_to_create(kept, proof).await? {
@@ -52,7 +52,7 @@ impl Recreation {
     async fn delete_and_race_to_create(
         &self,
         kept: &SavedSchema,
-        proof: &SafetyProof,
+        proof: &BegunDeletion,
     ) -> Result<bool> {
         let wanted = requests_to_recreate_collection(&kept.definition)?.create;
         let (is_deleted, is_created) = (AtomicBool::new(false), AtomicBool::new(false));
@@ -129,8 +129,11 @@ impl Recreation {
         // acknowledged.
         let now = Incarnation::of(&self.client, &self.name, &made).await?;
         let shards = now.to_text();
-        self.folder
-            .update_state(|state| CREATED.set(state, &shards))?;
+        self.folder.update_state(|state| {
+            // The reply to the deletion may have been lost.
+            DELETED.set(state);
+            CREATED.set(state, &shards);
+        })?;
         let finished = self.restore_settings_and_tenants(kept, made).await;
         finished.map_err(|error| self.mention_deletion_in_error(error))
     }

@@ -5,6 +5,7 @@
 
 mod creation;
 mod creator;
+mod deletion;
 mod final_check;
 
 use std::sync::Arc;
@@ -17,18 +18,19 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::obligations::definition::SavedSchema;
-use crate::commands::proof::SafetyProof;
+use crate::commands::session::Session;
+use crate::commands::session::notes::DELETED;
+use crate::engine::Stop;
 use crate::error::{Error, Kind, Restart, Result};
-use crate::journal::{Flag, JobFolder, Note, Obligation};
+use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed;
 use crate::retry::Policy;
+use crate::sync::erased;
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 pub(super) use creation::create_collection_from_schema;
 use creator::{Creator, SchemaMatch};
 
-/// The flag that is set once the old collection is gone. Any collection with its name that is found later is a new one.
-const DELETED: Flag = Flag::named("deleted");
 /// The note with the shard names of the collection that this job has re-created.
 const CREATED: Note<String> = Note::named("made shards");
 
@@ -59,6 +61,7 @@ pub(in crate::commands) struct ConfirmedDeletion {
     pub is_blocked: bool,
     /// True if the collection is deleted for good and not re-created.
     pub delete_schema: bool,
+    pub stop: Stop,
     /// True once this attempt has sent the deletion.
     pub is_sent: AtomicBool,
 }
@@ -133,19 +136,6 @@ impl Recreation {
         )
     }
 
-    /// Fails unless the user has confirmed a deletion, and the archive of `--backup-to`, if there is one, is intact.
-    pub fn prove_safety(&self) -> Result<SafetyProof> {
-        match &self.planned {
-            Some(planned) => planned.safety.prove(),
-            None => Err(Error::new(Kind::Failed, "no deletion was confirmed")),
-        }
-    }
-
-    /// Sends the request that deletes the collection.
-    async fn send_deletion(&self, _: &SafetyProof) -> Result<()> {
-        self.client.delete(&self.name).await
-    }
-
     /// Deletes the collection after a last check against the confirmed plan; any collection found afterwards is a new
     /// one. Returns the schema of the new collection if this call has also re-created it, as it may with `--with-new`.
     async fn delete_confirmed_collection(
@@ -153,16 +143,9 @@ impl Recreation {
         kept: &SavedSchema,
         is_recreated: bool,
     ) -> Result<Option<Definition>> {
-        let proof = self.prove_safety()?;
+        let safety = self.prove_safety()?;
         self.refuse_unconfirmed_data(kept).await?;
-        if let Some(planned) = &self.planned {
-            planned.is_sent.store(true, Ordering::Relaxed);
-        }
-        if is_recreated {
-            self.folder.save_obligation(
-                &self.build_recreation_obligation(self.read_identity_marks()?.shards),
-            )?;
-        }
+        let proof = self.begin_deletion(&safety, is_recreated)?;
         if is_recreated && self.deletes_objects_newer_than_plan() {
             if self.recreate_despite_auto_schema(kept, &proof).await? {
                 self.record_deletion()?;
@@ -191,8 +174,22 @@ impl Recreation {
 
     /// Deletes the collection, if it is still the planned one, and creates it again. Returns the first setting that
     /// differs afterwards. Without `is_checked` (the check ran on another server version, or not at all) the schema is
-    /// checked before anything is deleted.
-    pub async fn recreate(&self, is_checked: bool) -> Result<Option<String>> {
+    /// checked before anything is deleted. Once the deletion is sent, a stop no longer ends the retries.
+    pub async fn recreate(&self, session: &Session, is_checked: bool) -> Result<Option<String>> {
+        let (policy, doing) = (session.context().policy, "prepare");
+        let recreate = || erased(self.try_to_recreate(is_checked));
+        match policy.run(doing, recreate).await {
+            Err(error) if error.kind() == Kind::Interrupted && self.has_sent_deletion() => {
+                session
+                    .stop
+                    .retry_within_grace(&policy, doing, recreate)
+                    .await
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn try_to_recreate(&self, is_checked: bool) -> Result<Option<String>> {
         let kept = self.read_saved_schema()?;
         let found = match self.client.collection(&self.name).await? {
             Collection::Found(found) => found,
@@ -328,7 +325,10 @@ impl Recreation {
         match self.client.expect_loaded(&self.name, None).await {
             Ok(()) => return Err(self.changed_collection_error("the server has loaded it")),
             Err(error) if error.unloaded().is_none() => return Err(error),
-            Err(_) => self.send_deletion(&self.prove_safety()?).await?,
+            Err(_) => {
+                let proof = self.begin_deletion(&self.prove_safety()?, false)?;
+                self.send_deletion(&proof).await?;
+            }
         }
         match self.client.collection(&self.name).await? {
             Collection::Found(_) => Err(not_deleted_error(&self.name)),

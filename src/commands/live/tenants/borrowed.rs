@@ -14,6 +14,7 @@ use crate::commands::live::tenants::record::INACTIVE_TENANTS;
 use crate::commands::live::tenants::writes::{
     Activation, OwnWritesFile, tenants_written_since_activation,
 };
+use crate::commands::session::leftovers::{Leftover, find_leftovers};
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{
@@ -79,12 +80,27 @@ pub(crate) async fn still_active(
                 .extend(active.map(|it| (it.name, None)));
         }
     }
+    Ok(as_obligations(job, all))
+}
+
+/// Finds the blocked writes and activated tenants of all jobs, including borrowed tenants. Asks no server.
+pub(crate) fn find_all_leftovers(jobs: &StateDir) -> Result<Vec<Leftover>> {
+    find_leftovers(jobs, |job| {
+        let all = BORROWED_TENANTS
+            .read_unlocked(jobs, &job.job)
+            .ok()
+            .flatten();
+        as_obligations(job, all.filter(|_| !job.is_done).unwrap_or_default())
+    })
+}
+
+fn as_obligations(job: &State, all: BTreeMap<String, BorrowedTenants>) -> Vec<Obligation> {
     let owed = |(collection, tenants): (String, BorrowedTenants)| Obligation::WokenTenants {
         url: job.address.clone().unwrap_or_default(),
         collection,
         tenants: tenants.active.into_keys().collect(),
     };
-    Ok(all.into_iter().map(owed).collect())
+    all.into_iter().map(owed).collect()
 }
 
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its

@@ -13,6 +13,7 @@ use crate::commands::live::identity::{
     holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
 };
 use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::proof::Deletion;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{JobFolder, Obligation, State};
@@ -221,10 +222,12 @@ pub(super) async fn delete_created_collections(
             Ownership::NotIdentified(why) => return Err(created.not_identified_error(state, &why)),
         }
     }
+    let policy = session.context().policy;
     for name in found {
+        let delete = || Deletion::OwnTarget(&session.stop).send(client, name);
+        policy.run("remove the collection", delete).await?;
         let note = format!("collection `{name}`, which the job created, is deleted");
         session.emit_note(&note);
-        session.server_handle(client).delete(name).await?;
     }
     Ok(has_bare)
 }

@@ -17,6 +17,7 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
 use crate::commands::live::{lookup, obligations};
+use crate::commands::proof::Deletion;
 use crate::commands::receiver::schema::merge_compatibility::refuse_schema_differences_unless_forced;
 use crate::commands::receiver::target_setup::created_collection::has_only_active_tenants;
 use crate::commands::receiver::{MissingProperties, Target};
@@ -241,11 +242,18 @@ impl Target<'_> {
         match erased(self.complete_schema_or_recreate_unquantized()).await {
             Err(error) if session::is_permanent_refusal(&error) => {
                 // This attempt has just created the collection, so it may delete it.
-                self.client.delete(&self.name).await?;
+                self.delete_after_refusal().await?;
                 Err(error)
             }
             outcome => outcome,
         }
+    }
+
+    /// Deletes the target of a refused job. The caller has made sure that it is the job's own and empty.
+    pub(super) async fn delete_after_refusal(&self) -> Result<()> {
+        Deletion::EmptyAfterRefusal
+            .send(&self.client, &self.name)
+            .await
     }
 
     /// Records that the job creates a collection with the target's name, and then sends the request. In this order, an
@@ -303,9 +311,8 @@ impl Target<'_> {
         if !policy.run("check the collection", is_own_and_empty).await? {
             return Ok(());
         }
-        self.session
-            .server_handle(&self.client)
-            .delete(&self.name)
+        policy
+            .run("remove the collection", || self.delete_after_refusal())
             .await?;
         self.session.emit_note(&format!(
             "the empty collection `{}`, which the job created, is deleted",
@@ -372,7 +379,9 @@ impl Target<'_> {
         let Some(declining) = declining_quantization(&self.definition, &quantized)? else {
             return Err(made);
         };
-        self.client.delete(&self.name).await?;
+        Deletion::OwnTarget(&self.session.stop)
+            .send(&self.client, &self.name)
+            .await?;
         let unquantized = creatable_as_it_is(&declining)?.create;
         let origin = self.rules.words.origin;
         let hint = format!(

@@ -68,7 +68,7 @@ impl Target<'_> {
             && self.was_created_by_job(&found).await?
             && self.count_objects_in_active_tenants(&found).await? == 0
         {
-            self.client.delete(&self.name).await?;
+            self.delete_after_refusal().await?;
         }
         Ok(error)
     }

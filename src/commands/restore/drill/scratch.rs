@@ -1,5 +1,6 @@
 //! The scratch collections of a drill: their names, the obligation to delete them, and their deletion.
 
+use crate::commands::proof::Deletion;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Event;
@@ -67,7 +68,7 @@ pub(super) async fn delete_scratch(
             return Ok(());
         }
         session.reporter.event(&Event::Stage { doing });
-        client.delete(name).await?;
+        Deletion::Scratch.send(client, name).await?;
         match client.collection(name).await? {
             Collection::Found(_) => Err(Error::transient(format!("`{name}` still exists"))),
             Collection::Alias(_) | Collection::Missing => Ok(()),

@@ -179,6 +179,10 @@ impl World {
         world
     }
 
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the test has created the collection"
+    )]
     pub(super) async fn remove(&self) {
         for (class, ..) in CLASSES {
             self.client.delete(&name(class)).await.unwrap();

@@ -1,0 +1,86 @@
+//! Derives from the recorded obligations which writes are left blocked and which tenants are left active, and words that
+//! together with the command that ends it. Nothing is changed here, and no server is asked.
+
+use std::collections::BTreeSet;
+
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::job::{JobId, JobKind};
+use crate::journal::{Obligation, State, StateDir};
+use crate::printed;
+
+/// A change to one collection that a job has not undone, and that applications notice.
+pub(crate) struct Leftover {
+    pub job: JobId,
+    /// What is left, and the command that ends it.
+    pub text: String,
+    /// True for the block of a finished copy with `--leave-blocked`.
+    pub is_wanted: bool,
+    is_block: bool,
+    /// True if this process has locked the job.
+    is_running: bool,
+}
+
+/// Finds the leftovers of all jobs that no other process works on. `further` returns the changes that a job records
+/// outside of its obligations. A job with damaged records does not hide the others.
+pub(in crate::commands) fn find_leftovers(
+    jobs: &StateDir,
+    further: impl Fn(&State) -> Vec<Obligation>,
+) -> Result<Vec<Leftover>> {
+    let mut found = Vec::new();
+    for listed in jobs.jobs_with_work_left()? {
+        let is_here = listed.holder.is_some_and(|it| it.pid == std::process::id());
+        if listed.is_running && !is_here {
+            continue;
+        }
+        let state = listed.state.ok();
+        let mut owed = jobs.obligations_of(&listed.id).unwrap_or_default();
+        owed.extend(state.iter().flat_map(&further));
+        // The lasting block of a finished backup only waits for the clear that should have followed.
+        let is_done = state.is_some_and(|it| it.is_done && it.spec.identity.kind == JobKind::Copy);
+        let mut said = BTreeSet::new();
+        for owed in &owed {
+            let is_wanted = is_done && owed.may_stay();
+            let text = describe(owed, &listed.id, is_wanted).filter(|it| said.insert(it.clone()));
+            found.extend(text.map(|text| Leftover {
+                job: listed.id.clone(),
+                text,
+                is_wanted,
+                is_block: matches!(owed, Obligation::BlockedWrites { .. }),
+                is_running: listed.is_running,
+            }));
+        }
+    }
+    Ok(found)
+}
+
+fn describe(owed: &Obligation, job: &JobId, is_wanted: bool) -> Option<String> {
+    let (url, name) = owed.place()?;
+    let cancel = printed::jobs_cancel(job);
+    let why = if is_wanted {
+        "has --leave-blocked"
+    } else {
+        "was interrupted"
+    };
+    match owed {
+        Obligation::BlockedWrites { .. } => Some(format!(
+            "writes to `{name}` at {url} are still blocked, because job {job} {why}; `{cancel}` allows them again"
+        )),
+        Obligation::WokenTenants { tenants, .. } if !tenants.is_empty() => Some(format!(
+            "tenants of `{name}` at {url} that job {job} has activated are still active; `{cancel}` deactivates them"
+        )),
+        _ => None,
+    }
+}
+
+impl Session {
+    /// Warns about each collection whose writes an interrupted job has left blocked.
+    pub(super) fn warn_of_blocked_writes(&self) -> Result<()> {
+        for left in find_leftovers(&self.state, |_| Vec::new())? {
+            if left.is_block && !left.is_running && !left.is_wanted {
+                self.warn(&left.text);
+            }
+        }
+        Ok(())
+    }
+}
