@@ -17,6 +17,7 @@ pub mod render;
 mod report;
 mod run;
 pub mod screen;
+mod spool;
 mod usage;
 mod wrap;
 

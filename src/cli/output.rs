@@ -1,7 +1,7 @@
 //! Where text is written and how it is coloured. Tests can replace the writers and the clock.
 //!
 //! Human text is best effort: a closed terminal must not end a job. Data is not: every failure to write it is an error,
-//! except a closed pipe, which means that the reader needs no more.
+//! except a closed pipe or terminal, which means that the reader needs no more.
 
 use std::io::{ErrorKind, Write};
 use std::os::fd::AsFd;
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
+use crate::cli::spool::{Spool, Spooled};
 use crate::cli::wrap::wrapped;
 use crate::error::{IoContext, Result};
 use crate::sync::Mutex;
@@ -93,6 +94,7 @@ pub struct Out {
     paint: Paint,
     /// The columns of its terminal, if it is one.
     width: Option<usize>,
+    spool: Option<&'static Spool>,
 }
 
 impl Out {
@@ -102,6 +104,7 @@ impl Out {
             writer,
             paint,
             width: None,
+            spool: None,
         }
     }
 
@@ -115,20 +118,31 @@ impl Out {
 
     /// The process's standard output.
     pub fn stdout(paint: Paint) -> Self {
-        Out::of_process(std::io::stdout(), paint)
+        Out::of_process(std::io::stdout(), paint, true)
     }
 
     /// The process's standard error.
     pub fn stderr(paint: Paint) -> Self {
-        Out::of_process(std::io::stderr(), paint)
+        Out::of_process(std::io::stderr(), paint, false)
     }
 
-    fn of_process(stream: impl Write + AsFd + Send + 'static, paint: Paint) -> Self {
+    fn of_process(stream: impl Write + AsFd + Send + 'static, paint: Paint, is_data: bool) -> Self {
         let size = rustix::termios::tcgetwinsize(&stream);
+        let spool = Spool::of(&stream);
         Out {
+            writer: match spool {
+                Some(spool) => Arc::new(Mutex::new(Spooled { spool, is_data })),
+                None => Arc::new(Mutex::new(stream)),
+            },
+            paint,
             width: size.ok().map(|it| usize::from(it.ws_col)),
-            ..Out::new(Arc::new(Mutex::new(stream)), paint)
+            spool,
         }
+    }
+
+    /// True if the reader is so far behind that lines of progress should be skipped.
+    pub(super) fn is_behind(&self) -> bool {
+        self.spool.is_some_and(|it| it.backlog() > 64 << 10)
     }
 
     /// Human text as [`Out::line`] writes it: on a terminal, long lines are broken between words.

@@ -214,19 +214,19 @@ fn unreadable_object() -> (World, Ended) {
 }
 
 fn signalled(signal: Signal, times: usize) -> (World, Ended) {
-    loop {
-        let world = World::with(230);
-        let running = world.start_held(&format!("{BACKUP} --grace 50ms"), 1, PAGES);
-        for _ in 0..times {
-            running.signal(signal);
-            running.says("stopping");
-        }
-        let ended = running.wait();
-        // A run may end before the second signal arrives.
-        if times == 1 || ended.code != Some(4) {
-            return (world, ended);
-        }
+    let world = World::with(230);
+    let running = if times == 1 {
+        world.start_held(&format!("{BACKUP} --grace 50ms"), 1, PAGES)
+    } else {
+        // A stop does not wait for a page, but for the count after the data.
+        world.start_held(&format!("{BACKUP} --grace 5m"), 2, ("POST", "/v1/graphql"))
+    };
+    running.signal(signal);
+    running.says("stopping");
+    if times > 1 {
+        running.insist(signal);
     }
+    (world, running.wait())
 }
 
 fn server_gone() -> (World, Ended) {

@@ -198,7 +198,7 @@ impl JsonLines {
         let is_due = progress
             .last_status
             .is_none_or(|last| now.saturating_sub(last) >= STATUS_EVERY);
-        if !is_due {
+        if !is_due || self.out.is_behind() {
             return Ok(());
         }
         progress.last_status = Some(now);

@@ -21,6 +21,7 @@ use crate::cli::listeners::{Ending, Lines, Listener, RunState, SHOWN_REJECTS, Sl
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::{causes, clean};
 use crate::cli::report::News;
+use crate::cli::spool::{Spool, Spooled};
 use crate::error::{IoContext, Kind, Result};
 use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
@@ -57,6 +58,16 @@ impl Log {
             .doing(|| format!("cannot open the log file `{}`", path.display()))
             // Exit code 10 is for missing collections, not for a missing folder of the log.
             .map_err(|error| error.with_kind(Kind::Failed))?;
+        // The path may be `/dev/stderr`.
+        if let Some(spool) = Spool::of(&file) {
+            let is_data = false;
+            return Ok(Log::new(
+                Spooled { spool, is_data },
+                format,
+                verbosity,
+                clock,
+            ));
+        }
         Ok(Log::new(file, format, verbosity, clock))
     }
 

@@ -43,7 +43,7 @@ pub struct Drawing {
 }
 
 impl Terminal {
-    /// Draws on `target`. Without a bar, writes to `out`, which is the same terminal.
+    /// Draws on `target`, and writes lines to `out`, which is the same terminal.
     pub fn new(
         target: ProgressDrawTarget,
         out: Out,
@@ -67,14 +67,11 @@ impl Terminal {
         }
     }
 
-    // Without a bar, indicatif would leave the cursor at the end of the line, and a prompt would overwrite it.
+    // The lines are no part of a picture of the bar, because a picture may be skipped.
     fn print(&self, lines: &[String]) {
-        let has_bar = self.bar.lock().is_some();
-        for line in lines {
-            match has_bar {
-                true => _ = self.screen.println(self.out.fitted(line)),
-                false => self.out.line(line),
-            }
+        if !lines.is_empty() {
+            self.screen
+                .suspend(|| lines.iter().for_each(|it| self.out.line(it)));
         }
     }
 

@@ -1,7 +1,6 @@
 //! Runs a command line and returns its exit code.
 //!
-//! This module turns the flags of each command into a request; no module below it uses flags. It also handles signals:
-//! the first one asks the run to stop, the second one exits at once.
+//! This module turns the flags of each command into a request; no module below it uses flags.
 
 mod access;
 mod archives;
@@ -21,6 +20,7 @@ mod from_profile;
 mod init;
 mod jobs;
 mod keys;
+mod leftovers;
 mod monitor;
 mod pipes;
 mod replicas;
@@ -42,31 +42,30 @@ use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-
-use tokio::sync::Notify;
 
 use super::config::profile::ProfileSettings;
 use super::config::{Purpose, named_profile};
 use super::exit::ExitCode;
 use super::output::ColorChoice;
 use super::screen::{Screen, Settings, Streams, end_early};
+use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::job::{ResumeArgs, TuningArgs};
+use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::keys::KeyCommand;
 use crate::cli::flags::setup::ConfigCommand;
 use crate::cli::flags::{self, Command, CommandLine, Environment, Refusal, env_file, suggestions};
 use crate::cli::listeners::Ending;
 use crate::commands::{FIRST_LOOK, Session, Unfinished};
-use crate::engine::{self, Stop};
+use crate::engine;
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter};
 use crate::job::JobId;
 use crate::journal::{Obligation, StateDir};
 use crate::printed;
 use checkpoint::JobPlace;
 use connect::Connected;
 use from_profile::FromProfile;
+use leftovers::Leftovers;
 use monitor::Monitor;
 use surroundings::Resumed;
 
@@ -100,6 +99,7 @@ pub fn run() -> ExitCode {
     crate::disk::allow_many_files();
     let prepared =
         signals::survive_large_files().and_then(|()| env_file::apply(&words, &environment));
+    super::spool::start();
     let mut from_profile = FromProfile::default();
     let parsed = match prepared {
         Ok(()) => from_profile::parse(&words, &environment, &mut from_profile),
@@ -125,7 +125,7 @@ pub fn run() -> ExitCode {
     place
         .0
         .inspect(|checkpoint| checkpoint.delete_scratch_dir());
-    code
+    signals::wait_for_output(code)
 }
 
 fn print_text(text: &str, code: ExitCode) -> ExitCode {
@@ -186,20 +186,23 @@ fn run_line(
         from_profile,
         environment,
         screen: screen.clone(),
-        gave_up: Arc::default(),
-        sessions: Arc::default(),
         resumed,
         place,
     };
     let ticks = screen.clone().start_ticks();
-    let mut done = runtime
-        .block_on(run.command_or_signal())
-        .unwrap_or_else(Done::from);
+    let leftovers = run.leftovers();
+    let mut done = signals::announced_on(&screen, leftovers.clone(), || {
+        let done = runtime.block_on(run.command_or_signal());
+        // Everything important is durable by now, so running tasks are dropped.
+        crate::sync::shut_down(runtime);
+        done.unwrap_or_else(Done::from)
+    });
     done.error = done
         .error
         .map(|error| screen.names.in_error(error.with_hint_about_files()));
-    // Everything important is durable by now, so running tasks are dropped.
-    crate::sync::shut_down(runtime);
+    if let Some(leftovers) = leftovers {
+        done.error = leftovers.report(&screen, done.error, done.code != ExitCode::DONE);
+    }
     if let Some(warning) = crate::disk::owner::take_warning() {
         screen.warn(&warning);
     }
@@ -274,10 +277,6 @@ pub(super) struct Run {
     from_profile: FromProfile,
     environment: Environment,
     screen: Arc<Screen>,
-    /// Notified at the end of the grace period after a signal.
-    gave_up: Arc<Notify>,
-    /// The number of sessions that have set the grace period. The last of them decides how long it is.
-    sessions: Arc<AtomicUsize>,
     resumed: Resumed,
     place: JobPlace,
 }
@@ -285,16 +284,27 @@ pub(super) struct Run {
 /// The time to finish after a signal, for commands without --grace.
 const GRACE: Duration = Duration::from_secs(20);
 
-/// The engine stops within --grace by itself; all other tasks are dropped this much later.
-const AFTER_GRACE: Duration = Duration::from_secs(1);
-
 impl Run {
     /// Requests that take too long after a signal are dropped. This is like a crash, which every job survives.
     async fn command_or_signal(&self) -> Result<Done> {
         tokio::select! {
             done = self.command() => done,
-            () = self.gave_up.notified() => Err(self.given_up()),
+            () = signals::grace_ended() => Err(self.given_up()),
         }
+    }
+
+    /// The jobs whose leftovers the exit names; `None` for a command that works on no job.
+    fn leftovers(&self) -> Option<Leftovers> {
+        let command = &self.line.command;
+        let has_jobs = command.monitoring().is_some()
+            || matches!(
+                command,
+                Command::Jobs(JobsCommand::Cancel(_)) | Command::Col(ColCommand::Rm(_))
+            );
+        Some(Leftovers {
+            state_dir: self.state_dir().ok().filter(|_| has_jobs)?,
+            is_shared: self.place.0.is_some(),
+        })
     }
 
     fn given_up(&self) -> Error {
@@ -306,13 +316,22 @@ impl Run {
             Some(job) => {
                 let owed = || self.jobs()?.obligations_of(&JobId::parse(&job)?);
                 let mut hint = format!("to continue, run `{}`", printed::jobs_resume(&job));
-                // A cancellation keeps the collections that the job has created.
-                let is_undone =
-                    |it: &&Obligation| !matches!(it, Obligation::CreatedCollection { .. });
+                // A cancellation keeps the collections that the job has created. Every exit names blocks and tenants.
+                let is_undone = |it: &&Obligation| {
+                    !matches!(
+                        it,
+                        Obligation::CreatedCollection { .. }
+                            | Obligation::BlockedWrites { .. }
+                            | Obligation::WokenTenants { .. }
+                    )
+                };
                 if let Some(owed) = owed().unwrap_or_default().iter().find(is_undone) {
                     hint += &format!("; {owed}, which `{}` undoes", printed::jobs_cancel(&job));
                 }
                 error.with_hint(hint)
+            }
+            None if !self.screen.started_jobs().is_empty() => {
+                error.with_hint("run the same command again")
             }
             None => error
                 .with_kept("no job was started")
@@ -422,7 +441,7 @@ impl Run {
 
     /// `grace` is `None` for a session that only reads, and so needs no time after a signal.
     fn plain_session(&self, state: StateDir, grace: Option<Duration>) -> Result<Session> {
-        let stop = self.stop_on_signals(grace)?;
+        let stop = signals::new_stop(grace)?;
         let mut session = Session::new(state, self.screen.clone(), stop);
         session.store = connect::journal_store(&self.environment)?;
         session.is_dry_run = self.is_dry_run();
@@ -437,38 +456,6 @@ impl Run {
         if !force && !no_input && std::io::stdin().is_terminal() {
             session.policy.first_contact = Some(FIRST_LOOK);
         }
-    }
-
-    /// Returns the stop of a new session, which signals trigger. Without a `grace` of its own, the session leaves the
-    /// grace period of an earlier one in force, because the job of that session may still run.
-    fn stop_on_signals(&self, grace: Option<Duration>) -> Result<Stop> {
-        let stop = Stop::new(grace.unwrap_or_default());
-        let sets_grace = grace.is_some() || self.sessions.load(Ordering::Relaxed) == 0;
-        let number = sets_grace.then(|| self.sessions.fetch_add(1, Ordering::Relaxed) + 1);
-        for (mut signals, second) in signals::listen_for_stop_signals()? {
-            let sessions = self.sessions.clone();
-            let (stop, screen, gave_up) = (stop.clone(), self.screen.clone(), self.gave_up.clone());
-            tokio::spawn(async move {
-                while signals.recv().await.is_some() {
-                    if stop.is_asked() {
-                        screen.end_history_at_once(second);
-                        screen.clear();
-                        std::process::exit(i32::from(second.0));
-                    }
-                    stop.ask();
-                    if Some(sessions.load(Ordering::Relaxed)) != number {
-                        continue;
-                    }
-                    screen.event(&Event::Stopping);
-                    let (grace, gave_up) = (stop.grace() + AFTER_GRACE, gave_up.clone());
-                    tokio::spawn(async move {
-                        tokio::time::sleep(grace).await;
-                        gave_up.notify_one();
-                    });
-                }
-            });
-        }
-        Ok(stop)
     }
 }
 

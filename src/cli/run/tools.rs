@@ -65,7 +65,7 @@ pub(super) fn manual(run: &Run, args: &ManArgs) -> Result<Done> {
 
 /// Runs the sandbox until a signal arrives.
 pub(super) async fn sandbox(run: &Run, args: &SandboxArgs) -> Result<Done> {
-    let stop = run.stop_on_signals(Some(std::time::Duration::ZERO))?;
+    let stop = super::signals::new_stop(Some(std::time::Duration::ZERO))?;
     let grpc_port = args.grpc_port.unwrap_or(match args.port {
         0 => 0,
         _ => 50051,

@@ -1,5 +1,6 @@
 //! Chooses the listeners of a run by its flags, and prints the result at the end.
 
+mod canvas;
 mod failures;
 mod names;
 mod plans;
@@ -166,15 +167,9 @@ impl Screen {
         Heartbeat::start("history", HISTORY_WRITE_INTERVAL, tick).ok()
     }
 
-    /// Records that a second signal ends the process. A disk that hangs does not hold that up.
-    pub(crate) fn end_history_at_once(self: &Arc<Self>, code: ExitCode) {
-        let (screen, (written, wait)) = (self.clone(), std::sync::mpsc::channel());
-        let write = move || {
-            screen.recorder.lock().abandon(code.0);
-            written.send(())
-        };
-        let _thread = std::thread::Builder::new().spawn(write);
-        let _ = wait.recv_timeout(HISTORY_WRITE_INTERVAL / 4);
+    /// Records that a second signal ends the process.
+    pub(crate) fn abandon_history(&self, code: ExitCode) {
+        self.recorder.lock().abandon(code.0);
     }
 
     /// Writes the reports, if they were recorded, and returns their paths. `error` has ended the run.

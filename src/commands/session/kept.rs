@@ -17,7 +17,15 @@ pub(in crate::commands) fn describe_job_progress(
         let archive = state.archives.first().map_or("", String::as_str);
         return format!("the archive `{archive}` is finished");
     }
-    let done = counted_of(tally.accepted, state.total, "object");
+    let job = &state.spec.identity;
+    // The total of a clear lacks the objects of the tenants that it activates.
+    let lacks_some =
+        job.kind == JobKind::Clear && job.setting_value("inactive tenants") == Some("activated");
+    let done = counted_of(
+        tally.accepted,
+        state.total.filter(|_| !lacks_some),
+        "object",
+    );
     match state.spec.identity.kind {
         _ if state.spec.identity.is_repair() => "what was repaired so far".to_owned(),
         JobKind::Backup => format!("{done} in the unfinished archive"),

@@ -4,21 +4,40 @@
 use std::collections::BTreeSet;
 
 use crate::commands::session::Session;
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Obligation, State, StateDir};
-use crate::printed;
+use crate::printed::{self, Flag};
 
 /// A change to one collection that a job has not undone, and that applications notice.
 pub(crate) struct Leftover {
     pub job: JobId,
     /// What is left, and the command that ends it.
-    pub text: String,
+    text: String,
     /// True for the block of a finished copy with `--leave-blocked`.
     pub is_wanted: bool,
     is_block: bool,
     /// True if this process has locked the job.
     is_running: bool,
+}
+
+impl Leftover {
+    /// The sentence for a command that ends with this `error`, if any. The error may know more than the records: that
+    /// the collection is gone, or that only a cancellation with `--moved` ends the job.
+    pub fn sentence(&self, error: Option<&Error>) -> String {
+        let hint = error.and_then(Error::hint).unwrap_or_default();
+        let cancel = || printed::jobs_cancel(&self.job);
+        let has_other_way = hint.contains(&cancel().with([Flag::Moved]).to_string());
+        let is_advised = has_other_way || hint.contains(&cancel().to_string());
+        let text = match self.text.split_once("; ") {
+            Some((fact, _command)) if is_advised => format!("{fact}; the cancellation ends that"),
+            _ => self.text.clone(),
+        };
+        if has_other_way || error.is_some_and(|it| it.kind() == Kind::NotFound) {
+            return format!("unless the collection is gone, {text}");
+        }
+        text
+    }
 }
 
 /// Finds the leftovers of all jobs that no other process works on. `further` returns the changes that a job records

@@ -9,4 +9,6 @@ mod searches;
 mod short_attempts;
 mod short_reads;
 mod signals;
+mod stops;
+mod terminals;
 mod verify;

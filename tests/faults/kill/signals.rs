@@ -103,33 +103,27 @@ fn the_first_signal_waits_for_running_requests_and_names_the_command_that_resume
 #[test]
 #[ignore = "thorough"]
 fn the_second_signal_exits_at_once_and_a_resume_finishes() {
-    for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143), (Signal::HUP, 143)] {
-        for number in 0..verbs(&World::with(230)).len() {
-            // A run that ends between the two signals proves nothing.
-            let is_shown = (0..10).any(|_| leaves_at_once(number, signal, code));
-            assert!(is_shown, "{signal:?}: verb {number}");
+    for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
+        let world = World::with(230);
+        for (verb, kind, _) in verbs(&world) {
+            // A stop does not wait for a page, but for the count after the data.
+            let (number, kind) = if kind == PAGES {
+                (2, ("POST", "/v1/graphql"))
+            } else {
+                (3, kind)
+            };
+            let words = format!("{verb} --batch-size 40 --workers 2 --grace 5m");
+            let running = world.start_held(&words, number, kind);
+            running.signal(signal);
+            running.says("stopping");
+            running.insist(signal);
+            let ended = running.wait().with(code);
+            world.sandbox.faults().clear();
+            assert!(ended.stderr.ends_with(STOPPING), "{ended:#?}");
+            let job = world.unfinished().unwrap();
+            finish(&world, &format!("jobs resume {job}"), &verb);
         }
     }
-}
-
-/// False if the run ended before the second signal arrived.
-fn leaves_at_once(number: usize, signal: Signal, code: i32) -> bool {
-    let world = World::with(230);
-    let (verb, kind, _) = verbs(&world)[number].clone();
-    let running = world.start_held(&format!("{verb} --batch-size 40 --workers 2"), 3, kind);
-    running.signal(signal);
-    running.says("stopping");
-    running.signal(signal);
-    let ended = running.wait();
-    world.sandbox.faults().clear();
-    let is_in_time = ended.code != Some(4);
-    if is_in_time {
-        let ended = ended.with(code);
-        assert!(ended.stderr.ends_with(STOPPING), "{ended:#?}");
-    }
-    let job = world.unfinished().unwrap();
-    finish(&world, &format!("jobs resume {job}"), &verb);
-    is_in_time
 }
 
 #[test]

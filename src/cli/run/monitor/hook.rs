@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
@@ -96,20 +96,18 @@ impl Hook {
         }
         command.envs(variables.iter().map(|(name, value)| (name, value)));
         let mut command = Command::from(command);
-        let mut child = command
-            .spawn()
+        let mut child = signals::spawn_hook(&mut command)
             .map_err(|cause| format!("cannot be started: {cause}"))?;
-        let group = child.id().and_then(|id| Pid::from_raw(id as i32));
         let ended = tokio::select! {
             ended = run_to_end(&mut child, input) => ended,
             () = tokio::time::sleep(self.time_limit) => {
                 let limit = numbers::duration(self.time_limit);
                 Err(format!("did not end within {limit} and was killed"))
             }
-            () = signals::any() => Err("was killed, because a signal arrived".to_owned()),
+            () = signals::interruption() => Err("was killed, because a signal arrived".to_owned()),
         };
-        if ended.is_err()
-            && let Some(group) = group
+        if let Some(group) = signals::forget_hook()
+            && ended.is_err()
         {
             // It may have just ended.
             let _ = kill_process_group(group, Signal::KILL);

@@ -112,7 +112,7 @@ impl Monitor {
             let sent = runtime.block_on(async {
                 tokio::select! {
                     sent = ping.finish(code) => sent,
-                    () = signals::any() => Err("the ping was not sent, because a signal arrived".to_owned()),
+                    () = signals::interruption() => Err("the ping was not sent, because a signal arrived".to_owned()),
                 }
             });
             if let Err(why) = sent {

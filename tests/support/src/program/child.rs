@@ -93,11 +93,24 @@ impl Running {
     /// Waits until these words appear on standard error, and returns everything printed there so far.
     #[track_caller]
     pub fn says(&self, words: &str) -> String {
-        let said = wait_for(&self.stderr, |said| {
-            said.is_closed || said.text.contains(words)
-        });
+        let said = self.says_or_ends(words);
         assert!(said.contains(words), "never said `{words}`: {said}");
         said
+    }
+
+    /// Like [`Self::says`], but the child may also end without these words.
+    #[track_caller]
+    pub fn says_or_ends(&self, words: &str) -> String {
+        wait_for(&self.stderr, |said| {
+            said.is_closed || said.text.contains(words)
+        })
+    }
+
+    /// Repeats a signal until the child ends, as an impatient user does. The first repetitions do not count.
+    pub fn insist(&self, signal: Signal) {
+        while !self.ends_within(Duration::from_millis(50)) {
+            self.signal(signal);
+        }
     }
 
     /// Waits until the child has printed a line, and returns everything printed so far.

@@ -13,6 +13,8 @@ impl Pty {
     pub fn open() -> Pty {
         use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
         let master = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
+        // A child that inherited this end would keep the terminal open.
+        rustix::io::fcntl_setfd(&master, rustix::io::FdFlags::CLOEXEC).unwrap();
         grantpt(&master).unwrap();
         unlockpt(&master).unwrap();
         let slave = ptsname(&master, Vec::new()).unwrap();
@@ -36,6 +38,13 @@ impl Pty {
     /// Types a line.
     pub fn types(&mut self, line: &str) {
         self.master.write_all(line.as_bytes()).unwrap();
+    }
+
+    /// Stops or continues the output, as Ctrl-S and Ctrl-Q do. It has taken effect on return.
+    pub fn set_paused(&self, is_paused: bool) {
+        use rustix::termios::{Action, tcflow};
+        let action = if is_paused { Action::OOff } else { Action::OOn };
+        tcflow(std::fs::File::open(&self.slave).unwrap(), action).unwrap();
     }
 
     /// Returns everything that was shown, after all processes have closed the terminal.

@@ -1,0 +1,91 @@
+//! Draws the progress bar through the spool of standard error, and skips pictures while the terminal is behind.
+
+use std::io::{Result, stderr};
+
+use indicatif::{ProgressDrawTarget, TermLike};
+use rustix::termios::tcgetwinsize;
+
+use crate::cli::spool::Spool;
+use crate::sync::Mutex;
+
+const PICTURES_PER_SECOND: u8 = 20;
+
+/// The place where the progress bar of this process is drawn.
+pub(super) fn on_stderr() -> ProgressDrawTarget {
+    let direct = ProgressDrawTarget::stderr();
+    if direct.is_hidden() || Spool::of(stderr()).is_none() {
+        return direct;
+    }
+    ProgressDrawTarget::term_like_with_hz(Box::<Canvas>::default(), PICTURES_PER_SECOND)
+}
+
+/// Collects one picture at a time: indicatif erases the last picture, writes the text of the next, and flushes.
+#[derive(Debug, Default)]
+struct Canvas(Mutex<Picture>);
+
+#[derive(Debug, Default)]
+struct Picture {
+    /// The codes that erase the last picture that was not skipped.
+    erasure: String,
+    text: String,
+    follows_skipped: bool,
+}
+
+impl Canvas {
+    fn erase(&self, code: &str, times: usize) -> Result<()> {
+        let mut picture = self.0.lock();
+        if !picture.follows_skipped {
+            picture.erasure += &code.repeat(times);
+        }
+        Ok(())
+    }
+}
+
+impl TermLike for Canvas {
+    fn width(&self) -> u16 {
+        let columns = tcgetwinsize(stderr()).ok().map(|it| it.ws_col);
+        columns.filter(|it| *it > 0).unwrap_or(80)
+    }
+
+    fn move_cursor_up(&self, rows: usize) -> Result<()> {
+        self.erase("\x1b[1A", rows)
+    }
+
+    fn move_cursor_down(&self, rows: usize) -> Result<()> {
+        self.erase("\x1b[1B", rows)
+    }
+
+    fn move_cursor_right(&self, columns: usize) -> Result<()> {
+        self.erase("\x1b[1C", columns)
+    }
+
+    fn move_cursor_left(&self, columns: usize) -> Result<()> {
+        self.erase("\x1b[1D", columns)
+    }
+
+    fn clear_line(&self) -> Result<()> {
+        self.erase("\r\x1b[2K", 1)
+    }
+
+    fn write_line(&self, text: &str) -> Result<()> {
+        self.write_str(&format!("{text}\n"))
+    }
+
+    fn write_str(&self, text: &str) -> Result<()> {
+        self.0.lock().text += text;
+        Ok(())
+    }
+
+    fn flush(&self) -> Result<()> {
+        let mut picture = self.0.lock();
+        let text = std::mem::take(&mut picture.text);
+        // An empty picture makes room for other lines, so it is never skipped.
+        let spool = Spool::of(stderr()).filter(|it| text.is_empty() || it.backlog() == 0);
+        picture.follows_skipped = spool.is_none();
+        if let Some(spool) = spool {
+            let all = std::mem::take(&mut picture.erasure) + &text;
+            spool.push(all.into_bytes(), false);
+        }
+        Ok(())
+    }
+}
