@@ -54,7 +54,11 @@ pub enum Stop {
     KillBefore,
     /// SIGKILL, but the server carries the request out.
     KillAfter,
+    /// SIGINT. The request waits until the job has noticed the signal, as for the next two.
     Interrupt,
+    Terminate,
+    /// SIGTERM and SIGHUP together, as at the end of a login.
+    Pair,
     /// The request waits, and so do all later ones. The same process continues after the change.
     Hold,
 }
@@ -200,6 +204,8 @@ impl Gap {
             Stop::KillAfter,
             Stop::KillAfter,
             Stop::Interrupt,
+            Stop::Terminate,
+            Stop::Pair,
             Stop::Hold,
             Stop::Hold,
         ];

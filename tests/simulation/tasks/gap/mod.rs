@@ -13,6 +13,7 @@ mod history;
 mod judge;
 mod operator;
 mod requests;
+mod signals;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +50,7 @@ fn every_verb_is_stopped_in_every_way_both_early_and_late() {
         (draw::verb(seed), gap.stop, gap.share < 0.5)
     };
     let met: BTreeSet<(_, Stop, _)> = (0..4_000).map(case).collect();
-    assert_eq!(met.len(), BTreeSet::from(VERBS).len() * 4 * 2);
+    assert_eq!(met.len(), BTreeSet::from(VERBS).len() * 6 * 2);
 }
 
 /// `ELYSIACTL_TEST_DRAW` keeps the seeds whose draws contain each of its texts, such as `Hold,--verify,share: 0.9`.

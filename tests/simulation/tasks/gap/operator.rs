@@ -11,8 +11,8 @@ use super::archives::Damage;
 use super::draw::{Gap, Stop};
 use super::event::Actor;
 use super::history::{History, Moment};
-use super::judge;
 use super::watch::Watch;
+use super::{judge, signals};
 use crate::tasks::command;
 use crate::tasks::draw::Draw;
 use crate::tasks::server::rank;
@@ -137,6 +137,12 @@ impl<'a> Operator<'a> {
         );
         let (is_held, first_attempt) = (change.is_some(), watch.requests().len());
         self.attempts = vec![self.shell.record(&self.command, ended)];
+        if signals::is_signal(self.gap.stop) && count < first_attempt {
+            let requests = watch.requests();
+            let (before, after) = requests.split_at(count + 1);
+            signals::check_nothing_begins(before, after)?;
+            signals::check_exit(&self.shell, &first.server, &self.attempts[0])?;
+        }
         let complete = self.attempts[0].stderr.split("are complete: ").nth(1);
         let complete = complete.and_then(|it| it.split(['\n', ';']).next());
         let is_called_complete = !is_held && complete.is_some_and(|it| it.contains("Doc"));

@@ -13,6 +13,7 @@ use support::program::{Ended, Running};
 
 use super::draw::Stop;
 use super::requests::{BYSTANDER, Request, with_continued_samples, with_tests_of_use};
+use super::signals;
 use crate::tasks::relay::Gate;
 
 /// The bytes with which an HTTP/2 client begins, and the length of the head of a frame.
@@ -131,7 +132,7 @@ impl Watch {
             .map(|(job, _, stop)| {
                 match stop {
                     Stop::Hold => state.phase = Phase::Held,
-                    Stop::Interrupt => job.signal(Signal::INT),
+                    Stop::Interrupt | Stop::Terminate | Stop::Pair => signals::send(&job, stop),
                     Stop::KillBefore | Stop::KillAfter => {
                         job.signal(Signal::KILL);
                         state.phase = Phase::Killed;
