@@ -5,6 +5,9 @@
 //! the tenants that it has found smaller. They stay, and so does the restore point before that backup, which the merge
 //! that repairs the loss may take. That ends when all tenants have been read again, or the interval has passed. A loss
 //! has shown by then, and keeps the archives of its onset itself.
+//!
+//! Applications delete objects every day. So the tenants in use, which every backup reads anyway, count only if together
+//! they have lost a tenth. The growth of one does not make up for the loss in another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,9 +27,18 @@ impl PointRecord {
         read: &BTreeMap<TenantHash, ReadTenant>,
         hides_counts: bool,
     ) -> Vec<String> {
-        let holders = read.iter().filter_map(|(tenant, found)| {
-            let line = self.tenants.get(tenant)?;
-            let may_have_shrunk = hides_counts || line.objects.is_none_or(|it| it > found.objects);
+        let known = read.iter();
+        let known = known.filter_map(|(tenant, it)| Some((self.tenants.get(tenant)?, it.objects)));
+        let (mut total, mut lost) = (0_u64, 0_u64);
+        for (line, now) in known.clone().filter(|it| !it.0.is_resting) {
+            let before = line.objects.unwrap_or(0);
+            total = total.saturating_add(before);
+            lost = lost.saturating_add(before.saturating_sub(now));
+        }
+        let is_tenth_lost = lost >= total.div_ceil(10);
+        let holders = known.filter_map(|(line, now)| {
+            let has_shrunk = |before: u64| before > now && (line.is_resting || is_tenth_lost);
+            let may_have_shrunk = hides_counts || line.objects.is_none_or(has_shrunk);
             line.holder().filter(|_| may_have_shrunk)
         });
         let ids = BTreeSet::from_iter(holders.map(|it| &it.id));
