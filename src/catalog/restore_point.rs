@@ -43,6 +43,9 @@ pub(crate) enum RestorePointRole {
     /// The archive has read a tenant that the kept archive has left out. Even a damaged holder is needed, because it
     /// shows that older copies of the tenant are outdated.
     Holder,
+    /// The archive has the last copy of a tenant that seemed deleted, and the server has an unread tenant of that name.
+    /// That may be the same tenant, as after a volume was attached again. No restore takes this copy unasked.
+    EndedHolder,
 }
 
 impl Holdings {
@@ -109,7 +112,62 @@ impl Holdings {
                 }
             }
         }
+        for newest in self.newest_of_histories() {
+            let summary = self.archives[newest].summary.as_ref();
+            if kept.contains(&newest) && summary.is_some_and(|it| it.has_tenants_without_holder()) {
+                let stays = |at: &usize| kept.contains(at) || parts.contains_key(at);
+                for place in self.ended_holders(newest, stays, lists)? {
+                    parts.entry(place).or_insert(RestorePointRole::EndedHolder);
+                }
+            }
+        }
         Ok(parts)
+    }
+
+    /// The last archives that have read a tenant for which the archive `newest` knows no copy. A tenant is followed only
+    /// if it is in an archive for which `stays` is false, so that most prunes read few records.
+    fn ended_holders(
+        &self,
+        newest: usize,
+        stays: impl Fn(&usize) -> bool,
+        lists: TenantLists<'_>,
+    ) -> Result<Vec<usize>> {
+        let unread = match &lists(newest)?.record {
+            Some(record) => Vec::from_iter(record.tenants_where(|it| it.copy == LastCopy::None)),
+            None => Vec::new(),
+        };
+        let earlier = self.holder_candidates(newest);
+        let mut endangered = BTreeSet::new();
+        for &place in earlier.iter().filter(|at| !stays(at)) {
+            let shown = lists(place)?;
+            endangered.extend(
+                unread
+                    .iter()
+                    .copied()
+                    .filter(|it| shown.may_hold_tenant(it)),
+            );
+        }
+        let mut searches = HOLDER_RULES.map(|counts| (counts, endangered.clone()));
+        let mut found = Vec::new();
+        for place in earlier {
+            if searches.iter().all(|it| it.1.is_empty()) {
+                break;
+            }
+            let archive = &self.archives[place];
+            let shown = lists(place)?;
+            // An archive that hides its tenants does not count for those that a later one lacks: they are probably new.
+            let holds = |it: &TenantHash| {
+                shown.may_hold_tenant(it) && (shown.held.is_some() || endangered.contains(it))
+            };
+            for (_, wanted) in searches.iter_mut().filter(|it| it.0(archive)) {
+                found.extend(wanted.iter().any(holds).then_some(place));
+                if archive.condition == Condition::Good && shown.left_out.is_some() {
+                    wanted.retain(|it| !holds(it));
+                }
+            }
+            endangered.retain(|it| shown.may_hold_tenant(it) || shown.has_left_out_tenant(it));
+        }
+        Ok(found)
     }
 
     /// Searches one history for the holders that its `kept` archives do not name, and for those that would replace

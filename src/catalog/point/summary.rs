@@ -115,6 +115,12 @@ impl PointSummary {
         self.version == VERSION
     }
 
+    /// True if the backup has left out a tenant for which its record names no holder.
+    pub fn has_tenants_without_holder(&self) -> bool {
+        let held = self.holders.iter().map(|it| it.tenants);
+        held.fold(self.read, u64::saturating_add) < self.tenants
+    }
+
     /// The older archives that a restore of this point reads, or may have to read.
     pub fn named_archives(&self) -> impl Iterator<Item = &ArchiveRef> {
         let holders = self.holders.iter().map(|it| &it.archive);

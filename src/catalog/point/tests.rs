@@ -356,6 +356,44 @@ fn the_earlier_copy_of_a_shrunken_tenant_stays_until_a_loss_would_have_shown() {
 }
 
 #[test]
+fn tenants_in_use_count_as_shrunk_only_if_together_they_have_lost_a_tenth() {
+    let mut nights = Nights::default();
+    nights.back_up("abc", 100, "");
+    let mut record = nights.start("abc");
+    record.note_tenant_active(&hash('a'));
+    record.note_tenant_active(&hash('b'));
+    for (counts, has_shrunk) in [
+        ([81, 100, 100], false),
+        ([90, 90, 100], true),
+        ([80, 500, 100], true),
+        ([100, 100, 99], true),
+    ] {
+        let found = counts.map(|objects| ReadTenant {
+            objects,
+            is_resting: false,
+        });
+        let read = BTreeMap::from_iter("abc".chars().map(hash).zip(found));
+        let holders = record.holders_of_shrunken_tenants(&read, false);
+        assert_eq!(holders.len(), usize::from(has_shrunk), "{counts:?}");
+    }
+}
+
+#[test]
+fn an_ended_holder_stays_while_a_tenant_of_that_name_is_unread() {
+    let mut nights = Nights::default();
+    nights.back_up("xy", 20, "");
+    nights.back_up("xy", 20, "");
+    nights.back_up("y", 20, "n");
+    assert_eq!(nights.needed(), [0; 0]);
+    nights.back_up("y", 20, "xn");
+    assert_eq!((nights.holder('x').0, nights.needed()), (None, vec![1]));
+    nights.archives[1].is_verified = false;
+    assert_eq!(nights.needed(), [0, 1]);
+    nights.back_up("xy", 20, "n");
+    assert_eq!(nights.needed(), [0; 0]);
+}
+
+#[test]
 fn a_schema_shape_fits_only_a_schema_that_has_gained_properties() {
     let schema = |properties: &[(&str, &str)], model: &str| {
         let properties = properties

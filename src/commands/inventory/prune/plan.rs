@@ -259,6 +259,9 @@ fn keep_needed_holders(
     for (place, role) in holdings.archives_needed_by_restore_points(&kept, &lists)? {
         let why = match role {
             RestorePointRole::Holder => "newer archives have left out some of its tenants",
+            RestorePointRole::EndedHolder => {
+                "it may have the last copy of an inactive tenant, until a backup reads that tenant"
+            }
             RestorePointRole::EndsSearch => {
                 "it shows that a tenant of an older archive was deleted"
             }
