@@ -3,8 +3,11 @@
 //!
 //! The file is only a cache. Any number of runs may write it at once, and the change of any of them may be lost: a
 //! missing entry is read from its archive again, and a cache that cannot be read counts as empty.
+//!
+//! Other programs use the same file name. A catalogue with their entries is never changed, so there is then no cache.
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::entry::Entry;
 use crate::error::Result;
@@ -55,6 +58,26 @@ fn parse_cached_entries(bytes: &[u8]) -> Vec<Entry> {
     }
 }
 
+/// True if these bytes, from which no entry could be read, have the entries of another program.
+fn is_foreign(bytes: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(bytes);
+    let is_filled = |value: &Value| {
+        value.as_array().is_some_and(|it| !it.is_empty())
+            || value.as_object().is_some_and(|it| !it.is_empty())
+    };
+    let has_entries = match serde_json::Deserializer::from_str(&text)
+        .into_iter::<Value>()
+        .next()
+    {
+        Some(Ok(Value::Object(members))) => {
+            members.values().any(is_filled) || members.contains_key("collection")
+        }
+        _ => text.trim_start().starts_with('[') && text.contains('"'),
+    };
+    // Each of our entries has both members, so one of them outlasts a damaged byte.
+    has_entries && !text.contains("\"seal\"") && !text.contains("\"is_complete\"")
+}
+
 /// Applies `change` to the cached archive entries of a destination, and writes the cache file if its content differs.
 /// If another run writes at the same time, `change` is applied again to the new content; on storage without conditional
 /// writes, the last writer wins.
@@ -62,6 +85,9 @@ pub fn remember(storage: &dyn Storage, change: impl Fn(&mut Vec<Entry>)) -> Resu
     for _ in 0..MAX_UPDATE_TRIES {
         let present = read_cache_bytes(storage)?;
         let mut archives = parse_cached_entries(present.as_deref().unwrap_or_default());
+        if archives.is_empty() && present.as_deref().is_some_and(is_foreign) {
+            return Ok(());
+        }
         change(&mut archives);
         let key = |entry: &Entry| {
             (
@@ -96,6 +122,29 @@ mod tests {
     use super::super::entry::tests::entry;
     use super::*;
     use crate::storage::Local;
+
+    #[test]
+    fn only_a_catalogue_with_the_entries_of_another_program_is_foreign() {
+        for text in [
+            r#"[{"file": "a.json"}]"#,
+            r#"[{"size": NaN}]"#,
+            r#"{"backups": {"A": ["a.json"]}}"#,
+            r#"{"version": 1, "archives": [{"file": "a.json"}]}"#,
+        ] {
+            assert!(is_foreign(text.as_bytes()), "{text}");
+        }
+        let archives = vec![entry("A", "x", 1)];
+        let ours = to_bytes(&CacheFile {
+            version: 1,
+            archives,
+        })
+        .unwrap();
+        for at in 0..ours.len() {
+            let mut damaged = ours.clone();
+            damaged[at] ^= 0x20;
+            assert!(!is_foreign(&damaged) && !is_foreign(&ours[..at]), "{at}");
+        }
+    }
 
     #[test]
     fn an_unreadable_catalogue_is_empty_and_is_replaced() {
