@@ -12,7 +12,7 @@ use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::Reading;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::receiver::DefinitionFlags;
-use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, is_latest, renames};
+use crate::cli::flags::restore::{RestoreArgs, is_latest, renames};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
 use crate::cli::run::access::{refuse_piped_access, restore_if_alone};
@@ -80,7 +80,7 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
         Some(from) if args.choice.is_by_collection() => {
             chosen = run.choose_archives(args, &options, from).await?;
         }
-        _ => chosen = named_archives(run, &args.files, &args.choice).await?,
+        _ => chosen = named_archives(run, args).await?,
     }
     // A merge is asked about as a whole.
     if let Some((_, error)) = chosen.held.drain(..).next() {
@@ -89,7 +89,9 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
     args.check_names(chosen.paths.len())?;
     backup_first(run, args)?;
     let (ends, session) = connected.map_or_else(connect, Ok)?;
-    if let Some(earlier) = earlier.filter(|_| args.resume.restart) {
+    // A job must not be given an archive that this command is going to refuse.
+    let is_refused = args.replace && !chosen.older_copies.is_empty();
+    if let Some(earlier) = earlier.filter(|_| args.resume.restart && !is_refused) {
         same_selection::hand_over_to_restart(&session, &earlier, &chosen)?;
     }
     let mut opened = requests_for(run, &session, &ends, args, options, &chosen)?;
@@ -254,11 +256,8 @@ fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
 }
 
 /// The archives that are named one by one. Only `latest` and `--use-archive` mean a restore point.
-async fn named_archives(
-    run: &Run,
-    words: &[String],
-    flags: &ChoiceFlags,
-) -> Result<ChosenArchives> {
+async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives> {
+    let (words, flags) = (&args.files, &args.choice);
     let from = flags.from.as_deref();
     // The variable narrows a choice. An archive that is named needs none.
     let is_typed = !run.line.globals.variables.contains_key("cluster-label");
@@ -276,6 +275,12 @@ async fn named_archives(
     let replacements = run
         .replacement_archive_paths(&flags.use_archive, from)
         .await?;
+    let latest = Vec::from_iter(
+        points
+            .iter()
+            .filter(|it| !replacements.contains(it))
+            .cloned(),
+    );
     points.extend(replacements.iter().cloned());
     if !replacements.is_empty() {
         commands::substitute_user_chosen_archives(
@@ -284,11 +289,20 @@ async fn named_archives(
             &replacements,
         )?;
     }
-    Ok(ChosenArchives {
+    let mut chosen = ChosenArchives {
         paths,
         points,
         ..ChosenArchives::default()
+    };
+    let Some(from) = from.filter(|_| args.replace && !latest.is_empty()) else {
+        return Ok(chosen);
+    };
+    let (session, from) = (run.looking_session()?, destination(from)?);
+    commands::run_on_blocking_thread(move || {
+        chosen.note_older_copies(&session, &from, &latest)?;
+        Ok(chosen)
     })
+    .await
 }
 
 /// How a file of another program is to be read.

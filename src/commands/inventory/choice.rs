@@ -89,12 +89,15 @@ pub(crate) fn choose_archives(
     chooser.warn_of_narrowly_excluded_backup();
     let mut chosen = ChosenArchives::default();
     let paths = match &wanted.point {
-        WantedState::Everything(_) => chooser.choose_archives_of_server(&mut chosen)?,
-        point => match chooser.choose_run_to_restore(point)? {
-            Some(run) => chooser.choose_archives_of_run(run, &mut chosen)?,
-            None => chooser.choose_latest_archives()?,
-        },
+        WantedState::Everything(_) => chooser.choose_archives_of_server(&mut chosen),
+        point => chooser
+            .choose_run_to_restore(point)
+            .and_then(|run| match run {
+                Some(run) => chooser.choose_archives_of_run(run, &mut chosen),
+                None => chooser.choose_latest_archives(),
+            }),
     };
+    let paths = paths.map_err(|it| stock.listing.hint_at_unlisted(&*stock.storage, it))?;
     (chosen.collections, chosen.paths) = paths.into_iter().unzip();
     let mut unused = chooser.replacements.iter();
     if let Some(unused) = unused.find(|it| !chosen.paths.contains(&it.path)) {
@@ -119,6 +122,12 @@ pub(crate) fn choose_archives(
         WantedState::Latest | WantedState::Everything(None)
     ) {
         chosen.superseded.clear();
+    }
+    if matches!(&wanted.point, WantedState::Run(id) if id != "latest") {
+        chosen.older_copies.clear();
+    }
+    if is_everything {
+        stock.listing.mention_unlisted(session, &*stock.storage);
     }
     chosen.points.extend(chosen.paths.iter().cloned());
     Ok(chosen)

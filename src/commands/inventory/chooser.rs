@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use crate::catalog::{Choice, Holdings};
 use crate::commands::inventory::Scope;
 use crate::commands::inventory::loss::Shrinkage;
+use crate::commands::inventory::newer_archives::OlderCopy;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
@@ -66,6 +67,8 @@ pub(crate) struct ChosenArchives {
     /// The archives whose restore is incomplete because a later archive is lost, each with what has happened to the
     /// later one.
     pub superseded: BTreeMap<PathBuf, String>,
+    /// The archives that stand in for a damaged or missing one, although the user has not chosen them.
+    pub older_copies: BTreeMap<PathBuf, OlderCopy>,
     /// The chosen archives whose collection has a later usable backup.
     pub outdated: BTreeSet<PathBuf>,
     /// The collections that are not restored until the user has made a decision, each with the error that asks for it.

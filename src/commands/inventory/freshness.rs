@@ -89,7 +89,8 @@ pub(crate) fn check_freshness_of_collections(
     let holdings = &stock.holdings;
     stock.listing.warn_of_unusable_archives(session);
     if holdings.archives.is_empty() && holdings.runs.is_empty() && scope.collections.is_empty() {
-        return Err(no_archives_error(&*stock.storage));
+        let error = no_archives_error(&*stock.storage);
+        return Err(stock.listing.hint_at_unlisted(&*stock.storage, error));
     }
     let selector = Selector {
         names: scope.collections.clone(),

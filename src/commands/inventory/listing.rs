@@ -38,8 +38,10 @@ pub struct Listing {
     pub(crate) drills: Vec<DrillMark>,
     /// The outlines of the archives of version 2.0, also of those that were removed from `archives` afterwards.
     pub(super) outlines: Outlines,
-    /// A warning for each differential whose base is missing or damaged.
-    orphans: Vec<String>,
+    /// The differentials whose bases are missing or damaged, each with the name of its base.
+    orphans: BTreeMap<String, String>,
+    /// The visible files and folders that are no finished archives of elysiactl.
+    pub(super) others: Vec<String>,
     /// What is known about each opened archive beyond its catalogue entry, by the archive's name.
     pub(super) origins: BTreeMap<String, Origin>,
 }
@@ -55,7 +57,7 @@ impl Listing {
 
     /// Lists the archives of one collection, which are recognised by the names that backups give them. Opens all except
     /// those with a `known` catalogue entry.
-    pub(super) fn read_for_collection(
+    pub(in crate::commands) fn read_for_collection(
         storage: &Arc<dyn Storage>,
         collection: &str,
         known: &[Entry],
@@ -110,7 +112,8 @@ impl Listing {
         let mut listing = Listing::default();
         for (name, outcome) in reader.read_all(&shown) {
             match outcome {
-                Ok(None) => {}
+                Ok(None) if reader.deleted.contains(name) => {}
+                Ok(None) => listing.others.push(name.to_owned()),
                 Ok(Some((archived, outline, origin))) => {
                     listing
                         .origins
@@ -154,6 +157,11 @@ impl Listing {
         outline.is_some_and(|it| it.features.encryption.is_some()) && !keyring::has_secrets()
     }
 
+    /// True if the archive `file` is a differential whose base is missing or damaged.
+    pub(super) fn lacks_base(&self, file: &str) -> bool {
+        self.orphans.contains_key(file)
+    }
+
     /// The error with which the archive `file` could not be opened, if there is one.
     pub(super) fn opening_error(&self, file: &str) -> Option<&Error> {
         let mut all = self.unreadable.iter();
@@ -167,7 +175,7 @@ impl Listing {
     }
 
     /// The shard names and hashes that identify the source collection of an archive; empty if it has none.
-    pub(super) fn source_shard_names(&self, entry: &Entry) -> &[String] {
+    pub(in crate::commands) fn source_shard_names(&self, entry: &Entry) -> &[String] {
         self.origins.get(&entry.file).map_or(&[], |it| &it.traits)
     }
 
@@ -200,10 +208,7 @@ impl Listing {
                 && sound.get(&base.name) != Some(&base.seal)
             {
                 entry.is_complete = false;
-                self.orphans.push(format!(
-                    "`{}` cannot be restored: its base `{}` is missing or damaged",
-                    entry.file, base.name
-                ));
+                self.orphans.insert(entry.file.clone(), base.name.clone());
             }
         }
     }
@@ -255,7 +260,11 @@ impl Listing {
         for (_, error) in &self.unreadable {
             session.warn(&format!("an archive is ignored: {error}"));
         }
-        self.orphans.iter().for_each(|it| session.warn(it));
+        for (file, base) in &self.orphans {
+            session.warn(&format!(
+                "`{file}` cannot be restored: its base `{base}` is missing or damaged"
+            ));
+        }
     }
 
     /// Fails if the listing has no archives: with the store's reason if it has refused one, which may be intact.
@@ -500,6 +509,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
         listing.names.keys().map(String::as_str),
     )?;
     listing.warn_if_empty(session, &*storage);
+    listing.mention_unlisted(session, &*storage);
     if !scope.collections.is_empty() {
         listing.relabel_alias_backups(&scope.collections);
     }

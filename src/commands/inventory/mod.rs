@@ -31,6 +31,7 @@ pub(super) mod runs;
 mod source_history;
 mod stock;
 mod tenants;
+mod unlisted;
 mod whole_server_choice;
 
 use std::path::Path;
@@ -58,6 +59,7 @@ pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
 pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losses};
 pub use named_archives::{find_archives, find_exactly, show_archive};
+pub(crate) use newer_archives::OlderCopy;
 pub(super) use older_archives::{next_older_archive, warn_if_shrunk_or_unencrypted};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
@@ -70,6 +72,7 @@ pub(super) use tenants::{
     encode_omitted_tenants_note, encode_restore_point_notes, has_readable_tenant_names,
     left_out_tenant_names, restore_point_summary, unread_tenant_names,
 };
+pub(super) use unlisted::salvage_advice;
 
 /// Selects archives at a destination by their collections and their cluster.
 #[derive(Clone, Debug, Default)]

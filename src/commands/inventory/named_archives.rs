@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::archive::short_name;
 use crate::catalog::{self, Choice, split_collection_from_archive_name};
 use crate::commands::inventory::archived::Archived;
+use crate::commands::inventory::chooser::ChosenArchives;
 use crate::commands::inventory::listing::unknown_collection_error;
 use crate::commands::inventory::newer_archives::skipped_newer_archive_warnings;
 use crate::commands::inventory::stock::DestinationContents;
@@ -26,7 +27,7 @@ impl DestinationContents {
                     .refusal_among(|file| may_be_named(file, wanted));
                 refusal
                     .filter(|_| error.kind() == Kind::NotFound)
-                    .unwrap_or(error)
+                    .unwrap_or_else(|| self.listing.hint_at_unlisted(&*self.storage, error))
             })?;
         let entry = self.holdings.entry_of_archive(place);
         if wanted.starts_with("latest") && wanted != entry.file {
@@ -87,13 +88,39 @@ fn may_be_named(file: &str, wanted: &str) -> bool {
 pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
     let stock = DestinationContents::read(session, from)?;
     stock.listing.warn_of_unusable_archives(session);
-    stock.listing.check_has_archives(&*stock.storage)?;
+    let explain = |it| stock.listing.hint_at_unlisted(&*stock.storage, it);
+    stock
+        .listing
+        .check_has_archives(&*stock.storage)
+        .map_err(explain)?;
     let find = |wanted: &String| {
         Ok(stock
             .storage
             .path(&stock.find_named_archive(session, wanted)?.entry.file))
     };
     wanted.iter().map(find).collect()
+}
+
+impl ChosenArchives {
+    /// Notes which of the `latest` archives, which that word has found at `from`, stand in for lost ones.
+    pub fn note_older_copies(
+        &mut self,
+        session: &Session,
+        from: &Path,
+        latest: &[PathBuf],
+    ) -> Result<()> {
+        let stock = DestinationContents::read(session, from)?;
+        for (place, archive) in stock.holdings.archives.iter().enumerate() {
+            let path = stock.storage.path(&archive.entry.file);
+            if latest.contains(&path) {
+                let choice =
+                    catalog::choose_archives_to_restore(&stock.holdings, &archive.entry.cluster);
+                let older = stock.older_copy(&choice, place, None);
+                self.older_copies.extend(older.map(|it| (path, it)));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Returns the path of the archive at a destination whose id or file name is exactly `word`, or that `latest` means.

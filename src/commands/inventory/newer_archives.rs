@@ -4,12 +4,41 @@
 //! One that may be intact, and that only this process cannot read, is an error. `catalog/choice` decides which archive
 //! is taken.
 
-use crate::catalog::{Choice, CollectionChoice, Condition, Entry, Holdings};
-use crate::commands::inventory::archived::timestamp_in_archive_name;
+use jiff::Timestamp;
+
+use crate::catalog::{self, Choice, CollectionChoice, Condition, Entry, Holdings};
+use crate::commands::inventory::archived::{archive_name_timestamp, timestamp_in_archive_name};
 use crate::commands::inventory::stock::DestinationContents;
 use crate::error::{Error, Result};
 
+/// An older copy that a restore takes unasked, because the last one is damaged or missing.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct OlderCopy {
+    /// What it is a copy of, such as "tenant `north`".
+    pub subject: String,
+    /// A phrase that names the last copy, and says what has become of it.
+    pub why: String,
+    /// The flag with which the user chooses the older copy.
+    pub choice: Option<String>,
+}
+
 impl DestinationContents {
+    /// Describes the archive at index `taken` if it stands in for a lost one from before the time `until`.
+    pub(super) fn older_copy(
+        &self,
+        choice: &Choice<'_>,
+        taken: usize,
+        until: Option<Timestamp>,
+    ) -> Option<OlderCopy> {
+        let entry = choice.holdings.entry_of_archive(taken);
+        let chosen = choice.collections.get(entry.collection.as_str())?;
+        Some(OlderCopy {
+            why: self.lost_archive_after(choice, chosen, taken, until)?,
+            subject: format!("`{}`", entry.collection),
+            choice: Some(format!("--use-archive {}", entry.file)),
+        })
+    }
+
     /// The warning for an archive that is `taken` because a newer one is not at the destination.
     pub(super) fn missing_newer_archive_warning(
         &self,
@@ -34,7 +63,7 @@ impl DestinationContents {
             .newer_archive_recorded_but_missing(chosen)
             .filter(|it| !self.listing.names.contains_key(*it));
         recorded.or_else(|| {
-            self.later_missing_archive_name(choice.holdings.entry_of_archive(chosen.newest?))
+            self.later_missing_archive_name(choice.holdings.entry_of_archive(chosen.newest?), None)
         })
     }
 
@@ -52,29 +81,59 @@ impl DestinationContents {
             .as_ref()?
             .backup
             .activate_every?;
-        let newer = choice
-            .newer_archives_passed_over(chosen, chosen.newest)
-            .into_iter();
-        let damaged = newer.map(|at| &archives[at]).find(|it| {
-            matches!(it.condition, Condition::Damaged | Condition::Unreadable)
-                && it.is_unfiltered_backup()
-        });
-        let damaged = damaged.map(|it| format!("`{}` is damaged", it.entry.file));
-        damaged.or_else(|| {
-            Some(format!(
-                "`{}` is missing",
-                self.missing_newer_archive(choice, chosen)?
-            ))
-        })
+        self.lost_archive_after(choice, chosen, chosen.newest?, None)
     }
 
-    /// The name of the last archive after `entry` of which only the report is left. A backup of one collection leaves
-    /// no other trace.
-    fn later_missing_archive_name(&self, entry: &Entry) -> Option<&str> {
+    /// A phrase that names a damaged or missing archive between the one at index `taken` and the time `until`.
+    fn lost_archive_after(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &CollectionChoice<'_>,
+        taken: usize,
+        until: Option<Timestamp>,
+    ) -> Option<String> {
+        let archives = &choice.holdings.archives;
+        let newer = choice.newer_archives_passed_over(chosen, Some(taken));
+        for archive in newer
+            .iter()
+            .map(|at| &archives[*at])
+            .filter(|it| it.is_unfiltered_backup())
+        {
+            let file = &archive.entry.file;
+            if matches!(
+                archive.condition,
+                Condition::Damaged | Condition::Unreadable
+            ) {
+                return Some(format!("`{file}` is damaged"));
+            }
+            if self.listing.lacks_base(file) {
+                return Some(format!("`{file}` has lost its base"));
+            }
+        }
+        let missing = match until {
+            // The record of an earlier run also names the archives that a prune has deleted.
+            Some(_) => self.later_missing_archive_name(&archives[taken].entry, until),
+            None => self.missing_newer_archive(choice, chosen),
+        };
+        Some(format!("`{}` is missing", missing?))
+    }
+
+    /// The name of the last archive between `entry` and the time `until` of which only the report is left. A backup of one
+    /// collection leaves no other trace.
+    fn later_missing_archive_name(&self, entry: &Entry, until: Option<Timestamp>) -> Option<&str> {
+        let end = until.map(archive_name_timestamp);
+        let is_pruned = |file: &str| {
+            let names = self.listing.names.keys().map(String::as_str);
+            catalog::leftovers(names).iter().any(|it| it == file)
+        };
         let own = timestamp_in_archive_name(&entry.file, &entry.collection)?;
         let (stamp, file) = self
             .report_only_archives(&entry.collection)
             .filter_map(|it| Some((timestamp_in_archive_name(it, &entry.collection)?, it)))
+            .filter(|it| {
+                end.as_deref()
+                    .is_none_or(|end| it.0 < end && !is_pruned(it.1))
+            })
             .max()?;
         // A report does not show its server, so it counts only if the destination has archives of a single one.
         (stamp > own && self.holdings.servers().len() == 1).then_some(file)

@@ -69,6 +69,9 @@ impl Chooser<'_> {
                 };
                 result.emptied.push(Shrinkage::from_loss(holdings, loss));
             }
+            if !is_typed && let Some(older) = self.stock.older_copy(choice, place, self.until) {
+                result.older_copies.insert(path.clone(), older);
+            }
             if !is_typed && chosen.newest == Some(place) {
                 let broken = self.stock.describe_lost_later_archive(choice, chosen);
                 result

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnOptions, FileOptions, Reading};
-use crate::commands::inventory::Shrinkage;
 use crate::commands::inventory::points::TenantSources;
+use crate::commands::inventory::{OlderCopy, Shrinkage};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::backup::EncryptTo;
 use crate::commands::session::subset::Subset;
@@ -79,6 +79,9 @@ pub struct RestoreOptions {
     /// archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) superseded_by: Option<String>,
+    /// Set if the archive, or the holder of a tenant that is replaced, stands in for a lost one without the user's choice.
+    #[serde(skip)]
+    pub(crate) older_copy: Option<OlderCopy>,
     /// True if the destination of the archive has a later usable backup of its collection.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_later_backup: bool,
@@ -153,6 +156,7 @@ impl RestoreOptions {
             columns: ColumnOptions::default(),
             moved_aliases: Vec::new(),
             superseded_by: None,
+            older_copy: None,
             has_later_backup: false,
             backups_at: None,
             backup_label: None,

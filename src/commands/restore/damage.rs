@@ -141,6 +141,7 @@ impl RestoreOperation<'_> {
             if replaces_only_damaged_archives(&folder.state()?, wanted)
                 && (is_own || session.lock_unfinished_job(wanted)?.is_none())
             {
+                self.refuse_replacing_with_older_copy()?;
                 let archives: Vec<&Path> = self
                     .requests
                     .iter()

@@ -19,7 +19,7 @@ use crate::commands::inventory::points::{
     Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources,
 };
 use crate::commands::inventory::related::SharedDestinations;
-use crate::commands::inventory::{DestinationContents, left_out_tenant_names};
+use crate::commands::inventory::{DestinationContents, OlderCopy, left_out_tenant_names};
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::receiver::{VectorModelChange, vector_names};
 use crate::commands::request::RestoreOptions;
@@ -31,8 +31,15 @@ use crate::journal::{JobFolder, State};
 use crate::model::{Definition, PropertyType, Tenant, matches_glob, stored_name};
 use crate::weaviate::Collection;
 
-/// The holders of one archive: their record for the job's folder, and the tenants that are read from each holder.
-type Holders = (TenantSources, Vec<HeldTenants>);
+/// The holders of one archive.
+struct Holders {
+    /// Their record for the job's folder.
+    sources: TenantSources,
+    /// The tenants that are read from each holder.
+    parts: Vec<HeldTenants>,
+    /// The first tenant that `--replace` would take from a stand-in for its holder.
+    older_copy: Option<OlderCopy>,
+}
 
 /// The search for the holders of one archive of a job.
 struct PendingHolderSearch {
@@ -98,7 +105,12 @@ impl RestoreOperation<'_> {
                 .map(|it| &it.state);
             if let Some(sources) = self.recorded_holders(member, continued)? {
                 let parts = reopen_holders(archive, &sources)?;
-                found.push((member, Some((sources, parts))));
+                let holders = Holders {
+                    sources,
+                    parts,
+                    older_copy: None,
+                };
+                found.push((member, Some(holders)));
             } else if self.may_search_holders(member, continued)? {
                 searches.push(
                     self.determine_tenants_needing_holders(member, earlier)
@@ -114,6 +126,12 @@ impl RestoreOperation<'_> {
             let searched = run_on_blocking_thread(search).await?;
             found.extend(searched.into_iter().map(|it| (it.0, Some(it.1))));
         }
+        for (member, holders) in &mut found {
+            if let Some(older) = holders.as_mut().and_then(|it| it.older_copy.take()) {
+                self.requests[*member].older_copy.get_or_insert(older);
+            }
+        }
+        self.refuse_replacing_with_older_copy()?;
         if found.is_empty() {
             return Ok(());
         }
@@ -123,13 +141,40 @@ impl RestoreOperation<'_> {
         for (member, holders) in found {
             let request = &mut self.requests[member];
             request.is_restore_point = holders.is_some();
-            if let Some((sources, parts)) = holders {
+            if let Some(Holders { sources, parts, .. }) = holders {
                 request.opened = Some(self.group.stored[member].with_holders(parts)?);
                 request.tenant_sources = Some(Arc::new(sources));
             }
         }
         self.group.parts = Group::open_archives(self.session, &self.requests)?.parts;
         Ok(())
+    }
+
+    /// Fails if `--replace` would take an older copy in place of a damaged or missing one. The server may have the only
+    /// copy of what was written since.
+    pub(super) fn refuse_replacing_with_older_copy(&self) -> Result<()> {
+        let mut replacing = self.requests.iter().filter(|it| it.replace);
+        let older = replacing.find_map(|it| it.older_copy.as_ref());
+        let Some(OlderCopy {
+            subject,
+            why,
+            choice,
+        }) = older
+        else {
+            return Ok(());
+        };
+        let mut hint =
+            "to add the objects of that copy and delete none, use --merge with --on-conflict skip"
+                .to_owned();
+        if let Some(choice) = choice {
+            hint += &format!("; to go back to that copy all the same, choose it with `{choice}`");
+        }
+        let message = format!(
+            "{subject} would be replaced with an older copy and lose its later changes, because {why}"
+        );
+        Err(Error::new(Kind::Incompatible, message)
+            .with_kept("nothing was changed")
+            .with_hint(hint))
     }
 
     /// The holders that are recorded for the collection `member` by the `continued` job, or by the job whose rejects
@@ -290,7 +335,7 @@ impl PendingHolderSearch {
         let wanted = self.wanted.iter().chain(&merged).map(by_hash).collect();
         let (mut sources, parts) =
             new_holder_search(session, stock, &self.archive, self.check).find_holders(&wanted)?;
-        refuse_replacing_with_older_copy(stock, &sources, &self.replaced)?;
+        let older_copy = first_older_copy(stock, &sources, &self.replaced);
         sources.merged = merged;
         sources.is_recovery = self.existing.may_be_loss_recovery();
         let counted =
@@ -314,26 +359,26 @@ impl PendingHolderSearch {
                 tenants: self.existing.states.into_keys().collect(),
             });
         }
-        Ok((sources, parts))
+        Ok(Holders {
+            sources,
+            parts,
+            older_copy,
+        })
     }
 }
 
-/// Fails if one of the `replaced` tenants would come from an older copy in place of its damaged or missing holder. The
-/// server may have the only copy of what the tenant has gained since.
-fn refuse_replacing_with_older_copy(
+/// The first of the `replaced` tenants that would come from an older copy in place of its damaged or missing holder.
+fn first_older_copy(
     stock: &DestinationContents,
     sources: &TenantSources,
     replaced: &BTreeSet<String>,
-) -> Result<()> {
-    let outdated = sources.gaps.iter().find_map(|gap| match &gap.cause {
+) -> Option<OlderCopy> {
+    let (tenant, why) = sources.gaps.iter().find_map(|gap| match &gap.cause {
         GapCause::Outdated(why) => {
             Some((gap.tenants.iter().find(|it| replaced.contains(*it))?, why))
         }
         _ => None,
-    });
-    let Some((tenant, why)) = outdated else {
-        return Ok(());
-    };
+    })?;
     let holdings = &stock.holdings;
     let older = sources
         .holders
@@ -344,25 +389,11 @@ fn refuse_replacing_with_older_copy(
         all.position(|it| it.entry.file == older.file)
     });
     let time = place.and_then(|at| holdings.time_that_selects_archive(at));
-    let choice = time.map(|it| format!("--at {it}"));
-    Err(older_copy_error(tenant, why, choice))
-}
-
-/// The refusal to replace `tenant` with an older copy, which stands in for its last one for the reason `why`. `choice` is
-/// the flag with which the user chooses that copy.
-fn older_copy_error(tenant: &str, why: &str, choice: Option<String>) -> Error {
-    let mut hint =
-        "to add the objects of that copy and delete none, use --merge with --on-conflict skip"
-            .to_owned();
-    if let Some(choice) = choice {
-        hint += &format!("; to go back to that copy all the same, choose it with `{choice}`");
-    }
-    let message = format!(
-        "tenant `{tenant}` would be replaced with an older copy and lose its later changes, because {why}"
-    );
-    Error::new(Kind::Incompatible, message)
-        .with_kept("nothing was changed")
-        .with_hint(hint)
+    Some(OlderCopy {
+        subject: format!("tenant `{tenant}`"),
+        why: why.clone(),
+        choice: time.map(|it| format!("--at {it}")),
+    })
 }
 
 /// Builds a search for the holders of the `newest` archive. The search accepts only holders whose objects fit the
@@ -423,20 +454,6 @@ fn first_mismatched_property<'a>(old: &'a [PropertyType], new: &[PropertyType]) 
 }
 
 impl ArchivePlan {
-    /// Fails if the `replaced` tenants would come from an archive that stands in for a later one, which is damaged or
-    /// missing. That is the case of [`refuse_replacing_with_older_copy`] for the tenants that the later one had read.
-    pub(super) fn refuse_replacing_from_superseded_archive<'t>(
-        &self,
-        replaced: impl IntoIterator<Item = &'t Tenant>,
-    ) -> Result<()> {
-        let tenant = replaced.into_iter().find_map(Tenant::name);
-        let Some((tenant, why)) = tenant.zip(self.request.superseded_by.as_ref()) else {
-            return Ok(());
-        };
-        let choice = format!("--use-archive {}", self.archive.place().1);
-        Err(older_copy_error(tenant, why, Some(choice)))
-    }
-
     /// Writes the record of the holders into the folder of the job.
     pub(super) fn save_holders(&self, folder: &JobFolder) -> Result<()> {
         let sources = self.request.tenant_sources.as_ref();

@@ -14,6 +14,7 @@ use crate::archive::trailer::{self, Frame, MAX_CONTENTS, Trailer, broken_seal, h
 use crate::error::{Error, Kind, Result};
 use crate::format::damaged;
 use crate::model::Definition;
+use crate::printed;
 use crate::storage::if_found;
 
 /// The text of `metadata.json`.
@@ -84,7 +85,12 @@ pub(in crate::archive) fn read_all(at: &Location, path: &str) -> Result<Vec<u8>>
 /// The bytes of `manifest.json`, which only a finished folder has.
 pub(super) fn read_manifest(at: &Location) -> Result<Vec<u8>> {
     let bytes = if_found(read_all(at, "manifest.json"))?;
-    bytes.ok_or_else(|| damaged("the folder has no `manifest.json`: it is unfinished"))
+    bytes.ok_or_else(|| {
+        let salvage = printed::verify_salvage();
+        damaged("the folder has no `manifest.json`: it is unfinished").with_hint(format!(
+            "if its backup cannot be resumed, save its objects with `{salvage}`"
+        ))
+    })
 }
 
 /// Reads and checks the manifest and the definition, and that `folder` contains exactly the listed parts.

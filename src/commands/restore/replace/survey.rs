@@ -154,7 +154,6 @@ impl ArchivePlan {
                 .chain(&inactive)
                 .filter(|it| tenants.contains(it))
         };
-        self.refuse_replacing_from_superseded_archive(replaced())?;
         let files = create_temporary_key_lists(session)?;
 
         let ((counts, seen_until), witnesses) = match new_job
