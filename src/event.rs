@@ -239,6 +239,8 @@ pub enum Notice<'a> {
     GivesUpIn(Option<Duration>),
     /// An operation needs no more retries. Its last try began this long ago.
     Recovered(Duration),
+    /// The warning with this text, which follows, must reach even a user who wants to hear only of failures.
+    Alert(&'a str),
     /// `--verify` has compared a collection.
     Verified(Verdict),
     /// The job is done, and its report is written next.

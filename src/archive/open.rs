@@ -231,8 +231,16 @@ impl Archive {
 
     /// The cluster of an archive that cannot be opened, if its header is left.
     pub(crate) fn cluster_of_damaged(storage: &Arc<dyn Storage>, key: &str) -> Option<String> {
-        let (header, _) = formats::find_unfinished(&Location::new(storage, key)).ok()??;
+        let header = Archive::header_of_unfinished(storage, key).ok()??;
         Some(header.options.cluster)
+    }
+
+    /// The header of an unfinished or damaged archive; `None` if it has none of ours.
+    pub(crate) fn header_of_unfinished(
+        storage: &Arc<dyn Storage>,
+        key: &str,
+    ) -> Result<Option<Header>> {
+        Ok(formats::find_unfinished(&Location::new(storage, key))?.map(|it| it.0))
     }
 
     pub(super) fn find(

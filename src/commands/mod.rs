@@ -33,7 +33,9 @@ mod status;
 pub(crate) use access::AccessDifferences;
 pub(crate) use access::alone::{SavedAccess, restore_access_only};
 pub(crate) use access::losses::command_adding_omitted_access;
-pub(crate) use backup::{check_destination_not_vanished, mark_as_backup_destination};
+pub(crate) use backup::{
+    check_destination_not_vanished, check_destination_of_profile, mark_as_backup_destination,
+};
 pub use backup::{kept_after, put_beside_archive};
 pub(crate) use check::{CheckReport, check_indexes};
 pub use clear::ClearPlan;

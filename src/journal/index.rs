@@ -167,9 +167,20 @@ impl Index {
     /// Returns the ids of the indexed folders that have this search term, newest first. Terms are compared by their
     /// hashes, so the result may rarely include another folder.
     pub fn finished_ids_with_term(&self, term: &str) -> Result<Vec<JobId>> {
-        let (known, term) = (self.known.lock(), short_hash(term));
+        let term = short_hash(term);
+        self.finished_ids(|it| it.terms.contains(&term))
+    }
+
+    /// Returns the ids of the indexed folders whose jobs or runs started at `time` or later, newest first.
+    pub fn finished_ids_since(&self, time: Timestamp) -> Result<Vec<JobId>> {
+        let first = u64::try_from(time.as_microsecond()).unwrap_or(0);
+        self.finished_ids(|it| it.started >= first)
+    }
+
+    fn finished_ids(&self, is_wanted: impl Fn(&IndexEntry) -> bool) -> Result<Vec<JobId>> {
+        let known = self.known.lock();
         let lines = known.iter().flat_map(|it| &it.settled);
-        let lines = lines.filter(|(_, line)| line.settled.terms.contains(&term));
+        let lines = lines.filter(|(_, line)| is_wanted(&line.settled));
         let found = BTreeSet::from_iter(lines.map(|(number, it)| (it.settled.started, *number)));
         found
             .into_iter()

@@ -279,6 +279,14 @@ impl StateDir {
         Ok(sort_oldest_first(jobs))
     }
 
+    /// Lists the jobs that started at `time` or later, and all that have work left.
+    pub(crate) fn candidate_jobs_since(&self, time: jiff::Timestamp) -> Result<Vec<Listed>> {
+        let mut jobs = self.jobs_with_work_left()?;
+        let ids = self.job_index.finished_ids_since(time)?;
+        jobs.extend(ids.iter().filter_map(|id| self.job(id)));
+        Ok(jobs)
+    }
+
     /// The last finished job with exactly this identity.
     pub(crate) fn last_finished_job(&self, identity: &Identity) -> Result<Option<State>> {
         let wanted = |job: Listed| {

@@ -253,6 +253,8 @@ impl Recorder {
             Notice::Moving => attempt.run.record_stage_start(now, MOVING),
             // The history keeps only what a later attempt does not repeat.
             Notice::Gathered(_) => {}
+            // The warning itself follows.
+            Notice::Alert(_) => {}
             Notice::GivesUpIn(left) => {
                 attempt.gives_up = left.map(|it| now.saturating_add(millis(it)))
             }

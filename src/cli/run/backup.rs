@@ -46,7 +46,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     let session = run.session(&args.job.tuning, &args.resume)?;
     if run.from_profile.is_output_implied {
         let folder = archive.folder()?;
-        commands::check_destination_not_vanished(&session.state, &folder)?;
+        commands::check_destination_of_profile(&session, &folder)?;
         if !args.dry_run {
             // The backup itself reports a folder that it cannot write.
             let _ = commands::mark_as_backup_destination(&folder, archive.group_readable);

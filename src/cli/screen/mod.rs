@@ -444,6 +444,12 @@ impl Reporter for Slot {
 
 impl Reporter for Screen {
     fn notice(&self, notice: Notice<'_>) {
+        if let Notice::Alert(text) = notice
+            && self.settings.quiet
+            && self.warnings.lock().insert(text.to_owned())
+        {
+            self.warn_despite_quiet(&self.names.in_text(text));
+        }
         self.with_recorder(|it| it.notice(notice));
         self.people.notice(notice);
         self.log.iter().for_each(|it| it.notice(notice));

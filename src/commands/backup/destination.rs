@@ -1,18 +1,21 @@
 //! Checks the folder of a backup, which may be on a network share: that it is mounted, and that it takes the format.
 //!
 //! Without the mount, a backup would create the folder on the disk below the mount point, and the next mount would hide
-//! its archives. The finished jobs in the state directory are the proof that the folder had archives. Without them,
-//! nothing is refused.
+//! its archives. The finished jobs in the state directory are the proof that the folder had archives. An unfinished job
+//! proves that the folder existed. Without either, nothing is refused.
 
 use std::path::Path;
 
+use super::job_settings::is_backup_to_pipe;
 use crate::archive::Format;
 use crate::commands::live::lookup;
 use crate::commands::request::BackupOptions;
+use crate::commands::session::notes::{ARCHIVE, time_since};
+use crate::commands::session::{Session, Unfinished};
 use crate::disk;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
-use crate::journal::StateDir;
+use crate::journal::{State, StateDir};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::{self, Local, Storage as _};
 
@@ -49,6 +52,53 @@ pub(crate) fn check_destination_not_vanished(state: &StateDir, destination: &Pat
             "mount it again; or, to start over without these archives, run `{}` once",
             PrintedCommand::new(Verb::Backup).with([Flag::Output(place)])
         )))
+}
+
+/// True if `destination` is a local folder that does not exist.
+pub(in crate::commands) fn is_destination_gone(destination: &Path) -> bool {
+    !storage::is_remote(destination) && matches!(destination.try_exists(), Ok(false))
+}
+
+/// Fails with [`Kind::NotFound`] if the backup `job` has written to a local folder that is gone, unless the user wants to
+/// start over. With `may_expire`, a job that is too old to be resumed only causes a warning.
+pub(in crate::commands) fn check_destination_of_job(
+    session: &Session,
+    job: &State,
+    may_expire: bool,
+) -> Result<()> {
+    let place = &job.spec.identity.target;
+    if !ARCHIVE.is_in(job)
+        || is_backup_to_pipe(job)
+        || session.unfinished == Unfinished::Restart
+        || !is_destination_gone(Path::new(place))
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "the destination of job {} is gone: `{place}` does not exist",
+        job.job
+    );
+    if may_expire && time_since(job.started_at()?) > session.resume_within {
+        let warning = format!("{message}; it is created again, so check that its disk is mounted");
+        session.alert(&warning);
+        return Ok(());
+    }
+    Err(Error::new(Kind::NotFound, message)
+        .with_kept("the job is unchanged, and nothing was created")
+        .with_hint("mount the disk and run the command again; or create the folder, and the backup starts over"))
+}
+
+/// Fails if the `destination` of a profile is gone while a backup into it is unfinished, however old that backup is.
+pub(crate) fn check_destination_of_profile(session: &Session, destination: &Path) -> Result<()> {
+    check_destination_not_vanished(&session.state, destination)?;
+    let place = lookup::absolute_path(destination)?;
+    let jobs = session
+        .state
+        .jobs_with_work_left()?
+        .into_iter()
+        .filter_map(|it| it.state.ok());
+    jobs.filter(|job| !job.is_done && job.spec.identity.target == place)
+        .try_for_each(|job| check_destination_of_job(session, &job, false))
 }
 
 /// Creates the folder `.runs` in a local `destination`, so that [`check_destination_not_vanished`] accepts the

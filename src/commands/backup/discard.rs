@@ -1,18 +1,19 @@
 //! Removes a backup job together with its unfinished archive.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::catalog::{self, Reading};
 use crate::commands::backup::job_settings::{
     backup_job_identity, has_append_only_destination, is_backup_to_pipe, open_job_destination,
 };
-use crate::commands::backup::{BASE, lease};
+use crate::commands::backup::{BASE, lease, only_copy};
 use crate::commands::driver::checkpoint::take_over_log;
 use crate::commands::live::identity::{check_server_address_unchanged, is_at_job_address};
 use crate::commands::live::obligations;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::cancel::drop_obligations_and_delete_job;
-use crate::commands::session::notes::ARCHIVE;
+use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST};
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Kind, Result};
@@ -73,6 +74,42 @@ pub(super) fn discard_backup_and_notify(
     Ok(())
 }
 
+/// The path of the unfinished archive of a job whose collection may be lost, if that archive is its only copy.
+pub(super) fn only_copy_of_job(folder: &JobFolder, state: &State) -> Result<Option<PathBuf>> {
+    let is_needless =
+        has_published_archive(state) || DISCARDED.is_in(state) || is_backup_to_pipe(state);
+    let Some(name) = ARCHIVE.of(state)?.filter(|_| !is_needless) else {
+        return Ok(None);
+    };
+    let storage = open_job_destination(&state.spec.identity)?;
+    let staging = Staging::of(&*storage, &name);
+    // After a kill, the tally in the state is behind that in the journal.
+    let is_empty = state.tally.accepted == 0
+        && !JOURNAL_LOST.is_in(state)
+        && folder
+            .open_store()
+            .is_ok_and(|it| it.job.tally.accepted == 0);
+    let is_only_copy = !is_empty
+        && staging.is_unfinished()?
+        && only_copy::is_only_copy(&storage, &staging.key(), &[])?;
+    Ok(is_only_copy.then(|| storage.path(&staging.key())))
+}
+
+/// Like [`discard_backup_and_notify`], for a job whose collection may be lost. Its archive stays if it is the only copy.
+pub(super) fn discard_backup_of_lost_collection(
+    session: &Session,
+    folder: JobFolder,
+    state: &State,
+) -> Result<()> {
+    let Some(path) = only_copy_of_job(&folder, state)? else {
+        return discard_backup_and_notify(session, folder, state);
+    };
+    only_copy::announce_kept(session, state.collection(), &path);
+    let mut without_archive = state.clone();
+    ARCHIVE.remove(&mut without_archive);
+    discard_backup_and_notify(session, folder, &without_archive)
+}
+
 /// Cancels an unfinished backup: deactivates tenants and deletes the unfinished archive.
 pub(in crate::commands) async fn cancel_unfinished_backup(
     session: &Session,
@@ -116,7 +153,7 @@ pub(in crate::commands) async fn discard_backup_of_deleted_collection(
         .obligations()?
         .iter()
         .try_for_each(|owed| folder.discharge(owed))?;
-    discard_backup_and_notify(session, folder, &state)
+    discard_backup_of_lost_collection(session, folder, &state)
 }
 
 /// Cancels the killed jobs that were backing up this collection to a pipe. Such jobs cannot be resumed, and may still

@@ -17,8 +17,10 @@ mod job;
 mod job_settings;
 mod late_use;
 mod late_writes;
+mod later_restores;
 mod lease;
 mod next_backup;
+mod only_copy;
 mod operation;
 mod plan;
 mod point;
@@ -41,6 +43,7 @@ mod versions;
 use std::num::NonZeroU32;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use super::driver::Driver;
 use super::inventory::new_archives::NewArchives;
@@ -56,12 +59,17 @@ use crate::pipe::Selection;
 use crate::storage::{Places, Storage, Writing};
 use crate::weaviate::{Client, Role};
 use base_and_keys::Lineage;
-pub(crate) use destination::{check_destination_not_vanished, mark_as_backup_destination};
+pub(crate) use destination::{
+    check_destination_not_vanished, check_destination_of_profile, mark_as_backup_destination,
+};
+pub(super) use destination::{check_destination_of_job, is_destination_gone};
 pub(super) use discard::{cancel_unfinished_backup, discard_backup_of_deleted_collection};
 pub(super) use job::complete_killed_backup_records;
 pub use job_settings::put_beside_archive;
 pub(super) use job_settings::{apply_recorded_options, backup_job_identity, is_backup_to_pipe};
-pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse};
+pub(super) use later_restores::LaterRestores;
+pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse, warn_of_outdated_archive};
+pub(super) use only_copy::unfinished_archive_path;
 use point_start::PointStart;
 
 /// A note with the address that the server had at the start of the job. The server may have moved since then.
@@ -146,6 +154,8 @@ pub(super) fn back_up<'a>(
                 .as_ref()
                 .map_or("--output", |_| "--backup-to"),
             is_confirmed_step: driver.is_resumed_by_id && driver.enclosing_work.is_some(),
+            is_resumed_by_id: driver.is_resumed_by_id,
+            is_earlier_identified: AtomicBool::new(false),
             is_before_clear,
             follow,
             is_repeated: false,
@@ -188,7 +198,7 @@ enum RepeatReason {
     /// The next job reads all objects again. The value is the name of the archive that it replaces, if that was
     /// finished.
     ReadAgain(Option<String>),
-    /// The job has only finished the archive of an earlier command, so a new backup is due.
+    /// The job has only finished the archive of an earlier command, or began before a restore, so a new backup is due.
     NewBackup,
 }
 
@@ -203,6 +213,9 @@ struct BackupOperation<'a> {
     /// True if the backup is part of a clear or a restore that is resumed by its id. The user has confirmed that
     /// command only for the collection that the earlier job saw.
     is_confirmed_step: bool,
+    is_resumed_by_id: bool,
+    /// True once the collection on the server has proved to be that of the earlier job.
+    is_earlier_identified: AtomicBool,
     is_before_clear: bool,
     follow: FollowUpBackup,
     /// True if this job reads all objects again because of [`RepeatReason::ReadAgain`], however old the job that it

@@ -1,10 +1,12 @@
 //! Decides whether a new backup follows when a command has finished the archive of an earlier one.
 //!
 //! If that archive is old, for example from last night, it lacks what was written since, so a new backup starts. If it
-//! is recent, for example because a script retries in a loop, no backup follows.
+//! is recent, for example because a script retries in a loop, no backup follows, unless a restore has come in between.
 
+use std::path::Path;
 use std::time::Duration;
 
+use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::session::notes::time_since;
 use crate::commands::session::{Outcome, Session, has_published_archive};
 use crate::error::Result;
@@ -63,6 +65,22 @@ pub(super) fn announce_earlier_job_completed(session: &Session, state: &State, i
     };
     session.emit_note(&format!(
         "an earlier attempt finished the archive `{archive}`, and only its verification was left for this attempt; {next}"
+    ));
+}
+
+/// Warns that no new backup follows the `archive`, although the phrase `why` names a later restore, and keeps the command
+/// from pruning for it.
+pub(in crate::commands) fn warn_of_outdated_archive(
+    session: &Session,
+    new: Option<&NewArchives>,
+    archive: &Path,
+    why: &str,
+) {
+    if let Some(new) = new {
+        new.note_outdated(archive);
+    }
+    session.alert(&format!(
+        "{why}, so its archive may hold what that restore has undone; no older archive is deleted; make a new backup"
     ));
 }
 

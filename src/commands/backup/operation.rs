@@ -1,6 +1,7 @@
 //! The life cycle of one backup job: how it is planned, created or resumed, run, and recorded when it has ended.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use super::base_and_keys::{BaseRequirements, Lineage};
@@ -333,8 +334,9 @@ impl Operation for BackupOperation<'_> {
             storage: &self.storage,
             collection: &request.collection,
             label: &request.labels.cluster,
+            traits: &[],
         };
-        lease.wait_until_no_rival().await
+        lease.wait_until_no_rival(&planned.seen).await
     }
 
     async fn decide_fate_of_earlier_job(
@@ -373,7 +375,10 @@ impl Operation for BackupOperation<'_> {
     }
 
     fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
-        discard::discard_backup_and_notify(self.session, folder, state)
+        if self.is_earlier_identified.load(Ordering::Relaxed) {
+            return discard::discard_backup_and_notify(self.session, folder, state);
+        }
+        discard::discard_backup_of_lost_collection(self.session, folder, state)
     }
 
     fn options_to_record(&self) -> Work {
@@ -435,15 +440,13 @@ impl Operation for BackupOperation<'_> {
     async fn run_job(&mut self, plan: BackupPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, request, storage) = (self.session, self.request, &self.storage);
         let before = claimed.state.clone();
-        let is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
+        let mut is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
         let guard = self.new_identity_guard(&claimed)?;
         let base = plan.lineage.base.iter().map(|base| base.name.as_str());
         let mut in_use = ArchivesInUse::mark_bases_for_backup(&self.identity, storage, base);
-        let had_marks = plan
-            .point
-            .as_ref()
-            .is_some_and(|it| !it.seen_marks.is_empty());
+        let seen_marks = plan.point.as_ref().map(|it| it.seen_marks.clone());
+        let had_marks = seen_marks.as_ref().is_some_and(|it| !it.is_empty());
         let verb = Backup {
             due: plan.point.and_then(|it| it.due),
             lineage: plan.lineage,
@@ -516,9 +519,19 @@ impl Operation for BackupOperation<'_> {
         };
         ended?;
         self.remove_obsolete_records(&folder, &summary, had_marks);
-        next_backup::announce_earlier_job_completed(session, &before, is_followed);
+        let archive = storage.path(&recorded_archive_name(&folder)?);
+        match self.restore_since_start(&folder, seen_marks.as_deref())? {
+            Some(why) if is_followed || self.may_follow_restore() => {
+                session.emit_note(&format!("{why}; now a new backup starts"));
+                is_followed = true;
+            }
+            Some(why) => {
+                next_backup::warn_of_outdated_archive(session, self.new_archives, &archive, &why)
+            }
+            None => next_backup::announce_earlier_job_completed(session, &before, is_followed),
+        }
         let outcome = Outcome {
-            archive: Some(storage.path(&recorded_archive_name(&folder)?)),
+            archive: Some(archive),
             unarchived: stage::count_objects_newer_than_archive(&folder)?,
             ..Outcome::from(summary)
         };

@@ -33,13 +33,22 @@ pub(super) fn record_source_fingerprint(
     if seen.tenants.is_empty() {
         return;
     }
-    let objects = marks.witnesses.iter();
-    let objects = objects.map(|it| format!("{} {}", it.key, it.created));
     let traits = [
         tenant_name_fingerprints(session, address, seen),
-        hash_and_keep_lowest(objects),
+        witness_fingerprints(marks),
     ];
     TRAITS.set(state, &traits.concat().join(" "));
+}
+
+fn witness_fingerprints(marks: &IdentityMarks) -> Vec<String> {
+    let objects = marks.witnesses.iter();
+    hash_and_keep_lowest(objects.map(|it| format!("{} {}", it.key, it.created)))
+}
+
+/// The traits that only an archive of this very collection can have. The names of tenants are not among them, because a
+/// collection that was created again may have the same ones.
+pub(super) fn unique_traits(marks: &IdentityMarks) -> Vec<String> {
+    [marks.shards.clone(), witness_fingerprints(marks)].concat()
 }
 
 /// Returns the lowest short hashes of the collection's tenant names, which help to recognise its archives. If `address`

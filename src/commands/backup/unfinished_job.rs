@@ -1,13 +1,16 @@
 //! Decides whether an unfinished backup continues, before the collection is inspected.
 
+use std::sync::atomic::Ordering;
+
 use crate::archive::short_name;
 use crate::catalog::{DroppedBackup, is_differential_archive_name};
 use crate::commands::backup::base_and_keys::{Lineage, open_base};
 use crate::commands::backup::blocked_writes::{is_still_blocked, resume_needs_write_block};
-use crate::commands::backup::discard::DISCARDED;
+use crate::commands::backup::discard::{DISCARDED, only_copy_of_job};
 use crate::commands::backup::tenants::TenantRoster;
-use crate::commands::backup::{BackupOperation, lease, second_attempt};
+use crate::commands::backup::{BackupOperation, destination, lease, second_attempt};
 use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::inventory::salvage_advice;
 use crate::commands::live::identity::{
     self, CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Resumption,
     decide_whether_job_resumes, identify_collection, identify_collection_activating_tenants,
@@ -19,7 +22,7 @@ use crate::commands::live::source::{INACTIVE_SETTING, Inactive};
 use crate::commands::session::has_published_archive;
 use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, time_since};
 use crate::commands::session::shares::PLANNED;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::journal::State;
 use crate::model::Definition;
 use crate::storage::{Staging, Storage};
@@ -28,6 +31,11 @@ impl BackupOperation<'_> {
     /// Decides whether the `earlier` job continues or is replaced, and undoes its temporary changes unless it still
     /// needs them.
     pub(super) async fn decide_resume_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
+        destination::check_destination_of_job(
+            self.session,
+            &earlier.state,
+            !self.is_resumed_by_id,
+        )?;
         if earlier.will_be_resumed()
             && let Some(why) = self.reason_to_start_over(earlier)?
         {
@@ -45,13 +53,10 @@ impl BackupOperation<'_> {
             }
             _ => identify_collection(&policy, client, name, &marks).await?,
         };
-        if let IsSameCollection::Unknown(why) = &same
-            && earlier.will_be_resumed()
-            && !has_published_archive(state)
-            && !session.is_moved
-            && self.follow.is_due(session, state)?
-        {
-            // The doubt about the collection need not stop the command, because a new backup would follow anyway.
+        self.is_earlier_identified
+            .store(same.is_proven(), Ordering::Relaxed);
+        if self.starts_over_unidentified(earlier, &same)? {
+            let why = same.reason_unproven();
             earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
         }
         if earlier.will_be_resumed() && !has_published_archive(state) {
@@ -66,7 +71,8 @@ impl BackupOperation<'_> {
                 {
                     Resumption::PlanAgain
                 }
-                same => decide_whether_job_resumes(session, (state, client), same, true)?,
+                same => decide_whether_job_resumes(session, (state, client), same, true)
+                    .map_err(|error| mention_only_copy(error, earlier))?,
             };
             if next == Resumption::PlanAgain {
                 earlier.fate = replaced(format!(
@@ -106,6 +112,28 @@ impl BackupOperation<'_> {
             }
         }
         Ok(())
+    }
+
+    /// True if the `earlier` job cannot identify its collection, and that need not stop the command, because the job would
+    /// not stand for a new backup anyway.
+    fn starts_over_unidentified(&self, earlier: &Earlier, same: &IsSameCollection) -> Result<bool> {
+        let (folder, state) = earlier.folder_and_state();
+        if !earlier.will_be_resumed()
+            || has_published_archive(state)
+            || PLANNED.is_in(state)
+            || self.session.is_moved
+        {
+            return Ok(false);
+        }
+        Ok(match same {
+            IsSameCollection::Yes(_) => false,
+            IsSameCollection::No(_) => {
+                self.may_follow_restore() && self.was_restored_since(folder)?
+            }
+            IsSameCollection::Unknown(_) => {
+                self.follow.is_due(self.session, state)? || self.was_restored_since(folder)?
+            }
+        })
     }
 
     /// The reason why this backup replaces the stopped `job`, if the two differ only in how they treat inactive
@@ -247,6 +275,17 @@ impl BackupOperation<'_> {
             }
             _ => Ok(()),
         }
+    }
+}
+
+/// Adds to the `error` of a job that has lost its collection that its archive, which a cancel deletes, is the only copy.
+fn mention_only_copy(error: Error, earlier: &Earlier) -> Error {
+    match only_copy_of_job(&earlier.folder, &earlier.state) {
+        Ok(Some(path)) => error.with_further_hint(&format!(
+            "the unfinished archive may be the only copy; {} first",
+            salvage_advice(&path)
+        )),
+        _ => error,
     }
 }
 

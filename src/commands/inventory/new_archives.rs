@@ -3,7 +3,7 @@
 //! The command opens none of them again for its own records. It reads and writes each catalogue once for all
 //! collections.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -29,6 +29,8 @@ pub(crate) struct NewArchives {
     entries: Mutex<BTreeMap<PathBuf, Entry>>,
     /// The proofs of the archives that this attempt has verified, by their paths.
     proofs: Mutex<BTreeMap<PathBuf, IntactArchive>>,
+    /// The paths of the archives whose backups began before a restore into their collections.
+    outdated: Mutex<BTreeSet<PathBuf>>,
     /// The records of the runs at each destination, as the first job that needed them has read them.
     runs: Mutex<BTreeMap<PathBuf, Arc<Vec<RunRecord>>>>,
     /// The catalogue of each destination, as the first job that needed it has read it.
@@ -55,6 +57,15 @@ impl NewArchives {
     /// The proof of the archive at `path`; `None` unless this attempt has verified that archive.
     pub(in crate::commands) fn take_proof(&self, path: &Path) -> Option<IntactArchive> {
         self.proofs.lock().remove(path)
+    }
+
+    pub fn note_outdated(&self, path: &Path) {
+        self.outdated.lock().insert(path.to_owned());
+    }
+
+    /// True if the archive at `path` may hold what a restore has undone, so that it must not push older ones out.
+    pub fn is_outdated(&self, path: &Path) -> bool {
+        self.outdated.lock().contains(path)
     }
 
     /// The records of all runs at a destination, oldest first. They are read once for all collections of the command.

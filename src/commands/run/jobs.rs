@@ -211,7 +211,13 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         plan.number("exit code", code.into());
     }
     for archive in &state.archives {
-        plan.field("archive", archive);
+        let unfinished = backup::unfinished_archive_path(state);
+        let words = unfinished.map(|it| format!("{} (unfinished)", it.display()));
+        plan.typed(
+            "archive",
+            words.as_ref().unwrap_or(archive),
+            archive.as_str(),
+        );
     }
     if let Some(last) = backup::kept_after(state)? {
         plan.number("keep last", last.get().into());

@@ -38,7 +38,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Reporter;
 use crate::retry::Policy;
 use crate::storage::Places;
-use open::Run;
+use open::{Run, check_destinations};
 pub use outcomes::Outcomes;
 pub(crate) use outcomes::{combined_exit_code, is_resumable_exit_code};
 use partition_task::PartitionTask;
@@ -216,11 +216,12 @@ impl Caller {
             }
             _ => None,
         };
+        let new = &NewArchives::default();
         let mut waiting: VecDeque<usize> = match &run {
-            Some(run) => run.remaining_collections(driver, outcomes)?.into(),
+            Some(run) => run.remaining_collections(driver, new, outcomes)?.into(),
             None => (0..request.work.collections_with_own_job().len()).collect(),
         };
-        let (mut recorders, new) = (Vec::new(), &NewArchives::default());
+        let mut recorders = Vec::new();
         for mut recorder in run
             .iter()
             .flat_map(|run| RunRecorder::one_per_destination(request, &run.state, new))
@@ -239,7 +240,8 @@ impl Caller {
         if outcomes.is_step {
             return Ok(());
         }
-        if run.is_some() {
+        if let Some(run) = &run {
+            check_destinations(driver, Some(&run.state))?;
             recorder::update_catalogues(session, &request.work, new);
         }
         for recorder in recorders {
@@ -296,6 +298,7 @@ impl Caller {
             let job = async {
                 driver.session.stop.check()?;
                 if let Some(run) = open {
+                    check_destinations(&driver, Some(&run.state))?;
                     run.check_collection_was_confirmed(names[number]).await?;
                 }
                 run_collection_job(&driver, &servers[slot], number, &new.places).await

@@ -7,17 +7,19 @@
 //! A command with other options never changes or removes a run that has work left: it starts a run of its own. A job
 //! moves to that run only if the driver continues it there.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::commands::backup::{self, is_recent_enough_to_reuse};
+use crate::commands::backup::{self, LaterRestores, is_recent_enough_to_reuse};
 use crate::commands::clear;
 use crate::commands::compare::verify::stage;
 use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint;
+use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::record;
 use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
@@ -79,6 +81,7 @@ impl<'a> Run<'a> {
             }
             None => run_to_continue(driver, &key, &options)?,
         };
+        check_destinations(driver, named.or(continued.as_ref().map(|it| &it.1)))?;
         let (names, is_clear) = (
             request.work.collections_with_own_job(),
             request.work.kind() == JobKind::Clear,
@@ -176,6 +179,7 @@ impl<'a> Run<'a> {
     pub fn remaining_collections(
         &self,
         driver: &Driver<'_>,
+        new: &NewArchives,
         outcomes: &mut Outcomes,
     ) -> Result<Vec<usize>> {
         let (session, mut due) = (self.session, Vec::new());
@@ -190,6 +194,12 @@ impl<'a> Run<'a> {
                 ));
             }
         }
+        let first = self
+            .state
+            .members(&jobs)
+            .filter_map(|it| it.started_at().ok())
+            .min();
+        let restores = LaterRestores::since(session, first.unwrap_or(self.state.started))?;
         for (number, name) in self.state.collections.iter().enumerate() {
             let job = match self.state.job_for_collection(&jobs, name) {
                 Some(job) if job.is_done => job,
@@ -204,7 +214,10 @@ impl<'a> Run<'a> {
                 backup::complete_killed_backup_records(session, &storage, job);
             }
             let still_holds = match &driver.request.work {
-                Work::Backup(all) => can_reuse_finished_backup(session, &all[number], job)?,
+                Work::Backup(all) => {
+                    can_reuse_finished_backup(session, &all[number], job)?
+                        && outlasts_restores(driver, new, &restores, &all[number], job)
+                }
                 Work::Clear(all) => is_clear_already_done(driver, &all[number], job)?,
                 Work::Drill(_) => job.exit_code == Some(0),
                 // A typed command repairs again, because the indexes may have lost objects since the job ended.
@@ -440,6 +453,64 @@ fn can_reuse_finished_backup(
         && is_recent_enough_to_reuse(session, time_since(job.started_at()?))
         // If the destination cannot be reached, the new backup reports it.
         && archive_name_of_job(job).is_some_and(|name| is_usable(name).unwrap_or(false)))
+}
+
+/// True unless the finished backup `job` must be repeated, because it began before a restore into its collection. A run
+/// that is resumed by its id only warns of that.
+fn outlasts_restores(
+    driver: &Driver<'_>,
+    new: &NewArchives,
+    restores: &LaterRestores<'_>,
+    options: &BackupOptions,
+    job: &State,
+) -> bool {
+    let session = driver.session;
+    let storage = options.open_destination_reusing_connections(session, &new.places);
+    match storage.and_then(|it| restores.after_finished(job, &it)) {
+        Ok(None) => true,
+        Ok(Some(why)) if driver.is_resumed_by_id => {
+            let archive = options
+                .destination
+                .join(archive_name_of_job(job).unwrap_or_default());
+            backup::warn_of_outdated_archive(session, Some(new), &archive, &why);
+            true
+        }
+        Ok(Some(why)) => {
+            session.emit_note(&format!("{why}; a new backup follows"));
+            false
+        }
+        // If the destination cannot be reached, the new backup reports it.
+        Err(_) => false,
+    }
+}
+
+/// Fails if a local destination of the backups is gone, although a job of the `run` or an unfinished job that the command
+/// would take up has written there. The record of the run and its next job would create the folder again.
+pub(super) fn check_destinations(driver: &Driver<'_>, run: Option<&RunState>) -> Result<()> {
+    let (session, Work::Backup(all)) = (driver.session, &driver.request.work) else {
+        return Ok(());
+    };
+    let places = BTreeSet::from_iter(all.iter().map(|it| &it.destination));
+    for place in places
+        .into_iter()
+        .filter(|it| backup::is_destination_gone(it))
+    {
+        let place = lookup::absolute_path(place)?;
+        let jobs = match run {
+            Some(run) => session.state.candidate_jobs_for_run(&run.id)?,
+            None => session.state.jobs_with_work_left()?,
+        };
+        for job in jobs.iter().rev().filter_map(|it| it.state.as_ref().ok()) {
+            let name = backup::alias::requested_alias_or_collection(job);
+            let is_taken_up = !job.is_done && all.iter().any(|it| it.collection.as_str() == name);
+            if job.spec.identity.target == place
+                && (is_taken_up || run.is_some_and(|it| it.has(job)))
+            {
+                backup::check_destination_of_job(session, job, !driver.is_resumed_by_id)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// True if the finished `job` has already done the clear that `options` ask for. With `delete_schema`, that is true

@@ -50,6 +50,12 @@ pub(super) async fn apply_retention(
     for (name, outcome) in outcomes
         .finished()
         .filter(|(_, outcome)| outcome.exit_code == 0)
+        .filter(|(_, outcome)| {
+            !outcome
+                .archive
+                .as_ref()
+                .is_some_and(|it| new.is_outdated(it))
+        })
     {
         proofs.extend(outcome.archive.as_ref().and_then(|it| new.take_proof(it)));
         let archive = outcome.archive.as_ref().and_then(|path| path.file_name());

@@ -234,6 +234,12 @@ impl Session {
         self.reporter.event(&Event::Note(text));
     }
 
+    /// Sends a warning that `--quiet` does not hide, because data are at risk although the command succeeds.
+    pub(super) fn alert(&self, message: &str) {
+        self.reporter.notice(crate::event::Notice::Alert(message));
+        self.warn(message);
+    }
+
     /// Sends a warning for the user to the reporter.
     pub(super) fn warn(&self, message: &str) {
         self.reporter.event(&Event::Warning(message));

@@ -14,8 +14,11 @@ use crate::catalog;
 use crate::commands::backup::lease::lease_file::{
     LEASE, LeaseContent, now_in_whole_seconds, read_if_present,
 };
-use crate::commands::backup::{Session, complete_killed_backup_records};
+use crate::commands::backup::{
+    Session, complete_killed_backup_records, only_copy, source_fingerprint,
+};
 use crate::commands::inventory::listing::map_on_threads;
+use crate::commands::live::source::InspectedSource;
 use crate::commands::session::notes::ARCHIVE;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
@@ -34,6 +37,8 @@ pub(in crate::commands::backup) struct LeaseRequest<'a> {
     pub collection: &'a CollectionName,
     /// The label of the collection's cluster; empty if it has none.
     pub label: &'a str,
+    /// The traits that identify the collection on the server; empty if they were not read.
+    pub traits: &'a [String],
 }
 
 /// Whether the lease of another process prevents this backup from starting.
@@ -55,12 +60,23 @@ enum WatchOutcome {
 impl LeaseRequest<'_> {
     /// Returns once no other backup of the collection is active, and what dead ones have left is cleaned up. Fails with
     /// [`Kind::Locked`] if another one is active.
-    pub async fn wait_until_no_rival(&self) -> Result<()> {
+    pub async fn wait_until_no_rival(&self, seen: &InspectedSource) -> Result<()> {
         let archives = self.possibly_unfinished_archives()?;
         let hidden = self.list_hidden_files()?;
         let leases = self.read_leases(&hidden)?;
+        let mut traits = Vec::new();
+        if leases
+            .iter()
+            .any(|it| self.local_job_of_lease(&it.1).is_none())
+        {
+            traits = source_fingerprint::unique_traits(&seen.collect_identity_marks().await?);
+        }
+        let request = LeaseRequest {
+            traits: &traits,
+            ..*self
+        };
         for (key, note) in &leases {
-            self.wait_out_lease(key, note.clone(), None).await?;
+            request.wait_out_lease(key, note.clone(), None).await?;
         }
         self.warn_of_ownerless_archives(archives, &hidden, &leases)
     }
@@ -224,14 +240,19 @@ impl LeaseRequest<'_> {
                 return Ok(());
             }
             let (storage, staging) = (&**self.storage, Staging::of(&**self.storage, name));
-            let path = storage.path(&if note.is_append_only {
+            let staged = if note.is_append_only {
                 name.to_owned()
             } else {
                 staging.key()
-            });
+            };
+            let path = storage.path(&staged);
             if note.is_job_resumable(now_in_whole_seconds()) {
                 self.warn_unfinished_archive_kept(&path, note);
                 return Ok(());
+            }
+            if only_copy::is_only_copy(self.storage, &staged, self.traits)? {
+                only_copy::announce_kept(self.session, &note.collection, &path);
+                return self.storage.remove(key);
             }
             let fate = if note.is_append_only || storage.is_append_only() {
                 catalog::mark_unfinished_archive_for_deletion(storage, name)?;

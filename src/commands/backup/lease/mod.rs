@@ -5,7 +5,7 @@
 //! unfinished archive. Archives of jobs in the same state directory are never deleted, because their locks and journals
 //! are more reliable than a lease. Archives of jobs in another state directory of the same host are kept for a day, in
 //! which the job can be resumed. A process whose lease was deleted because it was inactive for too long stops. Clusters
-//! with different labels ignore each other's leases.
+//! with different labels ignore each other's leases. `only_copy.rs` says when an archive outlasts its lease.
 
 mod acquire;
 mod lease_file;
@@ -118,6 +118,7 @@ impl Lease {
             storage,
             collection,
             label,
+            traits: &[],
         };
         let claimed = lease_request
             .resolve_simultaneous_starts(&own)

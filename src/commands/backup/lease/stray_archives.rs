@@ -1,7 +1,7 @@
 //! Warns about unfinished archives without a lease and without an unfinished job in this state directory.
 //!
 //! A lease is created before its archive and removed after it. So such an archive comes from a process whose lease was
-//! lost, or from an old version. The process may still be active, so the archive is reported and never deleted.
+//! lost, or from an old version, or was kept as an only copy. It is reported and never deleted.
 
 use std::collections::BTreeSet;
 
@@ -10,6 +10,7 @@ use crate::archive::short_name;
 use crate::catalog;
 use crate::commands::backup::lease::acquire::{LeaseRequest, unfinished_job_writes_archive};
 use crate::commands::inventory::listing::map_on_threads;
+use crate::commands::inventory::salvage_advice;
 use crate::error::Result;
 use crate::storage::Staging;
 
@@ -87,9 +88,11 @@ impl LeaseRequest<'_> {
             {
                 continue;
             }
+            let path = self.storage.path(&staging.key());
             self.session.warn(&format!(
-                "`{}` is an unfinished archive of an unknown job; if no other process writes it, delete it by hand",
-                self.storage.path(&staging.key()).display()
+                "`{}` is an unfinished archive of an unknown job; {}; if no other process writes it, delete it by hand",
+                path.display(),
+                salvage_advice(&path)
             ));
         }
         Ok(())
