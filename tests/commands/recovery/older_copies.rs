@@ -1,0 +1,98 @@
+//! Retention keeps an older copy while it may be the last one, and `--replace` takes it only if the command chooses it.
+
+use support::program::World;
+
+use super::points::{ALL, night, objects_in};
+use super::shop::{
+    archives, assert_says, counts, damage, new_machine, newest, plain, saved, tenanted,
+};
+
+#[test]
+#[ignore = "thorough"]
+fn the_last_copy_of_a_sleeping_tenant_outlasts_a_backup_of_an_empty_server() {
+    let world = saved(
+        tenanted(&["a", "b", "c", "x"]),
+        "skip_inactive = true\nkeep_last = 1",
+    );
+    night(&world, "abx");
+    let holder = newest(&world, "Doc");
+    night(&world, "ab");
+    let volume = world.store().snapshot();
+    world.run("col rm Doc --force").with(0);
+    world.run("col backup").with(10);
+    world.store().restore(&volume);
+    for _ in 0..2 {
+        night(&world, "abc");
+    }
+    assert!(holder.exists());
+    let new = new_machine(&world);
+    new.run(ALL).with(3);
+    assert_eq!(objects_in(&new, "x"), 0);
+    night(&world, "abx");
+    assert!(!holder.exists());
+}
+
+#[test]
+#[ignore = "thorough"]
+fn ordinary_deletions_keep_no_archives() {
+    let world = saved(
+        tenanted(&["a", "b", "x"]),
+        "activate_every = '30d'\nkeep_last = 1",
+    );
+    night(&world, "ab");
+    let delete = |count: usize| {
+        let objects = world.store().dump("Doc").into_iter();
+        for object in objects.filter(|it| it.tenant == "a").take(count) {
+            world.store().put("Doc", "a", object.id, None);
+        }
+        night(&world, "ab");
+        archives(&world, "Doc").len()
+    };
+    assert_eq!([1, 1, 2].map(delete), [2, 2, 3]);
+}
+
+/// A server whose collection `A` has grown from 10 to 40 objects between its two backups.
+fn grown() -> World {
+    let world = saved(plain(&["A"]), "format = 'jsonl'");
+    world.store().fill("A", 30, 4, 2);
+    world.run("col backup").with(0);
+    world
+}
+
+#[test]
+fn a_repeated_replace_takes_the_archive_before_a_damaged_one_only_if_it_is_chosen() {
+    let (world, replace) = (grown(), "col restore --latest A --replace --force --resume");
+    damage(&world, "A");
+    world.run(replace).with(13);
+    let choice = format!("--use-archive {}", archives(&world, "A")[0]);
+    assert_says(&world.run(replace).with(14), &choice);
+    assert_eq!(counts(&world), "A=40");
+    world.run(&format!("{replace} {choice}")).with(0);
+    assert_eq!(counts(&world), "A=10");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn no_form_of_replace_passes_over_a_lost_archive() {
+    for is_missing in [false, true] {
+        let world = grown();
+        if is_missing {
+            std::fs::remove_dir_all(newest(&world, "A")).unwrap();
+        } else {
+            damage(&world, "A");
+            world.run("col verify latest --from out").with(13);
+        }
+        for form in [
+            "--latest A",
+            "--all",
+            "latest",
+            "latest:A",
+            "--all --at 2999-01-01T00:00:00Z",
+        ] {
+            let ended = world.run(&format!("col restore {form} --from out --replace --force"));
+            assert_says(&ended.with(14), "would be replaced with an older copy");
+        }
+        world.run("col restore --latest A --name B").with(0);
+        assert_eq!(counts(&world), "A=40 B=10");
+    }
+}

@@ -1,0 +1,271 @@
+//! While a backup is stopped, its collection is restored or lost, or its destination goes away.
+
+use std::fs;
+
+use elysiactl::sandbox::sample_definition;
+use rustix::process::Signal;
+use support::program::{Ended, Running, World};
+
+use super::points::{ALL, write};
+use super::shop::{
+    archives, assert_says, contents, follow, new_machine, plain, saved, tenanted, write_profiles,
+};
+
+const SLOWLY: &str = "--batch-size 2 --workers 1";
+const GO_BACK: &str = "col restore --latest A --replace --force";
+
+/// Starts a backup and holds it at the fifth page of the collection `name`.
+fn held(world: &World, backup: &str, name: &str) -> Running {
+    let pages = format!("/v1/objects?class={name}&limit=2");
+    world.start_held(&format!("{backup} {SLOWLY}"), 5, ("GET", &pages))
+}
+
+/// Interrupts a backup in the middle of the collection `name`, and returns the id of its job.
+fn stop(world: &World, backup: &str, name: &str) -> String {
+    let running = held(world, backup, name);
+    running.signal(Signal::INT);
+    running.says("stopping");
+    world.sandbox.faults().clear();
+    running.wait().with(4);
+    world.unfinished().unwrap()
+}
+
+/// A server with one good backup, after which an import has added 30 objects to `A`.
+fn spoilt() -> World {
+    let world = plain(&["A"]);
+    world.store().fill("B", 40, 4, 1);
+    let world = saved(world, "keep_last = 1");
+    world.store().fill("A", 30, 4, 2);
+    world
+}
+
+#[track_caller]
+fn assert_recovers(world: &World) {
+    // The archive with the import is larger than the next one, which `--all` would report as a loss.
+    let (new, names) = (new_machine(world), world.store().collections().join(" "));
+    new.run(&format!("col restore --from out --latest {names}"))
+        .with(0);
+    assert_eq!(contents(&new), contents(world));
+}
+
+#[test]
+fn a_new_backup_follows_one_that_was_stopped_before_a_restore() {
+    let world = spoilt();
+    stop(&world, "col backup A", "A");
+    world.run(GO_BACK).with(0);
+    world.run("col backup A").with(0);
+    assert_recovers(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_new_backup_follows_one_that_ran_during_a_restore() {
+    let world = spoilt();
+    let running = held(&world, "col backup A", "A");
+    world.run(GO_BACK).with(0);
+    world.sandbox.faults().clear();
+    running.wait().with(0);
+    assert_recovers(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_run_saves_a_restored_collection_again_and_a_resume_by_id_only_warns() {
+    for (stopped, is_by_id) in [("B", false), ("B", true), ("A", true)] {
+        let world = spoilt();
+        let good = archives(&world, "A").remove(0);
+        let job = stop(&world, "col backup --parallel-collections 1", stopped);
+        world
+            .run(&format!("{GO_BACK} --use-archive {good}"))
+            .with(0);
+        if is_by_id {
+            let ended = world.run(&format!("jobs resume {job}")).with(0);
+            assert_says(&ended, "began before a restore into `A`");
+            let all = archives(&world, "A");
+            assert_eq!((all.len(), &all[0]), (2, &good));
+        }
+        world.run("col backup").with(0);
+        assert_recovers(&world);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_mark_of_a_restore_from_another_machine_makes_a_new_backup_follow() {
+    let world = saved(tenanted(&["a", "b", "c", "d"]), "");
+    write(&world, "a", 1);
+    stop(&world, "col backup", "Doc");
+    world
+        .run("col restore --all --tenant a --replace --force --state-dir elsewhere")
+        .with(0);
+    world.run("col backup").with(0);
+    assert_recovers(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_backup_that_cannot_identify_its_restored_collection_starts_over() {
+    for (world, name) in [
+        (tenanted(&["a", "b", "c", "d"]), "Doc"),
+        (World::with(40), "Article"),
+    ] {
+        let world = saved(world, "");
+        let with_data = contents(&world);
+        stop(&world, "col backup", name);
+        world.run(&format!("col rm {name} --force")).with(0);
+        world.run(ALL).with(0);
+        assert_eq!(contents(&world), with_data);
+        assert_says(&world.run("col backup").with(0), "the backup starts over");
+        assert_recovers(&world);
+    }
+}
+
+/// Runs the printed `--salvage`, and requires that it saves objects.
+#[track_caller]
+fn assert_salvages(world: &World, ended: &Ended) {
+    let advice = ended.stderr.split_once("to save its objects");
+    follow(
+        world,
+        advice.unwrap_or_else(|| panic!("{ended:#?}")).1,
+        0,
+        "",
+    )
+    .with(3);
+    let archive = world.archives("<DEST>").remove(0);
+    world
+        .run(&format!("col restore <DEST>/{archive} --name Saved"))
+        .with(3);
+    assert!(world.store().count("Saved") > 0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_unfinished_archive_stays_only_if_it_is_the_only_copy_of_a_lost_collection() {
+    for (format, has_archive, is_lost, has_job) in [
+        ("json", false, true, true),
+        ("parquet", false, true, true),
+        ("jsonl", false, true, false),
+        ("json", true, true, true),
+        ("json", false, false, true),
+        ("json", false, false, false),
+    ] {
+        let world = World::with(40);
+        let backup = format!("col backup Article -o out --resume --format {format}");
+        if has_archive {
+            world.run(&backup).with(0);
+        }
+        let job = stop(&world, &backup, "Article");
+        if is_lost {
+            world.run("col rm Article --force").with(0);
+            world.store().create(&sample_definition("Article")).unwrap();
+        }
+        world.pass_hours(25);
+        if !has_job {
+            fs::remove_dir_all(world.state_dir()).unwrap();
+            let file = world.at(&format!("out/.Article.{job}.lease"));
+            let mut lease: serde_json::Value =
+                serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+            lease["heartbeat"] = "2020-01-01T00:00:00Z".into();
+            fs::write(file, lease.to_string()).unwrap();
+        }
+        let ended = world.run(&format!("{backup} -q")).with(0);
+        if is_lost && !has_archive {
+            world.run(&backup).with(0);
+            assert_says(&ended, "to remove it, run `rm -r ");
+            assert_salvages(&world, &ended);
+        } else {
+            assert_eq!((ended.stderr.as_str(), world.hidden("out").len()), ("", 0));
+        }
+    }
+}
+
+#[test]
+fn commands_that_find_no_archive_name_the_unfinished_one() {
+    let world = World::with(40);
+    let job = stop(&world, "col backup Article -o out", "Article");
+    let hidden = world
+        .hidden("out")
+        .into_iter()
+        .find(|it| it.ends_with(".partial"));
+    let path = format!("out/{}", hidden.unwrap());
+    assert_says(&world.run("backups ls --from out").with(0), &path);
+    assert_says(&world.run(ALL).with(10), &path);
+    assert!(
+        world
+            .run(&format!("jobs show {job}"))
+            .with(0)
+            .stdout
+            .contains(&path)
+    );
+    assert_salvages(
+        &world,
+        &world
+            .run("col restore --latest Article --from out")
+            .with(10),
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resume_waits_for_a_destination_that_is_gone() {
+    for backup in [
+        "col backup Article -o out",
+        "col backup --all -o out",
+        "col backup",
+    ] {
+        let world = World::with(40);
+        write_profiles(&world, &[("default", &world, "")]);
+        let job = stop(&world, backup, "Article");
+        fs::rename(world.at("out"), world.at("away")).unwrap();
+        for words in [backup, &format!("jobs resume {job}")] {
+            assert_says(&world.run(words).with(10), "mount the disk");
+            assert!(!world.path().join("out").exists());
+        }
+        fs::rename(world.at("away"), world.at("out")).unwrap();
+        world.run(backup).with(0);
+        assert_eq!(
+            Vec::from_iter(world.jobs().iter().map(|it| it.job.to_string())),
+            [job]
+        );
+    }
+}
+
+#[test]
+fn only_its_own_output_or_a_new_folder_starts_an_old_backup_without_a_destination_over() {
+    for is_created in [false, true] {
+        let world = World::with(40);
+        write_profiles(&world, &[("default", &world, "")]);
+        let resume = format!(
+            "jobs resume {}",
+            stop(&world, "col backup Article", "Article")
+        );
+        fs::remove_dir_all(world.at("out")).unwrap();
+        world.pass_hours(25);
+        world.run(&resume).with(10);
+        world.run("col backup Article").with(10);
+        if is_created {
+            fs::create_dir(world.at("out")).unwrap();
+            world.run(&resume).with(0);
+        } else {
+            assert_says(
+                &world.run("col backup Article -o out -q").with(0),
+                "is created again",
+            );
+        }
+        assert_eq!((world.unfinished(), world.archives("out").len()), (None, 1));
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_run_does_not_create_a_destination_again_that_goes_away_under_it() {
+    let world = spoilt();
+    let running = held(&world, "col backup --parallel-collections 1", "A");
+    fs::rename(world.at("out"), world.at("away")).unwrap();
+    world.sandbox.faults().clear();
+    assert_ne!(running.wait().code, Some(0));
+    assert!(!world.path().join("out").exists());
+    fs::rename(world.at("away"), world.at("out")).unwrap();
+    world.run("col backup").with(0);
+    assert_recovers(&world);
+}
