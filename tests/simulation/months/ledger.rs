@@ -12,7 +12,8 @@ use super::server::{COLLECTIONS, Contents, Objects, Place};
 pub const HOUR: i64 = 3_600;
 pub const DAY: i64 = 24 * HOUR;
 
-/// A backup may continue a killed one that is younger than this, and then keeps what that one has read.
+/// A backup may continue a killed one that is younger than this, and then keeps what that one has read, unless a
+/// restore has changed the collection since.
 const RESUMED_WITHIN: i64 = DAY + HOUR;
 
 /// How a backup treats inactive tenants.
@@ -193,6 +194,12 @@ impl Ledger {
             .collect()
     }
 
+    /// True if a restore has changed the collection of a backup after that attempt.
+    fn is_restored_since(&self, point: &Point) -> bool {
+        let mut own = self.restored.iter().filter(|it| it.0.0 == point.collection);
+        own.any(|(place, version)| *version > point.span(place.1).end)
+    }
+
     /// Applies the promises of a backup to one tenant.
     fn span_of(&self, place: Place, attempt: &Attempt<'_>) -> Span {
         let versions = &self.versions[&place];
@@ -200,11 +207,10 @@ impl Ledger {
         let latest = self.latest_points(place.0);
         let previous = latest.first().filter(|it| it.is_finished);
         let killed = Vec::from_iter(latest.iter().filter(|it| !it.is_finished));
-        let resumed = Vec::from_iter(
-            killed
-                .iter()
-                .filter(|it| attempt.time - it.time < RESUMED_WITHIN),
-        );
+        let resumed =
+            Vec::from_iter(killed.iter().filter(|it| {
+                attempt.time - it.time < RESUMED_WITHIN && !self.is_restored_since(it)
+            }));
         let start = resumed.first().map_or(end, |it| it.span(place.1).end);
         let started = resumed.first().map_or(attempt.time, |it| it.time);
         let earlier = previous.map_or(0, |it| it.span(place.1).oldest);
@@ -214,12 +220,7 @@ impl Ledger {
                 .map(|it| it.get(&place)),
         );
 
-        let restored = self
-            .restored
-            .get(&place)
-            .copied()
-            .filter(|it| *it <= start)
-            .unwrap_or(0);
+        let restored = self.restored.get(&place).copied().unwrap_or(0);
         let promised = match attempt.treatment {
             _ if !attempt.is_finished => 0,
             _ if versions[start].objects.is_none() => start,

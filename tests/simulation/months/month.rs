@@ -43,8 +43,6 @@ pub struct Month {
     pub has_hidden_unsaved_tenants: bool,
     /// False while nothing has happened that `status` may report.
     pub is_troubled: bool,
-    /// True if the last command on the server of the applications was a restore.
-    pub follows_restore: bool,
     /// When the next command is killed.
     pub kill: Option<[u32; 2]>,
     pub last: Option<Ended>,
@@ -107,7 +105,6 @@ impl Month {
             hidden_losses: BTreeSet::new(),
             has_hidden_unsaved_tenants: false,
             is_troubled: false,
-            follows_restore: false,
             kill: None,
             last: None,
             moments: BTreeMap::new(),

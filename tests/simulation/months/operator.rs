@@ -64,9 +64,6 @@ impl Month {
             }
         }
         self.is_troubled |= ended.code.is_none();
-        if is_at_home {
-            self.follows_restore = has(words, "restore");
-        }
         if let Some(before) = &before {
             let after = &self.site.home.activities();
             let (treatment, is_finished) = (self.treatment_in(words), ended.code == Some(0));
@@ -162,13 +159,7 @@ impl Month {
     /// The scheduled backup, which must succeed unless it is killed, the server is empty, or a killed restore still
     /// fills the server.
     pub fn back_up(&mut self, flags: &str) -> Judged {
-        let follows_restore = self.follows_restore;
-        let mut ended = self.run_line(&format!("col backup {flags}"))?;
-        // The restore has rewritten all objects by which a stopped backup identifies its collection.
-        let is_unidentified = ended.stderr.contains("every object that the job remembers");
-        if follows_restore && ended.code == Some(8) && is_unidentified {
-            ended = self.run_line(&format!("col backup {flags} --restart"))?;
-        }
+        let ended = self.run_line(&format!("col backup {flags}"))?;
         let is_filling = || {
             self.site
                 .world
