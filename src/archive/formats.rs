@@ -128,7 +128,10 @@ pub(super) fn open(at: &Location, file_options: &FileOptions) -> Result<LayoutCo
         Ok(Some(head)) if head.features.is_some() => open_version_2(at, head),
         Ok(Some(head)) => folder_layout_of(&head.header)?.open_with(at, head),
         Ok(None) if foreign::is_data_set(at)? => foreign::open_document(at, file_options),
-        Ok(None) => Err(not_an_archive()),
+        Ok(None) => {
+            let document = foreign::schema_only_document(at)?.ok_or_else(not_an_archive)?;
+            foreign::open_document(&document, file_options)
+        }
         Err(error) if error.kind() == Kind::NotFound => foreign::open_document(at, file_options),
         Err(error) => Err(error),
     }

@@ -346,7 +346,11 @@ impl Header {
         Ok(Header {
             collection,
             weaviate_version: text("weaviate_version").unwrap_or("unknown").to_owned(),
-            contents,
+            contents: if is_foreign_schema_only(&found) {
+                Contents::SchemaOnly
+            } else {
+                contents
+            },
             object_count: number("object_count"),
             batch_size: u32::try_from(number("batch_size")).unwrap_or(0),
             options: serde_json::from_value(options).unwrap_or_default(),
@@ -356,6 +360,14 @@ impl Header {
             is_streamed: false,
             definition,
         })
+    }
+}
+
+/// True if the metadata of another program's backup say that it was made without objects.
+pub(super) fn is_foreign_schema_only(metadata: &Value) -> bool {
+    match metadata["type"].as_str() {
+        None => metadata["options"]["include_data"] == false,
+        name => matches!(parse_contents(name), Ok(Contents::SchemaOnly)),
     }
 }
 

@@ -11,6 +11,7 @@ mod by_columns;
 mod choice;
 mod columns;
 mod convert;
+mod description;
 mod export;
 mod file_names;
 mod files;
@@ -32,6 +33,7 @@ mod text;
 use std::collections::BTreeSet;
 
 pub(crate) use columns::ColumnPlan;
+pub(in crate::archive) use description::schema_only_document;
 pub(in crate::archive) use export::METADATA as EXPORT_METADATA;
 pub(in crate::archive) use export::collections as exported;
 pub(in crate::archive) use folder::is_data_set;

@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::choice::{self, Choice, Owner, owner_of_list};
 use super::columns::ColumnPlan;
 use super::convert::Converter;
+use super::description::take_description;
 use super::export::Export;
 use super::files::Syntax;
 use super::findings::Findings;
@@ -91,6 +92,12 @@ impl FirstPass {
                 }
             }
         }
+        take_description(
+            at,
+            &mut pass.source,
+            &mut pass.outline,
+            &file_options.reading,
+        )?;
         if pass.outline.may_have_columns()
             && let Some(table) = pass.source.by_columns()?
         {
@@ -153,7 +160,9 @@ fn notes_about_files(
 ) -> Vec<String> {
     let mut notes = Vec::new();
     match &source.kind {
-        SourceKind::Folder(others) if others.len() > unread_files_with_rows.len() => {
+        SourceKind::Folder(others)
+            if others.iter().any(|it| !unread_files_with_rows.contains(it)) =>
+        {
             let others: Vec<_> = others
                 .iter()
                 .filter(|it| !unread_files_with_rows.contains(it))

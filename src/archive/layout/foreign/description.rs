@@ -1,0 +1,69 @@
+//! The files that describe a backup folder of the Python elysiactl.
+//!
+//! Such a folder has its objects in `objects.parquet`, and its schema in `metadata.json`, in `schema.json` or in both.
+
+use serde_json::Value;
+
+use super::outline::Outline;
+use super::reading::Reading;
+use super::source::{Source, SourceKind};
+use crate::archive::header::is_foreign_schema_only;
+use crate::archive::layout::Location;
+use crate::error::Result;
+use crate::model::Definition;
+
+const METADATA: &str = "metadata.json";
+const SCHEMA: &str = "schema.json";
+/// A longer file is not a description.
+const MAX_BYTES: u64 = 16 << 20;
+
+/// Puts the schema and the metadata of a backup folder into its `outline`. The user's own schema wins. A file that has no
+/// schema, or contradicts the other one, stays among the files that are reported as left out.
+pub(super) fn take_description(
+    at: &Location,
+    source: &mut Source,
+    outline: &mut Outline,
+    reading: &Reading,
+) -> Result<()> {
+    let mut tables = source.files.all.iter();
+    let is_backup = tables.all(|it| it.name().starts_with("objects."));
+    let (SourceKind::Folder(others), true) = (&mut source.kind, is_backup) else {
+        return Ok(());
+    };
+    let mut schema = None;
+    for name in [METADATA, SCHEMA] {
+        let file = read(at, name)?;
+        let found = file.get("schema").unwrap_or(&file);
+        let is_schema = found["class"].is_string() && Definition::parse(found.to_string()).is_ok();
+        let is_taken = is_schema && *schema.get_or_insert_with(|| found.clone()) == *found;
+        let metadata = file.get("metadata").unwrap_or(&file);
+        let is_metadata = name == METADATA && metadata["collection"].is_string();
+        if is_metadata {
+            outline.metadata = Some(metadata.to_string());
+        }
+        if is_taken || is_metadata {
+            others.retain(|it| it != name);
+        }
+    }
+    if reading.definitions.is_empty() {
+        outline.schema = schema.map(|it| it.to_string());
+    }
+    Ok(())
+}
+
+/// The `metadata.json` of a folder that was saved without objects, to be read as a document.
+pub(in crate::archive) fn schema_only_document(at: &Location) -> Result<Option<Location>> {
+    let entries = at.storage.list(&at.key)?;
+    let is_bare = entries.iter().all(|it| it.0 == METADATA || it.0 == SCHEMA);
+    let is_whole = is_bare && is_foreign_schema_only(&read(at, METADATA)?["metadata"]);
+    Ok(is_whole.then(|| Location::new(&at.storage, at.within(METADATA))))
+}
+
+/// The JSON of a file in the folder; null if the file is missing, too long or not JSON.
+fn read(at: &Location, name: &str) -> Result<Value> {
+    let key = at.within(name);
+    if !at.storage.exists(&key)? || at.storage.read(&key)?.length()? > MAX_BYTES {
+        return Ok(Value::Null);
+    }
+    Ok(serde_json::from_slice(&at.storage.read_whole(&key, MAX_BYTES)?).unwrap_or_default())
+}
