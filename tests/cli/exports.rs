@@ -92,15 +92,17 @@ fn plants() -> ([Value; 3], Value) {
 #[test]
 fn the_class_of_objects_counts_before_the_name_of_their_list() {
     let ([moss, fern, reed], schema) = plants();
-    for (document, restored, words) in [
+    for (document, restored, code, words) in [
         (
             json!({"herbs": [moss, fern], "grasses": [reed]}),
             2,
-            "not restored: `grasses`",
+            0,
+            "left out: `Grass`",
         ),
         (
             json!({"objects": [moss], "deleted": [fern]}),
             1,
+            3,
             "not restored: `deleted`",
         ),
     ] {
@@ -110,7 +112,7 @@ fn the_class_of_objects_counts_before_the_name_of_their_list() {
         ]);
         says(
             world.run("col restore a.json --schema s.json --name Herb"),
-            3,
+            code,
             words,
         );
         assert_eq!(ids(&world, "Herb"), [id(1), id(2)][..restored]);

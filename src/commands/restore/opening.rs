@@ -13,6 +13,7 @@ use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
+use crate::format::values::json::some_of;
 use crate::model::{CollectionName, Definition, Renames};
 use crate::storage::hurried;
 use crate::weaviate::with_names;
@@ -124,7 +125,9 @@ impl CommonRestoreOptions<'_> {
             archive: file.to_owned(),
             ..self.options.clone()
         };
-        let whole = self.open_one_collection(session, request.clone());
+        let whole = self
+            .open_one_collection(session, request.clone())
+            .and_then(|it| self.leave_out_unchosen(session, it));
         let is_incompatible = whole
             .as_ref()
             .is_err_and(|it| it.kind() == Kind::Incompatible);
@@ -147,6 +150,42 @@ impl CommonRestoreOptions<'_> {
                 .map_err(|error| error.within(format_args!("collection `{name}`")))
         };
         all.iter().map(one).collect()
+    }
+
+    /// Opens a file again without the objects of its other collections, if `--name` has chosen among several. In a file
+    /// that is about one collection, objects of another class remain a fault.
+    fn leave_out_unchosen(
+        &self,
+        session: &Session,
+        opened: (CollectionName, RestoreOptions),
+    ) -> OpenedArchive {
+        let (name, mut request) = opened;
+        let may_have_others = |it: &Archive| !it.is_ours() && it.doubt().is_some();
+        if !request.reading.collections.contains(&name)
+            || !request.opened.as_ref().is_some_and(may_have_others)
+        {
+            return Ok((name, request));
+        }
+        let mut unchosen = request.foreign_file_options();
+        unchosen.reading.collections.clear();
+        unchosen.reading.definitions.clear();
+        let mut others =
+            match Archive::collections_at(&request.archive, &session.context().policy, &unchosen) {
+                // Some tables can only be read with their schema.
+                Err(error) if error.kind() == Kind::Incompatible => BTreeSet::new(),
+                all => all?,
+            };
+        if !others.remove(&name) {
+            return Ok((name, request));
+        }
+        let names = Vec::from_iter(others.iter().map(ToString::to_string));
+        session.emit_note(&format!(
+            "--name chooses `{name}`, so the other collections of the file are left out: {}",
+            some_of(names.iter())
+        ));
+        request.reading.collections = vec![name];
+        request.columns.siblings = others;
+        self.open_one_collection(session, request)
     }
 
     fn open_one_collection(&self, session: &Session, mut request: RestoreOptions) -> OpenedArchive {
