@@ -124,12 +124,15 @@ pub(super) struct RestoreOrCopyWording {
     pub new_target_hint: &'static str,
     /// The part of a hint that says how to add another collection to the same job.
     pub how_to_add_collection: &'static str,
+    /// True if the same command with `--replace` would be accepted, so that a hint may advise it.
+    pub offers_replace: bool,
 }
 
 impl RestoreOrCopyWording {
     pub const RESTORE: RestoreOrCopyWording = RestoreOrCopyWording {
         origin: "the archive",
         verb: "restore",
+        offers_replace: false,
         how_to_add_collection: "in the same command",
         new_target_alternative: "--name <NEW> to restore into a new collection",
         new_target_hint: "pass --name <NEW> to restore into a new collection",
@@ -142,18 +145,19 @@ impl RestoreOrCopyWording {
     pub const COPY: RestoreOrCopyWording = RestoreOrCopyWording {
         origin: "the source",
         verb: "copy",
+        offers_replace: false,
         how_to_add_collection: "in the same command with --to and --with-references",
         new_target_alternative: "name another target to copy into a new collection",
         new_target_hint: "name another target to copy into a new collection",
     };
 
-    /// Builds the hint for a target collection that already exists. It offers `--merge`, for a restore also
+    /// Builds the hint for a target collection that already exists. It offers `--merge`, if possible also
     /// `--replace`, and a new collection. For a restore with `--switch-alias` it offers only the new collection.
     pub fn hint_for_existing_target(self) -> String {
         if self.new_target_alternative.is_empty() {
             return self.new_target_hint.to_owned();
         }
-        let replace = match self.verb == RestoreOrCopyWording::RESTORE.verb {
+        let replace = match self.offers_replace {
             true => " --replace to make it equal to the archive,",
             false => "",
         };

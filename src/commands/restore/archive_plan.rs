@@ -10,6 +10,7 @@ use tokio::sync::OnceCell;
 
 use super::group::{self, Group};
 use super::precheck::{Precheck, selection};
+use super::replacement_checks::would_accept_replace;
 use super::{ArchivePlan, RestoreOperation, foreign_file_gaps, questions};
 use crate::archive::Selection;
 use crate::commands::compare::diff::RestoredPart;
@@ -71,6 +72,10 @@ impl Group {
             if let Some(tenants) = &selection.tenants {
                 client.focus_on_tenants(&part.name, tenants);
             }
+            let mut rules = request.rules_for_writing_target(&part.archive);
+            rules.words.offers_replace = matches!(there, Collection::Found(_))
+                && !request.merge
+                && would_accept_replace(request, &self.stored[member as usize]);
             all.push(ArchivePlan {
                 request: request.clone(),
                 selection,
@@ -82,7 +87,7 @@ impl Group {
                     version: version.to_owned(),
                     name: part.name,
                     renames: self.renames.clone(),
-                    rules: request.rules_for_writing_target(&part.archive),
+                    rules,
                     wanted: part.wanted,
                     compares_schema: self.identity.is_group() || request.replace,
                     filled: BTreeSet::new(),

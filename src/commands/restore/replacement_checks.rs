@@ -120,6 +120,17 @@ pub(super) fn refuse_incompatible_options(request: &RestoreOptions) -> Result<()
     }
 }
 
+/// True if this restore would be accepted with `--replace` in the place of `--merge` and `--on-conflict`.
+pub(super) fn would_accept_replace(request: &RestoreOptions, archive: &Archive) -> bool {
+    let request = RestoreOptions {
+        replace: true,
+        on_conflict: ConflictPolicy::Overwrite,
+        ..request.clone()
+    };
+    refuse_incompatible_options(&request).is_ok()
+        && require_whole_archive(&request, archive).is_ok()
+}
+
 pub(super) fn require_whole_archive(request: &RestoreOptions, archive: &Archive) -> Result<()> {
     let Some(flag) = replace_or_switch_flag(request) else {
         return Ok(());
@@ -139,6 +150,7 @@ pub(super) fn require_whole_archive(request: &RestoreOptions, archive: &Archive)
         }
     };
     let why = if request.replace && !archive.is_ours() {
+        hint = "pass --merge in the place of --replace, or restore it beside the collection with --name alone".to_owned();
         "was written by another program, so nothing shows that it is complete"
     } else if header.contents != Contents::Full {
         "has only the schema"

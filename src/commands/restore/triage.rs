@@ -22,6 +22,7 @@ use crate::commands::restore::already_done::verify_skipped_collection;
 use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::restore::questions::describe_unconfirmed_vector_cost;
+use crate::commands::restore::replacement_checks::would_accept_replace;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
@@ -309,13 +310,16 @@ impl RestoreOperation<'_> {
             return error;
         }
         let message = format!("collection `{name}` already exists and {holds}");
+        let replace = if would_accept_replace(&planned.request, &planned.stored) {
+            "; to make it equal to the archive, pass --replace in the place of --merge and --on-conflict"
+        } else {
+            ""
+        };
         Error::new(Kind::TargetRefused, message)
             .with_kept(format!("`{name}` was not changed"))
             .with_hint(format!(
                 "to add the archived objects and keep those that were written since the \
-                 backup, run `{merge}`; to make it equal to the archive, pass --replace in \
-                 the place of --merge and --on-conflict; afterwards, run this command \
-                 again{otherwise}"
+                 backup, run `{merge}`{replace}; afterwards, run this command again{otherwise}"
             ))
     }
 

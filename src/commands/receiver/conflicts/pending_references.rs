@@ -132,7 +132,7 @@ pub(in crate::commands) async fn write_pending_references(
         if failed > 0 {
             session.warn(&format!(
                 "{} of `{name}` that the job was writing may lack references; a restore of the \
-                 same archive with --merge or --replace adds them",
+                 same archive with --merge adds them",
                 counted(failed as u64, "object")
             ));
         }

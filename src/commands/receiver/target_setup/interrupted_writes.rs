@@ -79,7 +79,7 @@ async fn reindex_interrupted_batches(
         if has_references && may_objects_lack_references(&job, &lanes) {
             let remedy = match state.spec.identity.kind {
                 JobKind::Copy => "the same copy with --merge",
-                _ => "a restore of the same archive with --merge or --replace",
+                _ => "a restore of the same archive with --merge",
             };
             session.warn(&format!(
                 "objects that the job has written to `{name}` may lack their references; {remedy} \
