@@ -125,7 +125,7 @@ impl Archive {
     ) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
         let found = Archive::find(storage, name, file_options);
-        let archive = found.map_err(|error| with_its_folder(error, path, policy))?;
+        let archive = found.map_err(|error| with_hint_for_path(error, path, policy))?;
         // The reader of another program's file adds the tenant itself.
         if let Some(name) = &file_options.reading.tenant_for_all
             && archive.is_ours()
@@ -276,7 +276,7 @@ impl Archive {
     pub(crate) fn open_to_check(path: &Path, policy: &Policy) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
         Archive::open_to_check_in(&storage, name)
-            .map_err(|error| with_its_folder(error, path, policy))
+            .map_err(|error| with_hint_for_path(error, path, policy))
     }
 
     /// The same for the archive `key` of a storage.
@@ -556,8 +556,12 @@ fn is_archive(storage: &dyn Storage) -> bool {
     has("manifest.json") && has("metadata.json")
 }
 
-/// An error about a file of a folder archive points to the folder.
-fn with_its_folder(error: Error, path: &Path, policy: &Policy) -> Error {
+/// An error about a file of a folder archive points to the folder, and one about a pipe to standard input.
+fn with_hint_for_path(error: Error, path: &Path, policy: &Policy) -> Error {
+    if std::fs::metadata(path).is_ok_and(|it| !it.is_file() && !it.is_dir()) {
+        return error.with_hint("`col restore` and `col verify` read a pipe from standard input: pass `-` in the place of the path; \
+             otherwise, save it to a file first");
+    }
     match name_its_folder(path, policy) {
         Some(hint) => error.with_hint(hint),
         None => error,

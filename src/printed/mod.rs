@@ -16,8 +16,8 @@ mod verb;
 use std::fmt;
 
 pub(crate) use common::{
-    backups_ls, col_ls, jobs_cancel, jobs_ls, jobs_resume, jobs_show, jobs_watch, verify_reseal,
-    verify_salvage,
+    backups_ls, col_ls, hint_for_moved_archive, hint_to_join_files, jobs_cancel, jobs_ls,
+    jobs_resume, jobs_show, jobs_watch, shell_words, verify_reseal, verify_salvage,
 };
 pub(crate) use flag::{Flag, absolute, quoted};
 use origin::Origin;

@@ -17,6 +17,7 @@ use crate::archive::{ColumnOptions, VectorType};
 use crate::cli::usage::refused;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
+use crate::printed;
 use crate::storage::Destination;
 
 /// The job whose rejects are sent again has these settings.
@@ -225,7 +226,20 @@ impl RestoreArgs {
     /// Refuses new names that do not fit the archives, and a comparison that must fail.
     pub fn check_names(&self, archives: usize) -> Result<()> {
         check_verifiable(self.write.merge && self.skip_references, self.verify)?;
-        check_renames(&self.names, archives)
+        check_renames(&self.names, archives).map_err(|error| {
+            let are_files = self.choice.from.is_none() && self.names.len() == 1;
+            if are_files
+                && !self
+                    .files
+                    .iter()
+                    .any(|it| it.contains("_full_") || it.contains("_diff_"))
+            {
+                return error.with_further_hint(&printed::hint_to_join_files(
+                    &printed::shell_words(&self.files),
+                ));
+            }
+            error
+        })
     }
 
     pub fn columns(&self) -> Result<ColumnOptions> {
@@ -292,9 +306,7 @@ pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
             "one new name cannot be given to several collections",
         )
         .with_hint(
-            "write --name OLD=NEW for each of them, or --name-suffix <S>; to put several files \
-             into one collection, restore them one after another, from the second one on with \
-             --merge",
+            "for several collections, write --name OLD=NEW for each of them, or --name-suffix <S>",
         ));
     }
     Ok(())
@@ -339,6 +351,23 @@ fn needs_folder(word: &str) -> bool {
 /// True for a path, false for an id or a name at a destination.
 pub fn is_path(word: &str) -> bool {
     word.contains('/') || word.starts_with("file:")
+}
+
+/// The folder and the name of the archive that `word` names by its path; `None` for an id, or a name at `from`.
+pub(crate) fn split_archive_path(word: &str, from: &str) -> Result<Option<(PathBuf, String)>> {
+    let is_here = from == USUAL_FOLDER
+        && word.contains(['.', '_'])
+        && Path::new(word).exists()
+        && !Path::new(from).join(word).exists();
+    if !is_path(word) && !is_here {
+        return Ok(None);
+    }
+    let path = Destination::parse(word)?.path().to_owned();
+    let folder = path.parent().filter(|it| !it.as_os_str().is_empty());
+    let folder = folder.unwrap_or(Path::new(".")).to_owned();
+    Ok(path
+        .file_name()
+        .map(|name| (folder, name.display().to_string())))
 }
 
 /// The path of an archive.

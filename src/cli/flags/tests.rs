@@ -227,12 +227,14 @@ fn a_restore_renames_one_or_several() {
     let args = restore("col restore a.json b.json --name A=X --name B=Y --merge");
     assert_eq!(renames(&args.names).len(), 2);
     assert!(args.write.merge);
-    assert_eq!(
-        error_of(typed("col restore a.json b.json --name New")),
-        "error: one new name cannot be given to several collections\n  hint: write --name \
-         OLD=NEW for each of them, or --name-suffix <S>; to put several files into one \
-         collection, restore them one after another, from the second one on with --merge"
-    );
+    let said = error_of(typed("col restore a.json b.json --name New"));
+    for words in [
+        "one new name cannot",
+        "--name OLD=NEW",
+        "`cat a.json b.json | ",
+    ] {
+        assert!(said.contains(words), "{said}");
+    }
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! `--use-archive`: archives that take the place of the chosen ones of their collections.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::catalog::Entry;
+use crate::catalog::{Entry, split_collection_from_archive_name};
 use crate::commands::inventory::archived::{read_catalog_entry_at, timestamp_in_archive_name};
 use crate::commands::inventory::parent_folder;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::live::lookup::absolute_path;
-use crate::commands::session::Session;
+use crate::commands::session::{Session, Unfinished};
 use crate::error::{Error, Kind, Result};
 use crate::storage;
 
@@ -64,6 +65,22 @@ fn read_catalog_entry(session: &Session, path: &Path) -> Result<Entry> {
     read_catalog_entry_at(&storage, path)
 }
 
+/// The path from which a file of a resumed job has moved to `new`, if its name does not tell its collection. The job
+/// compares the checksums.
+fn former_path(session: &Session, archives: &[&mut PathBuf], new: &Path) -> Option<PathBuf> {
+    let mut paths = BTreeSet::from_iter(archives.iter().map(|it| it.as_path()));
+    if paths.len() > 1 {
+        paths.retain(|it| it.file_name() == new.file_name());
+    }
+    let old = paths.pop_first().filter(|_| paths.is_empty())?;
+    let is_nameless = split_collection_from_archive_name(old.file_name()?.to_str()?).is_none();
+    let is_resumed = session.unfinished == Unfinished::Resume;
+    (is_resumed
+        && is_nameless
+        && read_catalog_entry(session, old).is_err_and(|it| it.kind() == Kind::NotFound))
+    .then(|| old.to_owned())
+}
+
 /// Replaces each of the `archives` by the archive of the same collection among the `replacements` of `--use-archive`.
 /// Fails for a replacement whose collection has no archive in the list.
 pub(crate) fn substitute_user_chosen_archives(
@@ -71,7 +88,17 @@ pub(crate) fn substitute_user_chosen_archives(
     mut archives: Vec<&mut PathBuf>,
     replacements: &[PathBuf],
 ) -> Result<()> {
-    for replacement in Replacement::read_from_paths(session, replacements)? {
+    let mut others = Vec::new();
+    for new in replacements {
+        match former_path(session, &archives, new) {
+            Some(old) => archives
+                .iter_mut()
+                .filter(|it| ***it == old)
+                .for_each(|it| **it = new.clone()),
+            None => others.push(new.clone()),
+        }
+    }
+    for replacement in Replacement::read_from_paths(session, &others)? {
         let collection = &replacement.entry.collection;
         let holds_it = |path: &Path| match read_catalog_entry(session, path) {
             Ok(found) => found.collection == *collection,

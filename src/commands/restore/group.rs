@@ -13,6 +13,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
 use crate::model::Renames;
+use crate::printed;
 use crate::storage::is_remote;
 use crate::weaviate::{with_names, with_tenants, without_references};
 
@@ -56,11 +57,22 @@ impl Group {
         }
         let mut seen = BTreeSet::new();
         if let Some((old, _)) = pairs.iter().find(|(old, _)| !seen.insert(old.clone())) {
+            let parts = archives
+                .iter()
+                .map(|it| &it.0)
+                .filter(|it| it.header().collection == *old);
+            let hint = if parts.clone().any(Archive::is_ours) {
+                "name only one of them; a second restore can put the other under another --name, or add it with --merge".to_owned()
+            } else {
+                let paths = Vec::from_iter(parts.map(|it| it.path().display().to_string()));
+                let join = printed::hint_to_join_files(&printed::shell_words(&paths));
+                format!("if the files are backups, name one of them; {join}")
+            };
             return Err(Error::new(
                 Kind::Usage,
                 format!("two of the archives contain collection `{old}`"),
             )
-            .with_hint("restore them one after another: the second one under another --name, or with --merge into the same collection"));
+            .with_hint(hint));
         }
         let renames = Renames::of(pairs)?;
         let stored = archives.iter().map(|it| it.0.clone()).collect();

@@ -43,11 +43,14 @@ pub(crate) fn refuse_missing_archive(jobs: &StateDir, job: &State) -> Result<()>
         return Ok(());
     };
     let (id, path) = (&job.job, path.display());
-    let hint = format!(
+    let mut hint = format!(
         "job {id} is unfinished and needs `{path}`: put it back and run `{}`, or end the job with `{}`",
         printed::jobs_resume(id),
         printed::jobs_cancel(id)
     );
+    if !job.spec.identity.is_drill() {
+        hint = format!("{hint}; {}", printed::hint_for_moved_archive(id));
+    }
     let error = Error::new(Kind::NotFound, format!("there is no archive `{path}`"));
     Err(error.with_remedy(Remedy::PutArchiveBack, hint))
 }

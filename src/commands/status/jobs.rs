@@ -98,12 +98,15 @@ impl StateDirFindings {
                 let finding = Finding::problem_of_job("jobs", message, &command);
                 self.findings.push(finding.with_collections(&[name]));
             } else if let Some(path) = archive {
-                let message = format!(
+                let mut message = format!(
                     "{} {} is unfinished, and needs the archive `{}`, which is gone; put it back, or cancel the job",
                     identity.noun_for_messages(),
                     it.id,
                     path.display()
                 );
+                if !identity.is_drill() && identity.source.contains(&*path.to_string_lossy()) {
+                    message = format!("{message}; {}", printed::hint_for_moved_archive(&it.id));
+                }
                 let finding = Finding::problem_of_job("jobs", message, &command);
                 self.findings
                     .push(finding.with_collections(&[job.collection()]));

@@ -6,6 +6,7 @@ use super::table::extension;
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::json::some_of;
+use crate::printed;
 
 /// A link to a folder may lead in a circle.
 const MAX_DEPTH: usize = 4;
@@ -77,7 +78,7 @@ impl Entries {
             );
             return Err(refusal(&message).with_hint(
                 "export the table without partitions; or with the partition columns in its \
-                 files, and restore one folder after another, from the second one on with --merge",
+                 files, and put all files into one folder",
             ));
         }
         Ok(found)
@@ -145,10 +146,14 @@ fn hint_without_tables(at: &Location, found: &Entries) -> String {
     let is_archive = |name: &String| name.contains("_full_") || name.contains("_diff_");
     let is_document = |name: &String| !name.contains('/') && name.ends_with(".json");
     if found.others.iter().any(is_document) && !found.others.iter().any(is_archive) {
-        let pattern = at.path().join("*.json");
+        let pattern = printed::quoted(&at.path().display().to_string()) + "/*.json";
+        let pass = format!("pass `{pattern}` in the place of the folder");
+        if found.others.iter().filter(|it| is_document(it)).count() == 1 {
+            return format!("to restore the document in it, {pass}");
+        }
+        let join = printed::hint_to_join_files(&pattern);
         return format!(
-            "to restore the documents in it, pass `{}` in the place of the folder",
-            pattern.display()
+            "if the files are backups, name one of them; {join}; only if each file has another collection, {pass}"
         );
     }
     "if it holds archives, name one of them, or restore from it with --from and --latest <NAME> or --all".to_owned()

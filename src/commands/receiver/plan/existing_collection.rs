@@ -31,6 +31,15 @@ use crate::model::{Definition, Tenant};
 use crate::printed::{self, Flag};
 use crate::weaviate::{Collection, TenantStatus};
 
+/// The end of a message about another `job`, which the user may have meant to continue from a new place.
+fn clause_for_moved_archive(job: &State) -> String {
+    let is_elsewhere = |path: &String| !std::path::Path::new(path).exists();
+    if job.spec.identity.kind == JobKind::Restore && job.archives.iter().any(is_elsewhere) {
+        return format!("; {}", printed::hint_for_moved_archive(&job.job));
+    }
+    String::new()
+}
+
 impl TargetPlan {
     /// A handle for reading the existing target collection on its server. `found` is the schema that it has there.
     pub fn existing_collection_handle(
@@ -83,12 +92,13 @@ impl TargetPlan {
                         Some(job) => error.with_remedy(
                             Remedy::FinishOtherJob,
                             format!(
-                                "job {} created it from `{}` and is unfinished; run `{}`, or `{}`",
+                                "job {} created it from `{}` and is unfinished; run `{}`, or `{}`{}",
                                 job.job,
                                 job.spec.identity.source,
                                 printed::jobs_resume(&job.job),
-                                printed::jobs_cancel(&job.job).with([Flag::RemoveTarget])
-                            ),
+                                printed::jobs_cancel(&job.job).with([Flag::RemoveTarget]),
+ clause_for_moved_archive(&job)
+),
                         ),
                         None => error.with_hint(words.hint_for_existing_target()),
                     },
@@ -121,7 +131,8 @@ impl TargetPlan {
             if !self.was_created_by_job(session, job)? {
                 let warning = format!(
                     "job {job} is unfinished and merges `{source}` into `{name}`, too; \
-                     objects that both jobs write may end up in either version"
+                     objects that both jobs write may end up in either version{}",
+                    clause_for_moved_archive(&state)
                 );
                 session.warn(&warning);
                 continue;
@@ -134,9 +145,10 @@ impl TargetPlan {
             .with_remedy(
                 Remedy::FinishOtherJob,
                 format!(
-                    "finish it with `{}`, or end it with `{}`, which keeps the collection",
+                    "finish it with `{}`, or end it with `{}`, which keeps the collection{}",
                     printed::jobs_resume(&job),
-                    printed::jobs_cancel(&job)
+                    printed::jobs_cancel(&job),
+                    clause_for_moved_archive(&state)
                 ),
             ));
         }
