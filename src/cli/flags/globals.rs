@@ -28,7 +28,7 @@ const GLOBALS_IN_COMMAND_HELP: [&str; 7] = [
 
 const HEADING: &str = "Global options (`elysiactl --help` lists all)";
 
-/// Gives every subcommand one short section of global options.
+/// Gives every subcommand one short section of global options, and leaves the program's own `-h` to its commands.
 pub(super) fn shorten_global_options(command: Command) -> Command {
     let globals: Vec<Arg> = command
         .get_arguments()
@@ -42,7 +42,9 @@ pub(super) fn shorten_global_options(command: Command) -> Command {
                 .hide_long_help(!GLOBALS_IN_COMMAND_HELP.contains(&id))
         })
         .collect();
-    command.mut_subcommands(|below| below.args(&globals))
+    command
+        .mut_subcommands(|below| below.args(&globals))
+        .mut_args(|flag| flag.hide_short_help(true))
 }
 
 /// The output of a run.

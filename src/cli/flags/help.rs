@@ -1,6 +1,6 @@
 //! The layout of the help: examples first, and only the usual flags in the `-h` of a long command.
 
-use clap::Command;
+use clap::{Arg, Command};
 
 /// What follows the description and the examples.
 const USAGE_AND_FLAGS_TEMPLATE: &str = "{before-help}{usage-heading} {usage}\n\n{all-args}";
@@ -10,7 +10,35 @@ const COMMANDS_WITH_MANY_FLAGS: [&str; 4] = ["backup", "restore", "copy", "clear
 
 /// The flags that their `-h` shows.
 const SHORT_HELP_FLAGS: &str = "dry-run force verify resume from latest run at all tenant output format keep-last to name merge backup-to \
-    replace delete-schema activate-tenants target-url";
+    replace delete-schema activate-tenants target-url schema-only compress skip-data batch-size retry-for";
+
+/// What their `-h` says of flags whose whole description would take several lines.
+const SUMMARIES: [(&str, &str); 9] = [
+    ("force", "Do not ask for confirmation"),
+    (
+        "resume",
+        "Continue the unfinished job, or start one if there is none",
+    ),
+    (
+        "replace",
+        "Make a collection equal to the archive; deletes objects",
+    ),
+    ("name", "Give the new collection another name"),
+    (
+        "keep-last",
+        "After --verify, delete all but the last N archives",
+    ),
+    ("compress", "Compress the archive"),
+    (
+        "activate-tenants",
+        "Activate inactive tenants, a few at a time",
+    ),
+    (
+        "batch-size",
+        "Maximum objects per batch [default: automatic]",
+    ),
+    ("retry-for", "Retry this long without progress"),
+];
 
 /// Those of them for which the `-h` of a restore has no room.
 const RARE_IN_RESTORE: [&str; 4] = ["backup-to", "run", "at", "activate-tenants"];
@@ -28,8 +56,17 @@ pub(super) fn apply_help_layout(command: Command) -> Command {
                 || is_restore && RARE_IN_RESTORE.contains(&long)
         };
         let is_hidden = flag.get_long().is_some_and(is_rare);
-        flag.hide_short_help(is_hidden)
+        with_summary(flag).hide_short_help(is_hidden)
     })
+}
+
+/// Gives a flag its text from [`SUMMARIES`] in `-h`; `--help` keeps the whole description.
+fn with_summary(flag: Arg) -> Arg {
+    let summary = SUMMARIES.iter().find(|it| flag.get_long() == Some(it.0));
+    match summary.zip(flag.get_long_help().or(flag.get_help()).cloned()) {
+        Some(((_, summary), whole)) => flag.help(*summary).long_help(whole),
+        None => flag,
+    }
 }
 
 /// Copies the examples, the first paragraph of `after_help`, into the template. clap wraps every other text to the width

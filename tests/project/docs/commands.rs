@@ -47,7 +47,8 @@ fn leaves<'a>(command: &'a Command, path: &str) -> Vec<(String, &'a Command)> {
 
 fn row(arg: &Arg) -> Row {
     let short = arg.get_short().map(|short| format!("-{short}, "));
-    let mut meaning = arg.get_help().expect("a help text").to_string();
+    let help = arg.get_long_help().or(arg.get_help());
+    let mut meaning = help.expect("a help text").to_string().replace("\n\n", ". ");
     if arg.get_action().takes_values() {
         let values = arg.get_possible_values();
         let values: Vec<&str> = values.iter().map(|value| value.get_name()).collect();
