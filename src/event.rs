@@ -243,6 +243,10 @@ pub enum Notice<'a> {
     Alert(&'a str),
     /// `--verify` has compared a collection.
     Verified(Verdict),
+    /// The job handles only the schema, so its result has no number of objects.
+    SchemaOnly,
+    /// The job has also deleted the objects of this many inactive tenants, without counting them.
+    UncountedTenants(u64),
     /// The job is done, and its report is written next.
     Judged(&'a JobId, &'a Summary),
     /// The attempt ends before its job: with an error, or because other processes do the rest.

@@ -3,6 +3,8 @@
 //! An error is one line, followed by lines for what is kept, the hint, and each cause. Control characters are removed
 //! from the server's texts, so that they cannot move the cursor or hide a line.
 
+pub(super) mod narrow_table;
+
 use std::time::Duration;
 
 use comfy_table::{CellAlignment, ContentArrangement, Table};
@@ -173,18 +175,27 @@ pub fn render_summary(
     render_result(
         &kind.to_string(),
         subject,
-        kept,
+        objects_of_result(kept, summary),
         summary,
         (took, &[]),
         paint,
     )
 }
 
-/// Like [`render_summary`], with any word for the kind of the job, and with remarks after the time.
+/// The objects of a finished job, of which earlier attempts have `kept` some.
+pub(crate) fn objects_of_result(kept: &Tally, summary: &Summary) -> String {
+    let all = counted(summary.tally.accepted, "object");
+    match kept.accepted {
+        0 => all,
+        earlier => format!("{all} ({} in earlier attempts)", grouped(earlier)),
+    }
+}
+
+/// Like [`render_summary`], with any words for the kind of the job and its objects, and with remarks after the time.
 pub(crate) fn render_result(
     kind: &str,
     subject: &str,
-    kept: &Tally,
+    objects: String,
     summary: &Summary,
     (took, remarks): (Duration, &[String]),
     paint: Paint,
@@ -196,13 +207,7 @@ pub(crate) fn render_result(
         Verdict::Different if matches!(kind, "drill" | "repair") => paint.bad("failed:"),
         Verdict::Different => paint.bad("difference found:"),
     };
-    let mut parts = vec![counted(summary.tally.accepted, "object")];
-    if kept.accepted > 0 {
-        parts[0].push_str(&format!(
-            " ({} in earlier attempts)",
-            grouped(kept.accepted)
-        ));
-    }
+    let mut parts = vec![objects];
     if summary.tally.rejected > 0 {
         parts.push(format!("{} rejected", grouped(summary.tally.rejected)));
     }

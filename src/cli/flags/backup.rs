@@ -46,15 +46,19 @@ const LARGEST_PART: u64 = 256_000_000;
 /// Back up collections, one archive each
 ///
 /// An archive counts as a backup only when it is complete. If the job is interrupted, the same command with --resume continues
-/// where it stopped. The path of each finished archive is printed on standard output.
+/// where it stopped. The path of each finished archive is printed on standard output. Without a profile for backups,
+/// --resume alone continues the only unfinished backup.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col backup Article -o ./backups --resume\n  \
     elysiactl col backup --all --format jsonl --activate-tenants --resume --verify --keep-last 7")]
 pub(crate) struct BackupArgs {
     /// Collections: names, a comma list, a glob, or @FILE [default: those of the profile]
-    #[arg(value_name = "NAME", required_unless_present = "all")]
+    #[arg(value_name = "NAME", required_unless_present_any = ["all", "resume"])]
     pub names: Vec<String>,
+    /// True for `--resume` without collections. A list that turns out to be empty is not that.
+    #[arg(skip)]
+    pub names_nothing: bool,
     /// Print the plan and change nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -235,6 +239,7 @@ impl ArchiveFlags {
 
 impl BackupArgs {
     pub(super) fn expand(&mut self) -> Result<()> {
+        self.names_nothing = self.names.is_empty() && !self.all;
         for list in [&mut self.names, &mut self.exclude, &mut self.archive.tags] {
             *list = values::expand_list(list)?;
         }

@@ -1,7 +1,7 @@
 //! `backups`.
 
 use std::num::NonZeroU32;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use super::job::{ResumeArgs, TuningArgs};
 use super::keys::{DecryptFlags, EncryptFlags};
 use super::{retention_time, values};
-use crate::catalog::Policy;
+use crate::catalog::{Policy, split_collection_from_archive_name};
 use crate::error::{Error, Kind, Result};
 use crate::storage::Destination;
 
@@ -83,7 +83,7 @@ pub(crate) struct BackupsLsArgs {
 /// `backups show`.
 #[derive(Args, Clone, Debug)]
 pub struct BackupsShowArgs {
-    /// Id as `backups ls` shows it, file name, `latest`, or `latest:COLLECTION`
+    /// Id as `backups ls` shows it, path, file name, `latest`, or `latest:COLLECTION`
     #[arg(value_name = "ID")]
     pub id: String,
     /// Folder of the archives, or an address such as s3://BUCKET/FOLDER
@@ -116,8 +116,8 @@ pub(crate) struct BackupsCheckArgs {
 
 /// Delete old archives, after confirmation
 ///
-/// An archive is kept if any --keep flag keeps it; without one, the last 5 are kept. Archives of the same collection and
-/// cluster are judged together, and apart from those that hold only some tenants, no vectors, or only the schema. The
+/// An archive is kept if any --keep flag keeps it; without one, the last 5 are kept. The rules apply to each collection and
+/// cluster separately. Archives with only some tenants, without vectors, or with only the schema are counted separately, too. The
 /// last complete and the last verified archive are always kept, and so is an archive that is being restored or compared.
 #[derive(Args, Clone, Debug)]
 #[command(
@@ -184,7 +184,8 @@ pub(crate) struct BackupsRmArgs {
 ///
 /// The last complete archive of each collection is restored into a scratch collection, and every object is compared.
 /// Sampled vector searches are compared with the exact neighbours. The drill prints how long the restore took and the
-/// recall@10, and deletes the scratch collections. The exit code is 13 for any difference.
+/// recall@10, and deletes the scratch collections. The exit code is 13 for any difference. In the place of one
+/// collection, you may pass the path of its last complete archive.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups drill --from ./backups --url http://spare:8080 --min-recall 0.9 --resume"
@@ -219,6 +220,18 @@ pub(crate) struct DrillArgs {
     pub resume: ResumeArgs,
     #[command(flatten)]
     pub tuning: TuningArgs,
+}
+
+impl DrillArgs {
+    /// The path of an archive, if the command has that in the place of collections.
+    pub fn archive_path(&self) -> Option<&str> {
+        let [word] = &self.scope.collections[..] else {
+            return None;
+        };
+        let name = Path::new(word).file_name()?.to_str()?;
+        let is_archive = word.contains('/') && split_collection_from_archive_name(name).is_some();
+        is_archive.then_some(word.as_str())
+    }
 }
 
 fn parse_share(text: &str) -> Result<f64, String> {
@@ -287,6 +300,9 @@ impl BackupsCommand {
             BackupsCommand::Rekey(args) => args.scope.expand(),
             BackupsCommand::Drill(args) => {
                 args.exclude = values::expand_list(&args.exclude)?;
+                if args.archive_path().is_some() {
+                    return Ok(());
+                }
                 args.scope.expand()
             }
             BackupsCommand::Prune(args) => {

@@ -30,7 +30,7 @@ pub enum ClearMethod {
 #[command(after_help = "Example:\n  elysiactl col clear Article --dry-run")]
 pub(crate) struct ClearArgs {
     /// Collections: names, a comma list, or @FILE
-    #[arg(value_name = "NAME", required = true)]
+    #[arg(value_name = "NAME", required_unless_present = "resume")]
     pub names: Vec<String>,
     /// Do not ask for confirmation; protected collections are still refused
     #[arg(long)]

@@ -131,6 +131,8 @@ impl ColCommand {
         match self {
             ColCommand::Backup(args) => args.expand(),
             ColCommand::Restore(args) => args.expand(),
+            ColCommand::Clear(args) if args.names.is_empty() => Ok(()),
+            ColCommand::Copy(args) if args.ends.is_empty() => Ok(()),
             ColCommand::Clear(args) => {
                 expand_names(&mut args.names)?;
                 args.tenants = values::expand_tenants(&args.tenants)?;

@@ -27,7 +27,7 @@ use crate::error::{Error, Kind, Result};
     elysiactl col copy old:Article old:Author --to new: --resume")]
 pub(crate) struct CopyArgs {
     /// The source A and the target B, each as [PROFILE:]COLLECTION; with --to, the sources as names or globs
-    #[arg(value_name = "COLLECTION", required = true)]
+    #[arg(value_name = "COLLECTION", required_unless_present = "resume")]
     pub ends: Vec<String>,
     /// Print the plan and change nothing
     #[arg(long)]

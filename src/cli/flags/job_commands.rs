@@ -84,12 +84,15 @@ pub(crate) struct JobsResumeArgs {
     /// Do not ask before a restart, or before clearing a collection that the run has not reached yet
     #[arg(long)]
     pub force: bool,
-    /// For a restore: take this archive instead of the damaged one of its collection; repeatable
+    /// For a restore: the new path of an archive that has moved, or another archive for a damaged one; repeatable
     #[arg(long, value_name = "FILE")]
     pub use_archive: Vec<String>,
     /// Do not wait until the server has indexed the objects; the result says what is queued and unchecked
     #[arg(long)]
     pub no_wait_for_index: bool,
+    /// True if the typed command was a backup or a restore with `--resume --verify`.
+    #[arg(skip)]
+    pub adds_verify: bool,
     #[command(flatten)]
     pub later: LaterRunFlags,
     /// Like --node-url, for the target server of a copy

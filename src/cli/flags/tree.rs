@@ -12,6 +12,7 @@ use super::machines::CheckpointFlags;
 use super::setup::{ConfigCommand, StatusArgs};
 use super::tools::{CompletionsArgs, DemoArgs, ManArgs, SandboxArgs};
 use crate::commands::request::Partition;
+use crate::job::JobKind;
 
 /// What `--version` prints; `-V` prints only the number.
 pub(crate) const VERSION: &str = concat!(
@@ -35,6 +36,7 @@ pub(crate) const VERSION: &str = concat!(
     long_version = VERSION,
     max_term_width = 100,
     after_help = "Example:\n  elysiactl col backup Article -o ./backups --resume\n\n\
+                  --help shows the global flags, such as --url. \
                   Most flags may also be set in the environment as ELYSIACTL_<FLAG>, such as ELYSIACTL_WORKERS=4."
 )]
 pub(crate) struct Cli {
@@ -117,9 +119,31 @@ impl Command {
     /// True if the command is about an unfinished job, and does not say which.
     pub fn lacks_job(&self) -> bool {
         match self {
-            Self::Col(ColCommand::Restore(args)) => args.names_nothing(),
             Self::Jobs(it @ (JobsCommand::Resume(_) | JobsCommand::Show(_))) => it.id().is_none(),
-            _ => false,
+            _ => self.kind_to_resume().is_some(),
+        }
+    }
+
+    /// The kind of job that a command of `col` means if it has `--resume` and names nothing.
+    pub fn kind_to_resume(&self) -> Option<JobKind> {
+        match self {
+            Self::Col(ColCommand::Backup(args)) if args.names_nothing => Some(JobKind::Backup),
+            Self::Col(ColCommand::Restore(args)) if args.names_nothing() => Some(JobKind::Restore),
+            Self::Col(ColCommand::Clear(args)) if args.names.is_empty() => Some(JobKind::Clear),
+            Self::Col(ColCommand::Copy(args)) if args.ends.is_empty() => Some(JobKind::Copy),
+            _ => None,
+        }
+    }
+
+    /// True for a `jobs resume` that stands for a typed `--resume --verify`.
+    pub fn adds_verify(&self) -> bool {
+        matches!(self, Self::Jobs(JobsCommand::Resume(args)) if args.adds_verify)
+    }
+
+    /// Sets what [`Command::adds_verify`] returns, which no word of `jobs resume` can say.
+    pub fn set_adds_verify(&mut self, adds_verify: bool) {
+        if let Self::Jobs(JobsCommand::Resume(args)) = self {
+            args.adds_verify = adds_verify;
         }
     }
 

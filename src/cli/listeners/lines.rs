@@ -152,6 +152,12 @@ impl Reporter for Lines {
 
     fn notice(&self, notice: Notice<'_>) {
         if !self.shows_progress {
+            // The last line depends on notices, too.
+            self.state
+                .lock()
+                .current_mut()
+                .run
+                .notice(notice, self.clock.elapsed());
             return;
         }
         self.start_ticks();

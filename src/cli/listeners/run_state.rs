@@ -118,6 +118,10 @@ pub struct RunState {
     pub summary: Option<Summary>,
     /// True if the last plan of a clear deletes the collection itself.
     deletes_collection: bool,
+    /// True if the job handles only the schema.
+    pub(super) is_schema_only: bool,
+    /// The number of inactive tenants whose objects a clear has deleted without counting them.
+    pub(super) uncounted_tenants: u64,
     /// Set by the plan of a drill or a repair.
     own_noun: Option<&'static str>,
     /// The rejected objects that were printed, in the words of the summary.
@@ -223,6 +227,8 @@ impl RunState {
                 self.gathered = objects;
                 self.speed.record(now, self.done());
             }
+            Notice::SchemaOnly => self.is_schema_only = true,
+            Notice::UncountedTenants(count) => self.uncounted_tenants = count,
             // What was not committed is read again.
             Notice::Left(..) => self.gathered = 0,
             _ => {}

@@ -5,7 +5,9 @@ use std::time::Duration;
 use crate::cli::listeners::{Ending, RunState, SHOWN_REJECTS};
 use crate::cli::numbers;
 use crate::cli::output::Paint;
-use crate::cli::render::{clean, render_error, render_plan, render_result, render_table};
+use crate::cli::render::{
+    clean, objects_of_result, render_error, render_plan, render_result, render_table,
+};
 use crate::cli::report::{News, account};
 use crate::count::{counted, counted_of, grouped};
 use crate::event::Event;
@@ -136,10 +138,19 @@ impl Detail {
         let mut lines: Vec<String> = more_rejects(run).into_iter().collect();
         if let (Some(kind), Some(summary)) = (run.kind, &run.summary_to_print()) {
             let (took, remarks) = run.account.clone().unwrap_or((run.took(now), Vec::new()));
+            let mut objects = objects_of_result(&run.kept, summary);
+            if run.is_schema_only {
+                objects = "schema only".to_owned();
+            } else if run.uncounted_tenants > 0 {
+                objects += &format!(
+                    ", and those of {}",
+                    counted(run.uncounted_tenants, "inactive tenant")
+                );
+            }
             lines.push(render_result(
                 &run.job_noun(kind),
                 &run.subject,
-                &run.kept,
+                objects,
                 summary,
                 (took, &remarks),
                 self.paint,

@@ -255,6 +255,7 @@ impl Recorder {
             Notice::Gathered(_) => {}
             // The warning itself follows.
             Notice::Alert(_) => {}
+            Notice::SchemaOnly | Notice::UncountedTenants(_) => {}
             Notice::GivesUpIn(left) => {
                 attempt.gives_up = left.map(|it| now.saturating_add(millis(it)))
             }

@@ -11,8 +11,9 @@ use crate::api::{Limits, Request};
 use crate::catalog::DrillMark;
 use crate::cli::config::Purpose;
 use crate::cli::flags::backups::{DrillArgs, destination};
+use crate::cli::flags::restore::split_archive_path;
 use crate::cli::numbers;
-use crate::cli::render::render_table;
+use crate::cli::render::narrow_table::NarrowTable;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{Done, Run};
 use crate::commands::request::{DrillSettings, Work};
@@ -23,6 +24,7 @@ use crate::commands::{
 use crate::count::{grouped, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
     let settings = DrillSettings {
@@ -32,14 +34,29 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
         force_schema: args.force_schema,
         replication_factor: args.replication_factor.map(NonZeroU32::get),
     };
-    let (session, from) = (run.looking_session()?, destination(&args.scope.from)?);
+    let session = run.looking_session()?;
+    let mut from = destination(&args.scope.from)?;
+    let mut names = args.scope.collections.clone();
+    let mut cluster = args.scope.cluster_label.clone();
+    let mut named = None;
+    if let Some(word) = args.archive_path()
+        && let Some((folder, file)) = split_archive_path(word, &args.scope.from)?
+    {
+        from.clone_from(&folder);
+        let session = session.clone();
+        let (Archived { entry, .. }, path) =
+            run_on_blocking_thread(move || commands::show_archive(&session, &folder, &file))
+                .await?;
+        names = vec![entry.collection];
+        cluster = Some(entry.cluster);
+        named = Some(path);
+    }
     let selector = Selector {
-        names: args.scope.collections.clone(),
+        names: names.clone(),
         all: args.scope.collections.is_empty(),
         exclude: args.exclude.clone(),
         with_references: !args.skip_references,
     };
-    let (names, cluster) = (selector.names.clone(), args.scope.cluster_label.clone());
     let (exclude, own_server) = (args.exclude.clone(), run.from_profile.server.clone());
     let groups = run_on_blocking_thread(move || {
         let latest = |collections, exclude| {
@@ -56,6 +73,9 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
             commands::choose_archives(&session, &from, &choice).map(|chosen| chosen.paths)
         };
         let paths = latest(names, exclude)?;
+        if let Some(path) = named.filter(|it| !paths.contains(it)) {
+            return Err(older_archive_error(&path));
+        }
         commands::group_archives_by_references(&session, &from, paths, &settings, |name| {
             latest(vec![name.to_string()], Vec::new())
         })
@@ -75,6 +95,17 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let session = run.session(&args.tuning, &args.resume)?;
     run.carry_out(&session, &ends, request).await
+}
+
+/// A passed drill vouches for the recovery of a collection, so it takes only the archive that a recovery would take.
+fn older_archive_error(path: &Path) -> Error {
+    let path = path.display();
+    let restore =
+        PrintedCommand::of(Verb::Restore, &path).with([Flag::Open("name", "NEW"), Flag::Verify]);
+    let message = format!(
+        "a drill takes the last complete archive of a collection, and `{path}` is another one"
+    );
+    Error::new(Kind::Usage, message).with_hint(format!("to try this archive, run `{restore}`"))
 }
 
 impl Run {
@@ -102,8 +133,16 @@ impl Run {
             "recall@10",
             "result",
         ];
-        let rows = results.iter().map(cells);
-        self.screen.table(&render_table(&heading, rows, &[2, 3, 4]))
+        let table = NarrowTable {
+            numbers: &[2, 3, 4],
+            names: 1,
+            // The name of an archive begins with that of its collection.
+            optional: &[0],
+            wanted_name: usize::MAX,
+        };
+        let rows = results.iter().map(cells).collect();
+        let width = self.screen.table_width().unwrap_or(usize::MAX);
+        self.screen.table(&table.render(&heading, rows, width))
     }
 }
 

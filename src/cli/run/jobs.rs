@@ -5,7 +5,6 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::super::config::Purpose;
-use super::super::render::render_table;
 use super::request::Connections;
 use super::{Done, Run, connect, connect_job};
 use crate::api::{Limits, Request};
@@ -14,8 +13,9 @@ use crate::cli::flags::job_commands::{
     FinishArgs, JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs, JobsResumeArgs,
     LaterRunFlags,
 };
-use crate::cli::flags::restore::RestoreArgs;
+use crate::cli::flags::restore::{RestoreArgs, check_verifiable};
 use crate::cli::numbers::{duration, format_to_minute};
+use crate::cli::render::narrow_table::NarrowTable;
 use crate::cli::report::{account, overview};
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::usage::refused;
@@ -78,6 +78,8 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
         }
         return Ok(Done::default());
     }
+    let terminal = run.screen.table_width();
+    let is_narrow = terminal.is_some_and(|it| it < WIDE_TERMINAL);
     // A run stands in front of its first job.
     let mut rows = Vec::new();
     for job in jobs {
@@ -85,21 +87,29 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
         if let Some(at) = runs.iter().position(own) {
             rows.push(row_of_run(&state, &runs.remove(at), &all)?);
         }
-        rows.push(row(&state, job));
+        rows.push(row(&state, job, is_narrow));
     }
     for it in &runs {
         rows.push(row_of_run(&state, it, &all)?);
     }
+    let table = NarrowTable {
+        numbers: &[4, 5, 7],
+        names: 2,
+        // `jobs show` has the duration and the start. Scripts get every column.
+        optional: if terminal.is_some() { &[7, 6] } else { &[] },
+        wanted_name: 12,
+    };
+    let heading = run.screen.with_zone(&HEADING);
     run.screen
-        .table(&format_job_table(&run.screen.with_zone(&HEADING), rows))?;
+        .table(&table.render(&heading, rows, terminal.unwrap_or(PIPED_WIDTH)))?;
     Ok(Done::default())
 }
 
-/// The table fits into a terminal of this width.
-const WIDTH: usize = 80;
+/// In a pipe, the names of collections are shortened as for a terminal of this width.
+const PIPED_WIDTH: usize = 80;
 
-/// The minimum length of a shortened collection name.
-const SHORTEST_NAME: usize = 12;
+/// A narrower terminal shows the progress of an unfinished job as a percentage.
+const WIDE_TERMINAL: usize = 100;
 
 const HEADING: [&str; 8] = [
     "job",
@@ -112,31 +122,7 @@ const HEADING: [&str; 8] = [
     "took",
 ];
 
-/// The table of jobs, one line each. `jobs show` and `--json` have more details.
-fn format_job_table(heading: &[&str], mut rows: Vec<Vec<String>>) -> String {
-    let width = |column: usize| {
-        let cells = rows.iter().map(|row| row[column].chars().count());
-        cells.max().unwrap_or(0).max(HEADING[column].len())
-    };
-    let others: usize = [0, 1, 3, 4, 5, 6, 7]
-        .map(|column| width(column) + 2)
-        .iter()
-        .sum();
-    let room = WIDTH.saturating_sub(others).max(SHORTEST_NAME);
-    for row in &mut rows {
-        row[2] = shortened(&row[2], room);
-    }
-    render_table(heading, rows, &[4, 5, 7])
-}
-
-fn shortened(name: &str, room: usize) -> String {
-    match name.chars().count() > room {
-        true => name.chars().take(room - 1).chain(['…']).collect(),
-        false => name.to_owned(),
-    }
-}
-
-fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
+fn row(jobs: &StateDir, listed: &Listed, is_narrow: bool) -> Vec<String> {
     let dash = || "-".to_owned();
     let status = commands::status(listed).to_owned();
     let mut row = vec![dash(); HEADING.len()];
@@ -147,6 +133,9 @@ fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
         row[2] = state.collection().to_owned();
         row[2].extend(commands::partitioned_run_id(state).map(|id| format!(" ({id})")));
         row[4] = match state.total {
+            Some(total @ 1..) if !state.is_done && is_narrow => {
+                format!("{}%", (done.saturating_mul(100) / total).min(100))
+            }
             Some(total) if !state.is_done => {
                 format!("{}/{}", grouped(done), grouped(total))
             }
@@ -332,18 +321,39 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     if !replacements.is_empty() {
         commands::apply_use_archive_flag(&session, &recorded.main.id, request, &replacements)?;
     }
+    if args.adds_verify {
+        add_verify(&mut request.work)?;
+    }
     request.limits.skips_index_wait |= args.no_wait_for_index;
     replace_nodes(&mut request.limits.target_node_urls, &args.target_node_url)?;
     // The first command has not confirmed what a restart deletes.
     request.is_forced = args.force || request.is_forced && recorded.is_trusted && !args.restart;
-    let is_restore = matches!(request.work, Work::Restore(_));
+    let may_be_bare = matches!(request.work, Work::Restore(_) | Work::Backup(_));
     let restart = printed::jobs_resume(&recorded.main.id).with([Flag::Restart]);
     let mut done = run_again(run, &args.later, &session, &ends, recorded).await?;
-    if is_restore {
-        // The typed command may be `col restore --resume`, which does not take that flag.
+    if may_be_bare {
+        // The typed command may be `--resume` alone, which does not take that flag.
         done.error = done.error.map(|it| with_restart_command(it, &restart));
     }
     Ok(done)
+}
+
+/// Turns `--verify` on in a recorded backup or restore.
+fn add_verify(work: &mut Work) -> Result<()> {
+    match work {
+        Work::Backup(all) => all.iter_mut().for_each(|it| it.verify = true),
+        Work::Restore(all) if all.iter().all(|it| it.retry.is_none()) => {
+            for options in all.iter_mut().filter(|it| !it.verify) {
+                check_verifiable(
+                    options.merge && !options.fills && options.skip_references,
+                    true,
+                )?;
+                options.verify = true;
+            }
+        }
+        _ => return Err(refused("this job cannot be verified").with_hint("leave --verify out")),
+    }
+    Ok(())
 }
 
 /// If the hint of `error` advises to start over, makes it name this `command` in the place of `--restart`.

@@ -167,7 +167,7 @@ pub(super) fn apply_recorded_surroundings(
         }
         return Ok((line, resumed));
     }
-    let with_flags = |flags: Vec<String>| {
+    let with_flags = |words: &[OsString], flags: Vec<String>| {
         // After `--` everything is a name.
         let (before, names) = words.split_at(
             words
@@ -187,7 +187,15 @@ pub(super) fn apply_recorded_surroundings(
         .filter(|_| environment.get(env_file::USED).is_none())
     {
         Some(path) if path.exists() => {
-            let words = with_flags(vec![format!("--env-file={}", path.display())]);
+            // Only the typed words can tell the new process to verify.
+            let typed = line
+                .command
+                .adds_verify()
+                .then(|| Vec::from_iter(std::env::args_os()));
+            let words = with_flags(
+                typed.as_deref().unwrap_or(words),
+                vec![format!("--env-file={}", path.display())],
+            );
             env_file::apply(&words, environment).map_err(Refusal::Usage)?;
         }
         Some(path) => resumed.warnings.push(format!(
@@ -229,7 +237,11 @@ pub(super) fn apply_recorded_surroundings(
             "job {id} was started with --ping-url, whose address is not stored; pass it again, or no ping is sent"
         ));
     }
-    Ok((CommandLine::parse(with_flags(flags), environment)?, resumed))
+    let mut completed = CommandLine::parse(with_flags(words, flags), environment)?;
+    completed
+        .command
+        .set_adds_verify(line.command.adds_verify());
+    Ok((completed, resumed))
 }
 
 fn flag(id: &str) -> String {

@@ -1,6 +1,6 @@
-//! Commands that name no job. `col restore --resume` continues the only unfinished restore. At a terminal, `jobs resume`
-//! continues the only unfinished job, and `jobs show` shows that or the last one. In any doubt, the unfinished jobs are
-//! listed with their commands.
+//! Commands that name no job. `col backup --resume` and `col restore --resume` continue the only unfinished job of their
+//! kind. At a terminal, `jobs resume` continues the only unfinished job, and `jobs show` shows that or the last one. In any
+//! doubt, and for `col clear --resume` and `col copy --resume`, the unfinished jobs are listed with their commands.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -10,6 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::cli::config::Purpose;
 use crate::cli::config::address::Address;
+use crate::cli::flags::backups::destination;
 use crate::cli::flags::draft::Draft;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{self, Command, CommandLine, Environment};
@@ -23,7 +24,7 @@ use crate::commands::{self, RecordedCommand, check_resumable};
 use crate::count::{counted, counted_of};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind};
-use crate::journal::{Listed, State, StateDir, VERIFY};
+use crate::journal::{Listed, State, StateDir};
 use crate::printed::{self, PrintedCommand, Verb};
 
 /// A job that has rested for longer may be forgotten, so only its id continues it.
@@ -60,10 +61,13 @@ pub(super) fn complete(
             id.as_str().into(),
         ];
         let flags = Draft::of(words, environment)?
-            .flags_without(job.as_ref().map_or(&[], flags_implied_by_job));
+            .flags_without(job.as_ref().map_or(&[], |it| flags_without_word(&line, it)));
         let words = [&start[..], &flags].concat();
-        let line = CommandLine::parse(words.clone(), environment).ok()?;
-        Some((job, words, line))
+        let mut completed = CommandLine::parse(words.clone(), environment).ok()?;
+        completed
+            .command
+            .set_adds_verify(line.given("verify").is_some());
+        Some((job, words, completed))
     };
     let Some((resumed, words, completed)) = is_bare.then(completed).flatten() else {
         return (words.to_vec(), line);
@@ -90,7 +94,7 @@ fn job_to_show(jobs: &StateDir) -> Result<Option<JobId>> {
         .iter()
         .filter(|it| !it.state.as_ref().is_ok_and(|it| it.is_done));
     let unfinished = Vec::from_iter(unfinished.map(|it| it.id.clone()));
-    let runs = runs_between_jobs(jobs, &all)?;
+    let runs = runs_between_jobs(jobs, &all, None)?;
     Ok(match (&unfinished[..], &runs[..]) {
         ([], []) => last_job(jobs, &all),
         ([only], []) => Some(only.clone()),
@@ -115,18 +119,20 @@ fn job_to_resume(
     environment: &Environment,
 ) -> Result<Result<State, String>> {
     let server = server(line, environment)?;
-    let (noun, mut found, runs) = match line.command {
-        Command::Col(_) => (
-            "restore",
-            unfinished_restores_to(jobs, &server)?,
-            Vec::new(),
-        ),
-        _ => (
-            "job",
-            unfinished_jobs_at(jobs, &server)?,
-            runs_between_jobs(jobs, &jobs.jobs_with_work_left()?)?,
-        ),
-    };
+    let kind = line.command.kind_to_resume();
+    let noun = kind.map_or("job".to_owned(), |it| it.to_string());
+    let listed = jobs.jobs_with_work_left()?;
+    let runs = runs_between_jobs(jobs, &listed, kind)?;
+    let all = listed.into_iter().flat_map(|it| it.state);
+    let (mut found, elsewhere): (Vec<_>, Vec<_>) = all
+        .filter(|it| !it.is_done && is_of_kind(jobs, it, kind))
+        .partition(|it| is_job_at_server(it, &server));
+    if matches!(kind, Some(JobKind::Clear | JobKind::Copy)) {
+        return Ok(Err(match found.len() + elsewhere.len() + runs.len() {
+            0 => format!("there is no unfinished {noun}"),
+            _ => format!("a {noun} continues only by its id, or with its whole first command"),
+        }));
+    }
     // Any job of a run continues all of it.
     let mut seen = BTreeSet::new();
     found.retain(|job| commands::run_id_of_job(job).is_none_or(|run| seen.insert(run)));
@@ -134,6 +140,9 @@ fn job_to_resume(
         |run: &&RunState| Address::parse(&run.address).is_ok_and(|it| it.is_same_server(&server));
     let count = found.len() + runs.iter().filter(is_here).count();
     Ok(match (found.pop(), count) {
+        (_, 0) if !elsewhere.is_empty() || !runs.is_empty() => Err(format!(
+            "this command is for {server}, and only its id continues a {noun} of another server"
+        )),
         (_, 0) => Err(format!("there is no unfinished {noun} for {server}")),
         (None, 1) => Err(
             "a run that was interrupted between two jobs can only be continued by its id"
@@ -151,8 +160,17 @@ fn job_to_resume(
 }
 
 /// The runs that were interrupted between two of their jobs, so that no unfinished job stands for them.
-fn runs_between_jobs(jobs: &StateDir, listed: &[Listed]) -> Result<Vec<RunState>> {
+fn runs_between_jobs(
+    jobs: &StateDir,
+    listed: &[Listed],
+    kind: Option<JobKind>,
+) -> Result<Vec<RunState>> {
+    // A restore is one job. The runs of its kind are drills and repairs.
+    if kind == Some(JobKind::Restore) {
+        return Ok(Vec::new());
+    }
     let mut runs = RunState::all(jobs)?;
+    runs.retain(|it| kind.is_none_or(|kind| it.kind == kind));
     runs.retain(|it| {
         it.status(listed) == RunStatus::Unfinished && it.members(listed).all(|job| job.is_done)
     });
@@ -182,25 +200,30 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
     Ok(())
 }
 
-/// The flags of a restore that ask for what the job does anyway.
-fn flags_implied_by_job(job: &State) -> &'static [&'static str] {
-    if VERIFY.is_in(job) {
-        &["resume", "verify"]
+/// The flags of a backup or a restore that `jobs resume` carries out without having a word for them.
+fn flags_without_word(line: &CommandLine, job: &State) -> &'static [&'static str] {
+    let output = line.given("output").and_then(|words| {
+        commands::absolute_path(&destination(words.first()?.to_str()?).ok()?).ok()
+    });
+    if output.as_ref() == Some(&job.spec.identity.target) {
+        &["resume", "verify", "output"]
     } else {
-        &["resume"]
+        &["resume", "verify"]
     }
 }
 
-/// A flag of this restore that `jobs resume` does not have.
+/// A flag of this backup or restore that `jobs resume` does not have.
 fn other_flag(line: &CommandLine, job: &State) -> Option<String> {
     let program = flags::command();
     let resume = program.find_subcommand("jobs")?.find_subcommand("resume")?;
-    let restore = program.find_subcommand("col")?.find_subcommand("restore")?;
-    let given = restore
+    let typed = program
+        .find_subcommand("col")?
+        .find_subcommand(line.command.kind_to_resume()?.to_string())?;
+    let given = typed
         .get_arguments()
         .filter(|it| line.given(it.get_id().as_str()).is_some());
     let is_other = |flag: &&str| {
-        !flags_implied_by_job(job).contains(flag)
+        !flags_without_word(line, job).contains(flag)
             && resume.get_arguments().all(|it| it.get_long() != Some(flag))
     };
     given
@@ -240,6 +263,20 @@ fn is_restore(job: &State) -> bool {
     identity.kind == JobKind::Restore && !identity.is_drill() && !identity.is_repair()
 }
 
+/// True if the command of this `kind` has started the job. Without a kind, every job counts.
+fn is_of_kind(jobs: &StateDir, job: &State, kind: Option<JobKind>) -> bool {
+    let identity = &job.spec.identity;
+    kind.is_none_or(|it| {
+        kind_of_command(jobs, job) == it && !identity.is_drill() && !identity.is_repair()
+    })
+}
+
+/// What a resume of the job carries out. The backup of `--backup-to` continues with its clear or its restore.
+fn kind_of_command(jobs: &StateDir, job: &State) -> JobKind {
+    RecordedCommand::load_from_job(jobs, job)
+        .map_or(job.spec.identity.kind, |it| it.request.work.kind())
+}
+
 fn is_job_at_server(job: &State, server: &Address) -> bool {
     let url = job
         .reached
@@ -262,6 +299,9 @@ fn why_id_is_required(jobs: &StateDir, job: &State) -> Option<&'static str> {
     }
     if !is_recent(job) {
         return Some("was last active over a week ago");
+    }
+    if kind_of_command(jobs, job) != job.spec.identity.kind {
+        return Some("is the backup before a deletion, which would follow");
     }
     let is_own = RecordedCommand::load_from_job(jobs, job).is_ok_and(|it| it.is_trusted);
     (!is_own).then_some("may belong to another user")
@@ -290,7 +330,8 @@ fn describe(job: &State) -> String {
 /// Lists the jobs that the command may mean. It has not done what it was asked to, so it ends with a usage error.
 pub(super) fn list(run: &Run) -> Result<Done> {
     let (jobs, command) = (run.jobs_with_shares()?, &run.line.command);
-    let is_for_restores = matches!(command, Command::Col(_));
+    let kind = command.kind_to_resume();
+    let mut offered = Vec::new();
     let verb = if matches!(command, Command::Jobs(JobsCommand::Show(_))) {
         Verb::ShowJob
     } else {
@@ -307,7 +348,7 @@ pub(super) fn list(run: &Run) -> Result<Done> {
             verb
         };
         lines.push(match &listed.state {
-            Ok(job) if job.is_done || is_for_restores && !is_restore(job) => continue,
+            Ok(job) if job.is_done || !is_of_kind(&jobs, job, kind) => continue,
             Ok(job) => format!(
                 "{}, {} done: `{}`",
                 describe(job),
@@ -316,41 +357,42 @@ pub(super) fn list(run: &Run) -> Result<Done> {
             ),
             Err(error) => format!("job {} cannot be read: {error}", listed.id),
         });
+        offered.extend(listed.state.iter().map(|it| (verb, it.job.clone())));
         if run.line.output.json {
             run.screen
                 .data_of("job", String::new, jobs::members(listed))?;
         }
     }
-    let error = if is_for_restores {
+    for it in runs_between_jobs(&jobs, &all, kind)? {
+        let (id, collections) = (&it.id, counted(it.collections.len() as u64, "collection"));
+        lines.push(format!(
+            "run {id}: {} of {collections}: `{}`",
+            it.kind,
+            PrintedCommand::of(verb, id)
+        ));
+        offered.push((verb, id.clone()));
+    }
+    let error = if kind.is_none() && lines.is_empty() {
+        "missing argument: <ID>; there is no unfinished job".to_owned()
+    } else if kind.is_some() || verb == Verb::ResumeJob && may_guess(&run.line) {
         why_not_continued(run, &jobs)?
     } else {
-        for it in runs_between_jobs(&jobs, &all)? {
-            let (id, collections) = (&it.id, counted(it.collections.len() as u64, "collection"));
-            lines.push(format!(
-                "run {id}: {} of {collections}: `{}`",
-                it.kind,
-                PrintedCommand::of(verb, id)
-            ));
-        }
-        if lines.is_empty() {
-            "missing argument: <ID>; there is no unfinished job".to_owned()
-        } else if verb == Verb::ResumeJob && may_guess(&run.line) {
-            why_not_continued(run, &jobs)?
-        } else {
-            "missing argument: <ID>".to_owned()
-        }
+        "missing argument: <ID>".to_owned()
     };
     lines.iter().for_each(|it| run.screen.note(it));
-    Err(
-        Error::new(Kind::Usage, error).with_hint(match (lines.is_empty(), is_for_restores) {
-            (false, _) => "run the command that is listed with the job that you mean".to_owned(),
-            (true, true) => {
-                "to start a restore, name an archive, or pass --latest <COLLECTION> or --all"
-                    .to_owned()
-            }
-            (true, false) => format!("run `{}` for a list of all jobs", printed::jobs_ls()),
-        }),
-    )
+    let hint = match (&offered[..], kind) {
+        ([(Verb::ResumeJob, id)], _) => {
+            format!("to continue it, run `{}`", printed::jobs_resume(id))
+        }
+        ([_, ..], _) => "run the command that is listed with the job that you mean".to_owned(),
+        ([], None) => format!("run `{}` for a list of all jobs", printed::jobs_ls()),
+        ([], Some(JobKind::Restore)) => {
+            "to start a restore, name an archive, or pass --latest <COLLECTION> or --all".to_owned()
+        }
+        ([], Some(JobKind::Backup)) => "name the collections to back up, or pass --all".to_owned(),
+        ([], Some(kind)) => format!("to start a {kind}, name its collections"),
+    };
+    Err(Error::new(Kind::Usage, error).with_hint(hint))
 }
 
 fn why_not_continued(run: &Run, jobs: &StateDir) -> Result<String> {

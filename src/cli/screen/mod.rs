@@ -266,6 +266,11 @@ impl Screen {
         ))
     }
 
+    /// The width of standard output, if it is a terminal.
+    pub(crate) fn table_width(&self) -> Option<usize> {
+        self.stdout.width()
+    }
+
     /// True if standard output is a terminal that folds wide tables.
     pub(crate) fn folds_tables(&self) -> bool {
         self.stdout.width().is_some()

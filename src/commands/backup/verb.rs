@@ -12,6 +12,7 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::quantizers;
 use crate::engine::{Ends, Verb};
 use crate::error::Result;
+use crate::event::Notice;
 use crate::job::{Job, Pass, Summary, Tally, Verdict};
 use crate::model::Tenant;
 use crate::printed;
@@ -191,6 +192,9 @@ impl Verb for Backup<'_> {
             }
         }
         notes.extend(self.describe_differential_outcome(job)?);
+        if self.request.schema_only {
+            self.session.reporter.notice(Notice::SchemaOnly);
+        }
         Ok(Summary {
             verdict,
             tally: job.tally,

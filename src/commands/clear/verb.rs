@@ -26,15 +26,18 @@ use crate::commands::session::notes::{RESUME_COUNT, job_start_millis};
 use crate::count::counted;
 use crate::engine::{Ends, Stage as _, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::event::Event;
+use crate::event::{Event, Notice};
 use crate::job::{Job, Pass, Summary, Verdict};
 use crate::journal::Obligation;
-use crate::journal::{JobFolder, StageProgress, State};
+use crate::journal::{JobFolder, Note, StageProgress, State};
 use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
 use crate::weaviate::{
     Client, Collection, CollectionEraser, CollectionSource, IdSource, TenantStatus,
 };
+
+/// The number of inactive tenants whose objects go with the collection, and are missing from the job's count.
+const UNCOUNTED_TENANTS: Note<u64> = Note::named("uncounted tenants");
 
 pub(super) struct Clear<'a> {
     pub(super) session: &'a Session,
@@ -73,6 +76,22 @@ impl Clear<'_> {
         let is_by_id =
             self.method == ClearMethod::ById || matches!(facts.check, Some(SchemaCheck::Failed(_)));
         is_by_id && !self.request.delete_schema
+    }
+
+    /// Records [`UNCOUNTED_TENANTS`] before the collection is deleted, because a later attempt cannot list them.
+    fn record_uncounted_tenants(&self) -> Result<()> {
+        let counts_cold =
+            self.request.inactive == ClearInactive::Activate && !self.request.delete_schema;
+        let is_counted = |it: &TenantStatus| {
+            *it == TenantStatus::Hot || counts_cold && *it == TenantStatus::Cold
+        };
+        let tenants = self.recreation.planned.iter().flat_map(|it| &it.tenants);
+        let count = tenants.filter(|it| !is_counted(&it.status)).count() as u64;
+        if count > 0 && !UNCOUNTED_TENANTS.is_in(&self.state) {
+            self.folder
+                .update_state(|state| UNCOUNTED_TENANTS.set(state, &count))?;
+        }
+        Ok(())
     }
 
     fn announce_stage(&self, doing: &str) {
@@ -425,6 +444,7 @@ impl Verb for Clear<'_> {
         match stage {
             Stage::Delete => {
                 self.announce_stage("delete the collection");
+                self.record_uncounted_tenants()?;
                 if self.is_unloaded {
                     self.recreation.delete_unloaded_collection().await?;
                 } else {
@@ -437,6 +457,7 @@ impl Verb for Clear<'_> {
             }
             Stage::Recreate => {
                 self.announce_stage("delete and re-create the collection");
+                self.record_uncounted_tenants()?;
                 let passed = SchemaCheck::Passed(self.version.clone());
                 let is_checked = facts.check.as_ref() == Some(&passed);
                 facts.differs = self.recreation.recreate(self.session, is_checked).await?;
@@ -522,6 +543,14 @@ impl Verb for Clear<'_> {
                 .subset
                 .describe_selection_for_report(tally.accepted),
         );
+        if let Some(count) = UNCOUNTED_TENANTS.of(&self.folder.state()?)? {
+            self.session
+                .reporter
+                .notice(Notice::UncountedTenants(count));
+            notes.push(
+                "the objects of inactive tenants were deleted without being counted".to_owned(),
+            );
+        }
         if self.is_unloaded {
             notes.push("its objects could not be counted, because it was not loaded".to_owned());
         }

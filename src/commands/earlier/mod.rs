@@ -122,10 +122,16 @@ impl Earlier {
             self.state.job,
             names.collect::<Vec<_>>().join(", ")
         );
-        Err(Error::new(Kind::Mismatch, message).with_restart_hint(
-            Restart::pass_to("start over")
-                .preceded_by("use the settings of the first attempt, or "),
-        ))
+        let identity = &self.state.spec.identity;
+        // The id does not bring back an archive that was overwritten. A drill has only chosen a newer one.
+        let way_on = if identity.archive_hash == asked.archive_hash || identity.is_drill() {
+            let resume = printed::jobs_resume(&self.state.job);
+            format!("run `{resume}` to continue with the settings of the first attempt, or ")
+        } else {
+            "use the archive and the settings of the first attempt, or ".to_owned()
+        };
+        Err(Error::new(Kind::Mismatch, message)
+            .with_restart_hint(Restart::pass_to("start over").preceded_by(way_on)))
     }
 
     /// The error for a command that meets this unfinished job without `--resume` or `--restart`. It leaves the decision

@@ -10,7 +10,7 @@ use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::missing_tenants::verdict_on_shrunken_tenants;
 use crate::commands::restore::precheck::selection::build_archive_selection;
-use crate::commands::session::notes::HAS_ITS_ARCHIVE;
+use crate::commands::session::notes::{HAS_ITS_ARCHIVE, RESUME_COUNT};
 use crate::commands::session::rejects;
 use crate::commands::session::report::{self, ArchiveDetails};
 use crate::count::{counted, grouped, some_of};
@@ -59,7 +59,13 @@ impl CollectionRestore<'_> {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }
-        notes.extend(self.informational_notes()?);
+        // A resumed job takes what an interrupted batch has written for equal objects.
+        let has_changed_nothing = self.request.merge
+            && tally.accepted <= conflicts.equal + conflicts.kept
+            && facts.deleted.gone == 0
+            && (tally.accepted > 0 || facts.result_of_create_stage()?.before > 0)
+            && !RESUME_COUNT.is_in(&self.target.folder.state()?);
+        notes.extend(self.informational_notes(has_changed_nothing)?);
         notes.extend(self.target.earlier_counts_note());
         notes.extend(self.describe_untrained_compression(facts)?);
         let expired = self
@@ -286,7 +292,7 @@ impl CollectionRestore<'_> {
     }
 
     /// The notes for the report that only inform, and do not affect the verdict.
-    fn informational_notes(&self) -> Result<Vec<String>> {
+    fn informational_notes(&self, has_changed_nothing: bool) -> Result<Vec<String>> {
         if self.request.retry.is_some() {
             // The earlier job has reported everything else.
             return Ok(Vec::new());
@@ -305,7 +311,8 @@ impl CollectionRestore<'_> {
         remarks.extend(describe_tenants_backup_omitted(&self.archive));
         let (request, archived) = (&self.request, &self.archive.header().collection);
         let takes_its_place = self.target.name == *archived || request.switch_alias.is_some();
-        if request.has_later_backup && takes_its_place && !request.skip_data {
+        if request.has_later_backup && takes_its_place && !request.skip_data && !has_changed_nothing
+        {
             remarks.push(format!(
                 "`{archived}` has a later backup, which may hold what this restore has undone; \
                  make a new backup, so that the next restore does not take that one; a backup that only \

@@ -27,6 +27,7 @@ use crate::commands::session::shares::choose_lane_and_share_counts;
 use crate::commands::session::{OperationFuture, add_to_report};
 use crate::engine::{Ends, SourceMemoryNeeds, Verb};
 use crate::error::{Error, Result};
+use crate::event::Notice;
 use crate::job::{self, Job, Pass, Summary, Verdict};
 use crate::model::Tenant;
 use crate::pipe::Group;
@@ -351,6 +352,9 @@ impl Verb for Restore<'_> {
 
     fn summary(&self, job: &Job, facts: &RestoreFacts) -> Result<Summary> {
         self.record_verdicts(job, facts)?;
+        if !self.receiver.members.iter().any(Supplier::has_objects) {
+            self.receiver.session.reporter.notice(Notice::SchemaOnly);
+        }
         Ok(self.receiver.summarize_finished_collections(job.tally))
     }
 }

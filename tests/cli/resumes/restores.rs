@@ -45,7 +45,6 @@ fn resume_alone_continues_the_only_restore_to_this_server() {
             &[&command],
         );
     }
-    assert_only_listed(&world, "col restore --resume --verify", &["--verify needs"]);
     let said = world
         .run("-v col restore --workers 2 --resume")
         .with(0)

@@ -1,7 +1,9 @@
 //! Ordinary slips of a new user: a command deletes only what was meant, and a printed command finishes the job.
 
 mod accidents;
+mod brought_files;
 mod files;
+mod first_hour;
 mod patterns;
 mod recovery;
 mod repeated_flags;
@@ -99,4 +101,15 @@ fn says(ended: Ended, code: i32, words: &str) -> Ended {
         "{words}: {ended:#?}"
     );
     ended
+}
+
+/// The command for a shell that runs this line, in which `elysiactl` is the program under test.
+fn in_shell(world: &World, line: &str) -> std::process::Command {
+    let mut command = world.command_of("/bin/sh");
+    let script = format!("elysiactl() {{ \"$0\" \"$@\"; }}; {line}");
+    command
+        .env("PATH", "/usr/bin:/bin")
+        .args(["-c", &script])
+        .arg(world.command("").get_program());
+    command
 }

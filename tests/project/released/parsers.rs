@@ -18,7 +18,7 @@ fn words(line: &str) -> impl Iterator<Item = OsString> {
 fn omits_what_was_required(line: &str) -> bool {
     let has = |word: &str| line.split([' ', '=']).any(|it| it == word);
     let lacks_place = has("--latest") && !has("--from");
-    line.starts_with("col restore") && (lacks_place || has("--resume") && !has("A"))
+    line.starts_with("col restore") && lacks_place || has("--resume") && !has("A")
 }
 
 /// The structs have the flags of `74c35ea`. Pairs show which flags need or exclude each other.

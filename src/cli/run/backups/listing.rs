@@ -6,15 +6,16 @@ use super::rows::{HEADING, NUMBERS, archive_as_json, archive_row_cells, contents
 use super::scope;
 use crate::archive::Outline;
 use crate::cli::flags::backups::{BackupsLsArgs, BackupsShowArgs, destination};
+use crate::cli::flags::restore::split_archive_path;
 use crate::cli::numbers;
 use crate::cli::render::render_table;
 use crate::cli::run::drill::{self, Drills};
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, Archived, run_on_blocking_thread};
 use crate::count::grouped;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::printed::{self, Flag};
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 
 pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     let session = run.looking_session()?;
@@ -145,12 +146,25 @@ fn with_outline(
 
 pub(super) async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
     let session = run.looking_session()?;
-    let (from, id) = (destination(&args.from)?, args.id.clone());
+    let by_path = split_archive_path(&args.id, &args.from)?;
+    let path = by_path.as_ref().map(|(folder, name)| folder.join(name));
+    let (from, id) = by_path.unwrap_or((destination(&args.from)?, args.id.clone()));
     let found = run_on_blocking_thread(move || {
         let (archived, path) = commands::show_archive(&session, &from, &id)?;
         Ok((commands::read_archive_details(&path)?, archived, path))
     });
-    let (details, archived, path) = found.await?;
+    let (details, archived, path) = found.await.map_err(|error| match path {
+        Some(path) if error.kind() == Kind::NotFound && path.exists() => {
+            let message = format!(
+                "`{}` is not an intact archive of this program",
+                path.display()
+            );
+            let verify = PrintedCommand::of(Verb::Verify, path.display());
+            Error::new(Kind::NotFound, message)
+                .with_hint(format!("to see what it holds, run `{verify}`"))
+        }
+        _ => error,
+    })?;
     let Outline {
         features, changes, ..
     } = &details.outline;

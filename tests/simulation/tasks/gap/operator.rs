@@ -308,7 +308,7 @@ impl<'a> Operator<'a> {
         let says = |words: &str| attempt.stderr.contains(words);
         let resume = format!("{} --resume", self.command);
         let mut hints = printed(&attempt.stderr, "jobs resume ");
-        hints.retain(|it| it.contains(job) && !it.contains(" --moved"));
+        hints.retain(|it| it.contains(job) && !it.contains(" --moved") && !it.contains('<'));
         let named = [
             (
                 matches!(attempt.code, Some(4 | 5 | 11)) || says("--resume"),

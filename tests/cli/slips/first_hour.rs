@@ -1,0 +1,229 @@
+//! What a new user types and reads first: `--resume` alone, the path of a backup, short help, tables and results.
+
+use elysiactl::sandbox::Activity;
+use support::program::{Moment, Pty, World, start};
+
+use super::{create_with_tenants, in_shell, printed, says};
+
+const READS: (&str, &str) = ("GET", "/v1/objects");
+const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
+
+/// Kills the command in the middle of its objects, and returns the id of its job.
+fn kill(world: &World, words: &str, request: (&str, &str)) -> String {
+    let words = format!("{words} --batch-size 5 --workers 1");
+    world.run_killed(&words, 6, request, Moment::Before);
+    world.unfinished().expect(&words)
+}
+
+#[test]
+fn resume_alone_continues_the_only_backup() {
+    let world = World::with(50);
+    says(world.run("col backup --resume"), 2, "no unfinished backup");
+    let job = kill(&world, "col backup Article -o out", READS);
+    std::fs::write(world.at("nobody"), "").unwrap();
+    world.run("col backup @nobody --resume").with(10);
+    says(
+        world.run("col backup --resume -o other"),
+        2,
+        &format!("jobs resume {job}"),
+    );
+    says(
+        world.run("col backup --resume -o out --verify"),
+        0,
+        "verified",
+    );
+    assert_eq!((world.unfinished(), world.jobs().len()), (None, 1));
+    assert_eq!(world.archives("out").len(), 1);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn resume_alone_names_a_clear_or_a_copy_and_changes_nothing() {
+    for (verb, words, request) in [
+        (
+            "clear",
+            "Article --force --method by-id",
+            ("DELETE", "/v1/batch/objects"),
+        ),
+        ("clear", "Article --force --backup-to safe", READS),
+        ("copy", "Article Copy", WRITES),
+    ] {
+        let world = World::with(50);
+        let job = kill(&world, &format!("col {verb} {words}"), request);
+        let before = world.writes();
+        world.run("col backup --resume").with(2);
+        let said = says(world.run(&format!("col {verb} --resume --force")), 2, &job).stderr;
+        assert_eq!(world.writes(), before);
+        world.run(&printed(&said, "jobs resume")).with(0);
+        assert_eq!(world.unfinished(), None);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn resume_with_verify_continues_and_verifies() {
+    for flags in ["", "--env-file env"] {
+        let world = World::with(50);
+        std::fs::write(world.at("env"), "ELYSIACTL_GRACE=5s\n").unwrap();
+        world.run("col backup Article").with(0);
+        kill(
+            &world,
+            &format!("col restore latest --name Copy {flags}"),
+            WRITES,
+        );
+        says(world.run("col restore --resume --verify"), 0, "verified");
+        world.assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+fn another_server_and_other_settings_lead_to_the_command_that_continues() {
+    let (world, other) = (World::with(50), World::with(0));
+    let job = kill(&world, "col backup Article", READS);
+    let (terminal, mut bare) = (Pty::open(), world.command("jobs resume"));
+    bare.env("WEAVIATE_URL", other.sandbox.url())
+        .stdin(terminal.end());
+    let elsewhere = start(bare).wait().with(2).stderr;
+    assert!(!elsewhere.contains("no unfinished"), "{elsewhere}");
+    let different = world.run("col backup Article -z --resume").with(8).stderr;
+    let [one, two] = [elsewhere, different].map(|it| {
+        printed(
+            it.split_once("hint:").unwrap().1,
+            &format!("jobs resume {job}"),
+        )
+    });
+    assert_eq!(one, two);
+    world.run(&one).with(0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn every_reader_takes_the_path_that_a_backup_has_printed() {
+    let world = World::with(3);
+    let backup = |flags| {
+        let ended = world.run(&format!("col backup Article -o out {flags}"));
+        ended.with(0).path().display().to_string()
+    };
+    let (older, path) = (backup(""), backup("--format jsonl"));
+    says(
+        world.run(&format!("backups show {}", world.at(&older))),
+        0,
+        &older,
+    );
+    for words in [
+        "backups show",
+        "backups drill --same-cluster",
+        "col verify",
+        "col diff Article",
+        "col create --name Empty",
+    ] {
+        world.run(&format!("{words} {path}/")).with(0);
+    }
+    says(
+        world.run(&format!("backups drill {older} --same-cluster")),
+        2,
+        "col restore",
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn jobs_and_drills_take_one_line_each_at_80_columns() {
+    let world = World::with(0);
+    world.store().fill("SupportTicketsOfLastYear", 50, 4, 1);
+    world.run("col backup SupportTicketsOfLastYear").with(0);
+    kill(&world, "col restore latest --name-suffix Copy", WRITES);
+    for (words, rows, piped) in [
+        (
+            "jobs ls",
+            2,
+            "job kind collection status objects exit started took",
+        ),
+        (
+            "backups drill --same-cluster",
+            1,
+            "collection archive objects restore recall@10 result",
+        ),
+    ] {
+        let terminal = Pty::open();
+        let mut command = in_shell(&world, &format!("stty cols 80 && elysiactl {words}"));
+        command.stdin(terminal.end()).stdout(terminal.end());
+        start(command).wait().with(0);
+        let shown = terminal.shows();
+        assert_eq!(shown.lines().count(), 1 + rows, "{shown}");
+        assert!(shown.lines().all(|it| it.chars().count() <= 80), "{shown}");
+        assert!(shown.contains("SupportTick"), "{shown}");
+        let table = world.run(words).with(0).stdout;
+        let heading = table.lines().next().unwrap().split_whitespace();
+        assert_eq!(Vec::from_iter(heading).join(" "), piped);
+    }
+}
+
+#[test]
+fn short_help_is_short_and_has_the_first_flags() {
+    let world = World::with(0);
+    let mut command = world.command("-h");
+    command.env("COLUMNS", "80");
+    let short = start(command).wait().with(0).stdout;
+    assert!(short.lines().count() <= 30, "{short}");
+    says(world.run("--help"), 0, "--state-dir");
+    for (verb, own) in [("backup", "--schema-only -z,"), ("restore", "--skip-data")] {
+        let short = world.run(&format!("col {verb} -h")).with(0).stdout;
+        let mut flags = own.split(' ').chain(["--batch-size", "--retry-for"]);
+        assert!(flags.all(|it| short.contains(it)), "{short}");
+    }
+}
+
+#[test]
+fn a_result_names_the_inactive_tenants_that_it_has_not_counted() {
+    let uncounted = ": 3 objects, and those of 2 inactive tenants,";
+    for (words, is_uncounted) in [
+        ("clear --delete-schema --activate-tenants", true),
+        ("clear --with-inactive", true),
+        ("rm", true),
+        ("clear --activate-tenants", false),
+        ("clear --skip-inactive", false),
+    ] {
+        let world = World::with(0);
+        create_with_tenants(&world, "Shop", &["a"]);
+        for tenant in ["b", "c"] {
+            world.store().add_tenant("Shop", tenant, Activity::Cold);
+        }
+        let said = world
+            .run(&format!("col {words} Shop --force"))
+            .with(0)
+            .stderr;
+        assert_eq!(said.contains(uncounted), is_uncounted, "{said}");
+    }
+}
+
+#[test]
+fn a_job_without_objects_says_schema_only() {
+    let world = World::with(3);
+    world.run("col backup Article").with(0);
+    for words in [
+        "col backup Article --schema-only -o bare",
+        "col restore bare/*.json --name One",
+        "col restore latest --skip-data --name Two",
+    ] {
+        says(world.run(words), 0, "`: schema only, ");
+    }
+}
+
+#[test]
+fn only_a_restore_that_changes_something_speaks_of_what_it_has_undone() {
+    let world = World::with(3);
+    let older = world.run("col backup Article").with(0).path();
+    let added = serde_json::json!({"objects": [{"class": "Article", "id": uuid::Uuid::from_u128(1).to_string()}]});
+    super::send(&world, "POST", "batch/objects", &added);
+    world.run("col backup Article").with(0);
+    for (flag, has_undone) in [
+        ("--merge", false),
+        ("--replace", true),
+        ("--replace", false),
+    ] {
+        let words = format!("col restore {} {flag} --force", older.display());
+        let said = world.run(&words).with(0).stderr;
+        assert_eq!(said.contains("has undone"), has_undone, "{said}");
+    }
+}
