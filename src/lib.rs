@@ -37,6 +37,7 @@ pub mod model;
 pub mod pipe;
 #[cfg_attr(doc, doc(hidden))]
 mod printed;
+mod proxy;
 pub mod retry;
 #[cfg_attr(doc, doc(hidden))]
 pub mod sandbox;

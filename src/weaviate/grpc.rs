@@ -10,9 +10,9 @@ use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Result};
 use crate::pipe::Buffers;
+use crate::proxy::Proxy;
 use crate::weaviate::http::abandoned::Abandoned;
 use crate::weaviate::http::connection::{Connection, Patience};
-use crate::weaviate::http::proxy::Proxy;
 use crate::weaviate::http::throttle::Throttle;
 
 mod calls;

@@ -420,7 +420,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         {
             for member in &self.members {
                 if let Err(failed) = member.target().undo_setup_after_refusal(error).await {
-                    let why = format!("the new collection could not be deleted: {failed}");
+                    let why = format!("the cleanup after the refusal is incomplete: {failed}");
                     self.session.warn(&why);
                 }
             }

@@ -99,8 +99,8 @@ impl Client {
                     .credentials_in_file()
                     .is_some_and(|now| Some(now) != credentials);
             if service != Service::S3 || fewer == features && !is_renewed {
-                let had_credentials = has_served.load(Ordering::Relaxed);
-                return Err(meaning::of(cause, doing, action, service, had_credentials));
+                let has_served = has_served.load(Ordering::Relaxed);
+                return Err(meaning::of(cause, doing, action, service, has_served));
             }
             *self.current.lock() = Connection::to(&self.address, fewer)?;
         }

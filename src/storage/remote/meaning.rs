@@ -8,7 +8,7 @@ use object_store::client::{HttpError, HttpErrorKind};
 
 use super::reply::{Reply, Trouble, causes};
 use super::service::Service;
-use crate::error::{Error, Kind};
+use crate::error::{Error, Kind, Reaction};
 
 /// What the words of a refused certificate begin with; its type does not get through.
 const WRONG_CERTIFICATE: &str = "invalid peer certificate";
@@ -36,24 +36,33 @@ impl Action {
     }
 }
 
-/// Converts the error. `doing` is the failed operation. `had_credentials` is true if the store has served this process
-/// before.
+/// Converts the error. `doing` is the failed operation. `has_served` is true if the store has served this process
+/// before. The settings are right then, so a refused certificate or a wrong clock is an outage.
 pub(super) fn of(
     cause: Cause,
     doing: &str,
     action: Action,
     service: Service,
-    had_credentials: bool,
+    has_served: bool,
 ) -> Error {
+    let outage_if = |may_pass: bool, error: Error| {
+        if !(may_pass && has_served) {
+            return error;
+        }
+        error
+            .with_kind(Kind::Exhausted)
+            .with_reaction(Reaction::Transient { after: None })
+    };
     let Some(reply) = Reply::of(&cause) else {
-        return unanswered(cause, doing);
+        let is_of_certificate = innermost(&cause).contains(WRONG_CERTIFICATE);
+        return outage_if(is_of_certificate, unanswered(cause, doing));
     };
     // If the machine's service for credentials fails or does not respond, that may be temporary.
     let text = cause.to_string();
     if CREDENTIAL_SERVICES.iter().any(|it| text.contains(it)) {
         // Azure's service also answers 404 while it is updated, but Amazon's does so for a machine without a role.
         let status = reply.status;
-        if matches!(status, 408 | 410 | 429 | 500..) || status == 404 && had_credentials {
+        if matches!(status, 408 | 410 | 429 | 500..) || status == 404 && has_served {
             let why = format!("the service for credentials answered with status {status}");
             return Error::transient(format!("{doing}: {why}"));
         }
@@ -61,7 +70,8 @@ pub(super) fn of(
         return Error::new(Kind::Unauthorised, message)
             .with_hint(format!("set {}", service.credentials()));
     }
-    refused(&reply, doing, action, service).with_cause(reply)
+    let error = refused(&reply, doing, action, service);
+    outage_if(reply.trouble() == Trouble::WrongClock, error).with_cause(reply)
 }
 
 fn refused(reply: &Reply, doing: &str, action: Action, service: Service) -> Error {
@@ -215,7 +225,7 @@ mod tests {
             (429, true, true),
             (503, true, true),
         ] {
-            for (had_credentials, is_retried) in [(false, at_first), (true, later)] {
+            for (has_served, is_retried) in [(false, at_first), (true, later)] {
                 let text = format!(
                     "Error performing GET http://169.254.169.254/metadata/identity/oauth2/token in 1ms - \
                      Server returned non-2xx status code: {status} Refused: "
@@ -227,7 +237,7 @@ mod tests {
                     "cannot read",
                     Action::Read,
                     Service::Azure,
-                    had_credentials,
+                    has_served,
                 );
                 assert_eq!(error.is_transient(), is_retried, "{status}: {error}");
                 assert_eq!(error.kind() == Kind::Unauthorised, !is_retried, "{status}");

@@ -233,12 +233,12 @@ fn entries(pages: &[ListResult], folder: &Path) -> Vec<(String, u64)> {
     found
 }
 
-/// Asks about an object. A refusal of HEAD has no body, so a GET finds out the reason.
+/// Asks about an object. A refusal of HEAD has no body, so a GET finds out the reason, or that it has passed.
 async fn head(store: &dyn ObjectStore, location: &Path) -> object_store::Result<GetResult> {
     let options = GetOptions::new().with_head(true);
     match store.get_opts(location, options).await {
         Err(cause) if Reply::of(&cause).is_some_and(|it| matches!(it.status, 400 | 403)) => {
-            Err(store.get(location).await.err().unwrap_or(cause))
+            store.get(location).await
         }
         outcome => outcome,
     }

@@ -1,10 +1,9 @@
 //! What happens to each HTTP request below the client of an object store, which has no settings for it.
 //!
 //! An upload gets time according to its size, and a checksum where the client sends none. The headers of a reply that name
-//! a region, a lock or an archive tier are passed on.
+//! a region, a lock or an archive tier are passed on. `proxy` decides which way a request takes.
 
 use std::collections::HashMap;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -20,9 +19,11 @@ use object_store::client::{
     ReqwestConnector,
 };
 use object_store::{ClientConfigKey, ClientOptions};
+use secrecy::ExposeSecret as _;
 
 use super::listing;
 use super::reply::Reply;
+use crate::proxy::{self, Proxy};
 use crate::sync::Mutex;
 
 /// The default time for a reply.
@@ -62,7 +63,7 @@ impl HttpConnector for Connector {
             connector: self.clone(),
             options: options.clone(),
             usual: ReqwestConnector::default().connect(options)?,
-            for_uploads: OnceLock::new(),
+            others: Mutex::default(),
             time_outs: Mutex::default(),
         }))
     }
@@ -73,8 +74,8 @@ struct Transport {
     connector: Connector,
     options: ClientOptions,
     usual: HttpClient,
-    /// Without the time-out for a reply, which would count the time of the upload.
-    for_uploads: OnceLock<HttpClient>,
+    /// The clients with changed options, by the origin of their requests and by whether they upload.
+    others: Mutex<HashMap<(String, bool), HttpClient>>,
     /// By the paths of uploads that have not arrived yet.
     time_outs: Mutex<HashMap<String, u32>>,
 }
@@ -96,7 +97,7 @@ impl HttpService for Transport {
             let is_listing = listing::is_listing(&request);
             let mut response = match self.time_for(&request) {
                 Some(limit) => self.upload(request, limit).await?,
-                None => self.usual.execute(request).await?,
+                None => self.client_for(&request, false)?.execute(request).await?,
             };
             if response.status() == StatusCode::MOVED_PERMANENTLY {
                 let region = text(response.headers(), "x-amz-bucket-region");
@@ -123,6 +124,53 @@ impl HttpService for Transport {
 }
 
 impl Transport {
+    fn client_for(&self, request: &HttpRequest, is_upload: bool) -> Result<HttpClient, HttpError> {
+        let uri = request.uri();
+        let authority = uri.authority().map_or("", |it| it.as_str());
+        let origin = format!("{}://{authority}", uri.scheme_str().unwrap_or_default());
+        let key = (origin, is_upload);
+        let mut others = self.others.lock();
+        if let Some(client) = others.get(&key) {
+            return Ok(client.clone());
+        }
+        let mut options = self.options_with_proxy(&key.0);
+        if is_upload {
+            // The time-out for a reply would count the time of the upload.
+            let with_timeout = options.unwrap_or_else(|| self.options.clone());
+            options = Some(with_timeout.with_read_timeout_disabled());
+        }
+        let client = match options {
+            Some(options) => ReqwestConnector::default()
+                .connect(&options)
+                .map_err(failed)?,
+            None => self.usual.clone(),
+        };
+        Ok(others.entry(key).or_insert(client).clone())
+    }
+
+    /// The options with which requests to `origin` follow the proxy variables as those to Weaviate do. `None` if these
+    /// variables do not apply, or if the store has a setting of its own, such as `AWS_PROXY_URL`.
+    fn options_with_proxy(&self, origin: &str) -> Option<ClientOptions> {
+        let options = self.options.clone();
+        if options
+            .get_config_value(&ClientConfigKey::ProxyUrl)
+            .is_some()
+        {
+            return None;
+        }
+        if proxy::is_exempt(origin) {
+            // The client ignores the variables only if it is given a proxy, so it gets one that applies to no host.
+            return Some(
+                options
+                    .with_proxy_url(origin)
+                    .with_proxy_excludes("*,0.0.0.0/0,::/0"),
+            );
+        }
+        // A value that is no HTTP proxy is left to the client.
+        let proxy = Proxy::on_the_way_to(origin).ok()??;
+        Some(options.with_proxy_url(proxy.secret_url.expose_secret()))
+    }
+
     async fn add_checksum(&self, request: &mut HttpRequest) -> Result<(), HttpError> {
         if matches!(self.connector, Connector::S3) {
             return Ok(());
@@ -161,15 +209,7 @@ impl Transport {
         request: HttpRequest,
         limit: Duration,
     ) -> Result<HttpResponse, HttpError> {
-        let client = match self.for_uploads.get() {
-            Some(client) => client,
-            None => {
-                let options = self.options.clone().with_read_timeout_disabled();
-                let client = ReqwestConnector::default().connect(&options);
-                let client = client.map_err(failed)?;
-                self.for_uploads.get_or_init(|| client)
-            }
-        };
+        let client = self.client_for(&request, true)?;
         let path = request.uri().path().to_owned();
         let exchange = async {
             let (head, body) = client.execute(request).await?.into_parts();

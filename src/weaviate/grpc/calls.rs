@@ -9,6 +9,7 @@ use crate::error::{Error, Result};
 use crate::sync::erased;
 use crate::weaviate::grpc::status::{is_unauthorised, is_unrouted, limit_in};
 use crate::weaviate::grpc::{Grpc, Method, Next, Pending};
+use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::text::is_read_only_mode;
@@ -112,6 +113,7 @@ impl Client {
             }
         };
         self.shared.routes.mark_as_routed(method);
+        certificates::note_served(&grpc.address);
         // The check of health needs no key.
         if method != Method::Health {
             self.key.note_accepted();

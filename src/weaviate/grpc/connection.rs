@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use crate::error::Result;
 use crate::sync::Mutex;
+use crate::weaviate::http::certificates::ClientCertificate;
 use crate::weaviate::http::connection::Connection;
 
 /// As many as a job has workers by default for a far server.
@@ -31,6 +32,7 @@ struct Current {
     /// Never empty. Each call holds the one that it uses.
     http: Vec<Arc<reqwest::Client>>,
     number: u64,
+    certificate: ClientCertificate,
 }
 
 impl SharedConnection {
@@ -41,19 +43,30 @@ impl SharedConnection {
         patience: Duration,
         socket: Option<&Path>,
     ) -> Result<Self> {
+        let certificate = ClientCertificate::of(connection);
         let http = vec![Arc::new(connection.http2_client(address, socket)?)];
         Ok(SharedConnection {
             socket: socket.map(Path::to_owned),
             connection: connection.clone(),
             address: address.to_owned(),
             patience,
-            current: Mutex::new(Current { http, number: 0 }),
+            current: Mutex::new(Current {
+                http,
+                number: 0,
+                certificate,
+            }),
         })
     }
 
     /// The least busy connection, and the number for [`SharedConnection::replace`].
     pub fn take(&self) -> (Arc<reqwest::Client>, u64) {
         let mut current = self.current();
+        if let Some(http) = current
+            .certificate
+            .renew(&self.connection, || self.open().ok())
+        {
+            current.http = vec![http];
+        }
         let are_busy = current.http.iter().all(|it| Arc::strong_count(it) > 1);
         if are_busy && current.http.len() < MOST_CONNECTIONS {
             current.http.extend(self.open().ok());
@@ -77,10 +90,8 @@ impl SharedConnection {
         // The same settings worked before. If they fail now, for example because a certificate file was removed, the
         // old connection is kept.
         if let Ok(http) = self.open() {
-            *current = Current {
-                http: vec![http],
-                number: number + 1,
-            };
+            current.http = vec![http];
+            current.number += 1;
         }
     }
 

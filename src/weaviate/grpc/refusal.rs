@@ -6,8 +6,9 @@ use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Reaction};
 use crate::weaviate::grpc::Grpc;
-use crate::weaviate::grpc::status::{is_too_large, is_unauthorised};
+use crate::weaviate::grpc::status::{gateway_status, is_too_large, is_unauthorised};
 use crate::weaviate::hints::CHECK_GRPC_FLAG;
+use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::parse_retry_after;
 use crate::weaviate::http::text::{clean, is_read_only};
@@ -37,6 +38,9 @@ impl Client {
         }
         if let Some(name) = missing_class(&said) {
             return self.collection_is_gone(name);
+        }
+        if gateway_status(status).is_some_and(|it| certificates::is_gateway_outage(address, it)) {
+            return transient("is not available").with_hint(certificates::GATEWAY_HINT);
         }
         match status.code() {
             Code::PermissionDenied => Error::new(
@@ -71,7 +75,10 @@ impl Client {
                 transient("failed").with_reaction(Reaction::Suspect)
             }
             Code::FailedPrecondition => match TlsProblem::of(&said) {
-                Some(trouble) => refused("cannot be used").with_hint(trouble.hint),
+                Some(trouble) => certificates::outage_if_served(
+                    address,
+                    refused("cannot be used").with_hint(trouble.hint),
+                ),
                 None => refused("refused"),
             },
             _ => refused("refused"),

@@ -10,7 +10,7 @@ use crate::weaviate::http::throttle::Limit;
 /// In the metadata of a status that stands for the reply of a gateway: the HTTP status of that reply.
 pub(super) const GATEWAY_STATUS: &str = "gateway-status";
 
-fn gateway_status(status: &Status) -> Option<u16> {
+pub(super) fn gateway_status(status: &Status) -> Option<u16> {
     let text = status.metadata().get(GATEWAY_STATUS)?;
     text.to_str().ok()?.parse().ok()
 }

@@ -13,8 +13,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::network::Thread;
 use crate::error::{IoContext, Result};
+use crate::proxy::Proxy;
 use crate::sync::Mutex;
-use crate::weaviate::http::proxy::Proxy;
 
 /// The maximum size of the header of the proxy's reply.
 const LONGEST_HEAD: usize = 16 << 10;

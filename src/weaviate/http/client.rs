@@ -12,14 +12,15 @@ use bytes::Bytes;
 
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
+use crate::proxy::Proxy;
 use crate::retry::Policy;
 use crate::sync::Mutex;
 use crate::weaviate::capabilities::Release;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
+use crate::weaviate::http::certificates::ClientCertificate;
 use crate::weaviate::http::connection::{Connection, Transport};
 use crate::weaviate::http::key::RenewableKey;
 use crate::weaviate::http::loading::Loading;
-use crate::weaviate::http::proxy::Proxy;
 use crate::weaviate::replicas::options::Replicas;
 use crate::weaviate::replicas::state::ReplicatedCollections;
 use crate::weaviate::tenant_memory::TenantLists;
@@ -62,6 +63,7 @@ pub struct Client {
     role: Role,
     pub(in crate::weaviate) connection: Connection,
     http: Mutex<reqwest::Client>,
+    certificate: Mutex<ClientCertificate>,
     /// The proxy that is used, for display.
     pub(super) proxy: Option<String>,
     pub(in crate::weaviate) key: Arc<RenewableKey>,
@@ -128,11 +130,16 @@ impl Client {
                 && !it.answers.are_doubted.load(Ordering::Relaxed)
         };
         let earlier = earlier.filter(is_sound);
+        let certificate = earlier.map_or_else(
+            || ClientCertificate::of(connection),
+            |it| *it.certificate.lock(),
+        );
         let http = earlier.map_or_else(|| connection.http(), |it| Ok(it.http.lock().clone()))?;
         Ok(Client {
             base: connection.checked_base_url()?,
             role,
             http: Mutex::new(http),
+            certificate: Mutex::new(certificate),
             earlier_grpc: earlier
                 .filter(|it| it.has_grpc())
                 .and_then(|it| it.grpc.get().cloned()),
@@ -237,6 +244,15 @@ impl Client {
             ..Client::after(self.is_successor.then_some(self), &connection, self.role)?
                 .with_replicas(&self.replicas)?
         })
+    }
+
+    /// The HTTP client for the next request, with the client certificate that the files have now.
+    fn http(&self) -> reqwest::Client {
+        let mut certificate = self.certificate.lock();
+        if let Some(http) = certificate.renew(&self.connection, || self.connection.http().ok()) {
+            *self.http.lock() = http;
+        }
+        self.http.lock().clone()
     }
 
     /// Makes later reads use new connections, which a balancer may lead to another node.

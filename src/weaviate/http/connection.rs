@@ -7,7 +7,7 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::weaviate::http::proxy::Proxy;
+use crate::proxy::Proxy;
 use crate::weaviate::http::trust;
 
 /// The protocols for transferring objects.
@@ -227,7 +227,7 @@ impl Connection {
         Ok(map)
     }
 
-    fn client_files(&self) -> Option<(&Path, &Path)> {
+    pub(super) fn client_files(&self) -> Option<(&Path, &Path)> {
         Some((self.client_cert.as_deref()?, self.client_key.as_deref()?))
     }
 

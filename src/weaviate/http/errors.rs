@@ -6,8 +6,9 @@
 use std::sync::atomic::Ordering;
 
 use crate::error::{Error, Kind, Reaction, Result};
+use crate::proxy;
+use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::{Client, Role};
-use crate::weaviate::http::proxy;
 use crate::weaviate::http::reply::{Reply, means_timed_out, means_unavailable};
 use crate::weaviate::http::text::{innermost_cause, is_read_only};
 use crate::weaviate::http::tls::TlsProblem;
@@ -18,6 +19,24 @@ const LOST_CONNECTION_PREFIX: &str = "lost the connection to";
 const TIMED_OUT: Reaction = Reaction::TimedOut { after: None };
 
 impl Client {
+    /// Fails with a transient error if a gateway refuses a certificate that has worked. Every reply passes here, also
+    /// one whose status the caller evaluates itself.
+    pub(super) fn check_gateway(&self, reply: Reply) -> Result<Reply> {
+        let status = reply.status;
+        if status.is_success() && !reply.is_foreign() {
+            certificates::note_served(self.address());
+        }
+        // Weaviate itself answers 400, too, but never with a web page.
+        if certificates::is_gateway_outage(self.address(), status.as_u16())
+            && (status.as_u16() != 400 || describe_page(&reply.start()).is_some())
+        {
+            return Err(self
+                .unavailable(&reply)
+                .with_hint(certificates::GATEWAY_HINT));
+        }
+        Ok(reply)
+    }
+
     pub(in crate::weaviate) fn check_status(&self, reply: Reply) -> Result<Reply> {
         let status = reply.status;
         if status.is_success() && reply.is_foreign() {
@@ -175,7 +194,8 @@ impl Client {
                 self.address(),
                 trouble.describe(&why)
             );
-            return self.refused(message).with_hint(trouble.hint);
+            let refusal = self.refused(message).with_hint(trouble.hint);
+            return certificates::outage_if_served(self.address(), refusal);
         }
         if let Some(proxy) = self
             .proxy

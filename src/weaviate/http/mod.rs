@@ -1,13 +1,13 @@
-//! The REST connection: addresses, keys, TLS, proxies, requests, and the evaluation of replies.
+//! The REST connection: addresses, keys, TLS, requests, and the evaluation of replies.
 
 pub(super) mod abandoned;
 pub(super) mod activation_pace;
+pub(super) mod certificates;
 pub(super) mod client;
 pub(super) mod connection;
 mod errors;
 mod key;
 pub(super) mod loading;
-pub(super) mod proxy;
 pub(in crate::weaviate) mod reply;
 pub(super) mod secret;
 pub(super) mod text;

@@ -1,6 +1,6 @@
 //! Explains why rustls refused a connection: which end has the problem, and what the user can do.
 
-/// A problem that a retry does not solve.
+/// A reason why a handshake fails. `certificates` decides whether it is worth a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::weaviate) struct TlsProblem {
     pub words: &'static str,

@@ -37,11 +37,6 @@ fn a_refused_backup_names_cause_and_remedy() {
     for (fault, code, said) in [
         (EXPIRED, 5, ["expired (ExpiredToken)", "AWS_SESSION_TOKEN"]),
         (
-            refusal!(403, "RequestTimeTooSkewed", "Too large."),
-            12,
-            ["(RequestTimeTooSkewed)", "correct the clock"],
-        ),
-        (
             refusal!(
                 400,
                 "AuthorizationHeaderMalformed",

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use source::{Source, Token};
 
 /// The modules with their layers, as in the table in `ARCHITECTURE.md`.
-const LAYERS: [(&str, u8); 23] = [
+const LAYERS: [(&str, u8); 24] = [
     ("main", 8),
     ("compat", 8),
     ("cli", 7),
@@ -31,6 +31,7 @@ const LAYERS: [(&str, u8); 23] = [
     ("job", 1),
     ("retry", 1),
     ("disk", 1),
+    ("proxy", 1),
     ("model", 0),
     ("error", 0),
     ("count", 0),

@@ -313,7 +313,8 @@ impl Target<'_> {
         }
         policy
             .run("remove the collection", || self.delete_after_refusal())
-            .await?;
+            .await
+            .map_err(|error| error.within("the new collection could not be deleted"))?;
         self.session.emit_note(&format!(
             "the empty collection `{}`, which the job created, is deleted",
             self.name

@@ -167,7 +167,7 @@ impl Client {
             self.connection.read_timeout
         };
         let url = format!("{}/v1/{path}", self.address());
-        let mut request = self.http.lock().request(method.clone(), url);
+        let mut request = self.http().request(method.clone(), url);
         if let Some(key) = self.key() {
             request = request.bearer_auth(key);
         }
@@ -186,7 +186,7 @@ impl Client {
         let response = response.map_err(|why| self.lost_reply_error(why))?;
         self.is_near
             .fetch_or(began.elapsed() < FAR, Ordering::Relaxed);
-        self.read(transfer, response, longest).await
+        self.check_gateway(self.read(transfer, response, longest).await?)
     }
 
     async fn read(

@@ -1,6 +1,6 @@
 //! The proxy for an address, from the environment variables `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY` (in upper or
 //! lower case). `NO_PROXY` lists the hosts that are reached without one. The password of the proxy is sent but never
-//! printed.
+//! printed. REST, gRPC and object stores all follow this rule.
 
 use std::net::IpAddr;
 
@@ -13,10 +13,12 @@ use crate::error::{Error, Kind, Result};
 
 /// A proxy that is used.
 #[derive(Clone, Debug)]
-pub(in crate::weaviate) struct Proxy {
+pub(crate) struct Proxy {
     /// Scheme, host and port.
     url: Url,
     user: Option<(String, SecretString)>,
+    /// The address with the user and the password.
+    pub secret_url: SecretString,
     /// The environment variable that names it.
     variable: String,
 }
@@ -24,10 +26,7 @@ pub(in crate::weaviate) struct Proxy {
 impl Proxy {
     /// The proxy for `url`, if there is one.
     pub fn on_the_way_to(url: &str) -> Result<Option<Proxy>> {
-        Proxy::from_variables(url, |name| {
-            let value = std::env::var_os(name)?;
-            (!value.is_empty()).then(|| value.to_string_lossy().into_owned())
-        })
+        Proxy::from_variables(url, of_environment)
     }
 
     fn from_variables(
@@ -52,7 +51,7 @@ impl Proxy {
         let Some((name, value)) = of_scheme.or_else(|| either("ALL_PROXY")) else {
             return Ok(None);
         };
-        if either("NO_PROXY").is_some_and(|(_, list)| bypasses_proxy(&list, &url)) {
+        if is_listed(&url, &variable) {
             return Ok(None);
         }
         Proxy::parse(&name, &value).map(Some)
@@ -103,6 +102,7 @@ impl Proxy {
         Ok(Proxy {
             url,
             user,
+            secret_url: with_scheme.into(),
             variable: variable.to_owned(),
         })
     }
@@ -145,8 +145,23 @@ impl Proxy {
     }
 }
 
+/// True if `NO_PROXY` says that `url` is reached without a proxy.
+pub(crate) fn is_exempt(url: &str) -> bool {
+    Url::parse(url).is_ok_and(|url| is_listed(&url, of_environment))
+}
+
+fn is_listed(url: &Url, variable: impl Fn(&str) -> Option<String>) -> bool {
+    let list = variable("NO_PROXY").or_else(|| variable("no_proxy"));
+    list.is_some_and(|list| bypasses_proxy(&list, url))
+}
+
+fn of_environment(name: &str) -> Option<String> {
+    let value = std::env::var_os(name)?;
+    (!value.is_empty()).then(|| value.to_string_lossy().into_owned())
+}
+
 /// The error for a proxy that refuses the credentials.
-pub(in crate::weaviate) fn refused(proxy: &str) -> Error {
+pub(crate) fn refused(proxy: &str) -> Error {
     Error::new(
         Kind::Unauthorised,
         format!("{proxy} does not accept its credentials: 407"),

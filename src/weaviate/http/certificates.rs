@@ -1,0 +1,73 @@
+//! Certificates that change while a job runs: decides when a refused one is an outage, and notices a renewed one.
+//!
+//! At the first contact with an address, a refused certificate is a mistake in the settings. Once the address has served
+//! this process, the settings are known to be right, and a gateway is probably restarting or renewing its certificate.
+//! The certificate is never accepted, but the request is retried. REST and gRPC both follow this rule.
+
+use std::collections::BTreeSet;
+
+use crate::error::{Error, Kind, Reaction};
+use crate::sync::Mutex;
+use crate::weaviate::http::connection::Connection;
+
+/// The hint for [`is_gateway_outage`].
+pub(in crate::weaviate) const GATEWAY_HINT: &str =
+    "check the gateway and the certificates, such as that of --client-cert, then resume";
+
+/// The addresses that have served this process. Later jobs of a command, and its cleanup, get new clients.
+static SERVED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+pub(in crate::weaviate) fn note_served(address: &str) {
+    if !has_served(address) {
+        SERVED.lock().insert(address.to_owned());
+    }
+}
+
+fn has_served(address: &str) -> bool {
+    SERVED.lock().contains(address)
+}
+
+/// Makes the `refusal` of a TLS handshake transient if `address` has served this process.
+pub(in crate::weaviate) fn outage_if_served(address: &str, refusal: Error) -> Error {
+    if !has_served(address) {
+        return refusal;
+    }
+    refusal
+        .with_kind(Kind::Exhausted)
+        .with_reaction(Reaction::Transient { after: None })
+}
+
+/// True if a gateway's own reply with this HTTP status may refuse a certificate that has worked. nginx answers 400, 495
+/// or 496 for the certificate of a client, and Cloudflare 525 or 526 for that of the server.
+pub(in crate::weaviate) fn is_gateway_outage(address: &str, status: u16) -> bool {
+    matches!(status, 400 | 495 | 496 | 525 | 526) && has_served(address)
+}
+
+/// Identifies the contents that the files of `--client-cert` and `--client-key` had when a client was built.
+#[derive(Clone, Copy)]
+pub(in crate::weaviate) struct ClientCertificate(Option<[blake3::Hash; 2]>);
+
+impl ClientCertificate {
+    /// Call this before the client is built, so that no later change of the files is missed.
+    pub fn of(connection: &Connection) -> Self {
+        let hash = |path| Some(blake3::hash(&std::fs::read(path).ok()?));
+        let files = connection.client_files();
+        ClientCertificate(files.and_then(|(cert, key)| Some([hash(cert)?, hash(key)?])))
+    }
+
+    /// The client that `build` makes, if the files have changed. While a file is missing or does not fit the other one,
+    /// the result is `None`, and the old certificate stays in use.
+    ///
+    /// This is asked before each request, because gateways refuse an expired certificate in many ways.
+    pub fn renew<T>(
+        &mut self,
+        connection: &Connection,
+        build: impl FnOnce() -> Option<T>,
+    ) -> Option<T> {
+        let now = ClientCertificate::of(connection);
+        if now.0.is_none() || now.0 == self.0 {
+            return None;
+        }
+        build().inspect(|_| *self = now)
+    }
+}

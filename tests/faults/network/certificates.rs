@@ -1,0 +1,123 @@
+//! A certificate that is refused during a job is an outage, and a renewed client certificate is used.
+
+use std::path::Path;
+
+use support::program::{Ended, World, start};
+
+use crate::network::tls_gateway::{Control, Gateway, file};
+
+const BACKUP: &str = "col backup Article -o out --batch-size 5 --resume";
+const RESTORE: &str = "col restore --from out --latest Article --name Copy --batch-size 5 --resume";
+const PAGES: (&str, &str) = ("GET", "/v1/objects");
+const BATCHES: (&str, &str) = ("POST", "/v1/batch/objects");
+const OBJECTS: usize = 60;
+
+/// A server behind a gateway, and a client with the certificate `names`.
+struct Site {
+    world: World,
+    gateway: Gateway,
+    flags: String,
+}
+
+impl Site {
+    fn new(transport: &str) -> Site {
+        let (world, gateway) = (World::with(OBJECTS), Gateway::start());
+        install(world.path(), "names");
+        std::fs::copy(file("authority.pem"), world.at("ca.pem")).unwrap();
+        let flags = format!(
+            "--url {} --grpc-url {} --transport {transport} --ca-cert ca.pem --client-cert client.pem --client-key client.key",
+            gateway.route(&world.sandbox.url()),
+            gateway.route(&world.sandbox.grpc_url()),
+        );
+        Site {
+            world,
+            gateway,
+            flags,
+        }
+    }
+
+    fn run(&self, words: &str) -> Ended {
+        let mut command = self.world.command(&format!("{words} {}", self.flags));
+        // Loading the certificates of the system would take most of the time.
+        command.env("SSL_CERT_FILE", "ca.pem");
+        start(command).wait()
+    }
+
+    /// Makes a change in the middle of the next job.
+    fn during(
+        &self,
+        requests: (&str, &str),
+        change: impl FnOnce(&Control, &Path) + Send + 'static,
+    ) {
+        let (control, folder) = (self.gateway.control.clone(), self.world.path().to_owned());
+        self.world
+            .at_request(6, requests, move || change(&control, &folder));
+    }
+}
+
+fn install(folder: &Path, name: &str) {
+    for ending in ["pem", "key"] {
+        std::fs::copy(
+            file(&format!("{name}.{ending}")),
+            folder.join(format!("client.{ending}")),
+        )
+        .unwrap();
+    }
+}
+
+#[test]
+fn jobs_wait_for_a_certificate_that_is_wrong_for_a_while() {
+    for transport in ["rest", "grpc"] {
+        let site = Site::new(transport);
+        for (words, requests) in [(BACKUP, PAGES), (RESTORE, BATCHES)] {
+            site.during(requests, |gateway, _| gateway.expire_for(3));
+            site.run(words).with(0);
+        }
+        site.world.assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_certificate_that_stays_wrong_is_never_accepted_and_leaves_a_job_to_resume() {
+    for transport in ["rest", "grpc"] {
+        let site = Site::new(transport);
+        site.run(BACKUP).with(0);
+        site.during(BATCHES, |gateway, _| gateway.expire_for(usize::MAX));
+        let ended = site.run(&format!("{RESTORE} --retry-for 1s")).with(5);
+        assert!(
+            ended.stderr.contains("jobs resume") && !ended.stderr.contains("deleted"),
+            "{ended:#?}"
+        );
+        assert!(site.world.store().count("Copy") < OBJECTS);
+        // For a new process, this is a first contact.
+        let ended = site.run(RESTORE).with(7);
+        assert!(
+            ended.stderr.contains("has expired") && !ended.stderr.contains("deleted"),
+            "{ended:#?}"
+        );
+        site.gateway.control.expire_for(0);
+        site.run(RESTORE).with(0);
+        site.world.assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_client_certificate_is_read_again_and_waited_for() {
+    for transport in ["rest", "grpc"] {
+        let site = Site::new(transport);
+        site.during(PAGES, |gateway, folder| {
+            install(folder, "common");
+            gateway.refuse_client("names");
+        });
+        site.run(&format!("{BACKUP} --retry-for 30s")).with(0);
+
+        site.during(BATCHES, |gateway, _| gateway.refuse_client("common"));
+        site.run(&format!("{RESTORE} --retry-for 1s")).with(5);
+        site.run(RESTORE).with(7);
+        install(site.world.path(), "names");
+        site.run(RESTORE).with(0);
+        site.world.assert_equal("Article", "Copy");
+    }
+}

@@ -1,0 +1,112 @@
+//! The way to an object store: a wrong clock or certificate after it has served, and the rule for proxies.
+
+use std::collections::HashSet;
+use std::sync::{Mutex, Once};
+
+use support::object_store::{ObjectStore, StoreFault};
+use support::program::{Ended, World, start};
+
+use crate::network::tls_gateway::{Gateway, file};
+
+const BACKUP: &str = "col backup Article -o s3://backups/a --resume";
+const RESTORE: &str = "col restore --from s3://backups/a --latest Article --name Copy";
+const SKEWED: StoreFault =
+    StoreFault::Answer(403, "<Error><Code>RequestTimeTooSkewed</Code></Error>");
+
+fn run(world: &World, store: &ObjectStore, words: &str, variables: &[(&str, &str)]) -> Ended {
+    let mut command = world.command(words);
+    command
+        .envs(store.environment())
+        .envs(variables.iter().copied());
+    start(command).wait()
+}
+
+fn url_of(store: &ObjectStore) -> String {
+    let [(_, url), ..] = store.environment();
+    url
+}
+
+fn is_part(path: &str) -> bool {
+    path.contains("/objects/part-")
+}
+
+#[test]
+fn a_request_that_arrives_too_late_is_sent_again() {
+    // The refusal of a HEAD has no body, so it does not tell its reason.
+    for read in ["GET", "HEAD"] {
+        let (world, store) = (World::with(3), ObjectStore::start());
+        for (words, late) in [(BACKUP, "PUT"), (RESTORE, read)] {
+            let seen = Mutex::new(HashSet::new());
+            store.fail(move |method, path| {
+                let is_late =
+                    method == late && is_part(path) && seen.lock().unwrap().insert(path.to_owned());
+                is_late.then_some(SKEWED)
+            });
+            run(&world, &store, words, &[]).with(0);
+            assert!(
+                store
+                    .requests()
+                    .iter()
+                    .any(|it| it.0 == late && is_part(&it.1))
+            );
+        }
+        world.assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+fn a_wrong_clock_is_final_only_at_the_first_contact() {
+    let (world, store) = (World::with(3), ObjectStore::start());
+    for (is_wrong_at_once, code) in [(true, 12), (false, 5)] {
+        store.fail(move |_, path| (is_wrong_at_once || is_part(path)).then_some(SKEWED));
+        let ended = run(&world, &store, &format!("{BACKUP} --retry-for 100ms"), &[]).with(code);
+        for words in ["(RequestTimeTooSkewed)", "correct the clock"] {
+            assert!(ended.stderr.contains(words), "{ended:#?}");
+        }
+    }
+}
+
+#[test]
+fn an_upload_waits_for_a_certificate_that_is_wrong_for_a_while() {
+    let (world, store) = (World::with(3), ObjectStore::start());
+    let gateway = Gateway::start();
+    let (control, once) = (gateway.control.clone(), Once::new());
+    store.fail(move |_, path| {
+        if is_part(path) {
+            once.call_once(|| control.expire_for(3));
+        }
+        None
+    });
+    let (url, authority) = (gateway.route(&url_of(&store)), file("authority.pem"));
+    run(
+        &world,
+        &store,
+        BACKUP,
+        &[("AWS_ENDPOINT_URL", &url), ("AWS_CA_BUNDLE", &authority)],
+    )
+    .with(0);
+    run(&world, &store, RESTORE, &[]).with(0);
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn no_proxy_means_the_same_for_a_store_as_for_the_server() {
+    // The part is large enough for the client of uploads.
+    let (world, store) = (World::with(0), ObjectStore::start());
+    world.store().fill("Article", 20, 512, 1);
+    let proxy = ObjectStore::start();
+    proxy.fail(|_, _| Some(StoreFault::SlowDown));
+    let server = format!("{},{}", world.sandbox.addr(), world.sandbox.grpc_addr());
+    let all = format!("{server},{}", url_of(&store).trim_start_matches("http://"));
+    for (exempt, code) in [(all.as_str(), 0), ("*", 0), (server.as_str(), 5)] {
+        let words = format!("{BACKUP} --retry-for 1ms");
+        run(
+            &world,
+            &store,
+            &words,
+            &[("HTTP_PROXY", &url_of(&proxy)), ("NO_PROXY", exempt)],
+        )
+        .with(code);
+        assert_eq!(proxy.requests().is_empty(), code == 0, "{exempt}");
+    }
+}
