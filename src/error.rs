@@ -450,6 +450,26 @@ impl Error {
         cause.is_some_and(|cause| matches!(cause.kind(), StorageFull | QuotaExceeded))
     }
 
+    /// The error of the system or the store with which a stream has failed. Any other `cause` comes from a decoder, is
+    /// about the data, and is given back.
+    pub(crate) fn of_stream(cause: std::io::Error) -> Result<Error, std::io::Error> {
+        if cause.raw_os_error().is_some() {
+            return Ok(from_io(cause, "cannot read the file"));
+        }
+        cause.downcast()
+    }
+
+    /// For the error of a read: true if the system or the store has failed. The file may be intact, so it is not
+    /// damaged, and no older one may take its place. False if its permissions or its type forbid the read.
+    pub(crate) fn is_failed_read(&self) -> bool {
+        use std::io::ErrorKind::{InvalidInput, IsADirectory, PermissionDenied};
+        let cause =
+            std::error::Error::source(self).and_then(|it| it.downcast_ref::<std::io::Error>());
+        let is_forbidden = cause
+            .is_some_and(|it| matches!(it.kind(), PermissionDenied | InvalidInput | IsADirectory));
+        self.is_inconclusive() || self.kind() == Kind::Failed && !is_forbidden
+    }
+
     /// Replaces the hint if the process had too many open files. That can fail a file, a connection or a journal alike.
     pub(crate) fn with_hint_about_files(self) -> Self {
         let mut causes =
@@ -463,6 +483,11 @@ impl Error {
 }
 
 fn from_io(cause: std::io::Error, doing: &str) -> Error {
+    // A stream passes on the error of an object store in this way.
+    let cause = match cause.downcast::<Error>() {
+        Ok(error) => return error,
+        Err(cause) => cause,
+    };
     let (kind, hint) = match cause.kind() {
         // The job can be resumed after space was freed.
         std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => {
@@ -475,6 +500,12 @@ fn from_io(cause: std::io::Error, doing: &str) -> Error {
             ),
         ),
         std::io::ErrorKind::NotFound => (Kind::NotFound, None),
+        std::io::ErrorKind::PermissionDenied if is_in_closed_home(doing) => (
+            Kind::Failed,
+            Some(
+                "`HOME` names a folder that this user may not use; set `HOME` to this user's own folder",
+            ),
+        ),
         std::io::ErrorKind::PermissionDenied => (
             Kind::Failed,
             Some(
@@ -490,6 +521,16 @@ fn from_io(cause: std::io::Error, doing: &str) -> Error {
         Some(hint) => error.with_hint(hint),
         None => error,
     }
+}
+
+/// True if the message names a hidden file in `HOME`, where settings are kept, and this user may not work in that folder.
+/// `su` and `sudo` can leave the variable at the folder of the previous user.
+fn is_in_closed_home(doing: &str) -> bool {
+    use rustix::fs::{Access, access};
+    std::env::var("HOME").is_ok_and(|home| {
+        doing.contains(&format!("`{}/.", home.trim_end_matches('/')))
+            && access(home, Access::WRITE_OK | Access::EXEC_OK) == Err(rustix::io::Errno::ACCESS)
+    })
 }
 
 const MORE_FILES: &str =

@@ -165,7 +165,10 @@ enum Source {
 impl DamagedArchive {
     fn open(at: &Location) -> Result<Self> {
         let is_folder = at.storage.is_folder(&at.key)?;
-        let head = is_folder.then(|| read_head(at).ok().flatten()).flatten();
+        let head = match is_folder.then(|| read_head(at)) {
+            Some(Err(error)) if error.is_failed_read() => return Err(error),
+            head => head.and_then(Result::ok).flatten(),
+        };
         let head = head.filter(|head| head.features.is_some());
         let features = head.as_ref().and_then(|head| head.features.clone());
         let encryption = features.and_then(|features| features.encryption);

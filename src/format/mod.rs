@@ -38,9 +38,18 @@ pub(crate) use scan::unreadable_text;
 pub use tally::{Digest, Tallies};
 pub use vector::{write_base64_vector, write_decimal_vector};
 
-use crate::error::{Error, Kind};
+use crate::error::{Error, Kind, Result};
 
 /// The error for stored data that are not what they should be.
 pub(crate) fn damaged(message: impl Into<String>) -> Error {
     Error::new(Kind::Difference, message)
+}
+
+/// Turns an error about the data into `None`, for a caller that tries whether a file has some form. An error of the
+/// system or the store says nothing about that, and is passed on.
+pub(crate) fn if_well_formed<T>(read: Result<T>) -> Result<Option<T>> {
+    match read {
+        Err(error) if matches!(error.kind(), Kind::Difference | Kind::Incompatible) => Ok(None),
+        read => read.map(Some),
+    }
 }

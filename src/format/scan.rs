@@ -220,23 +220,12 @@ impl<R: Read> Scanner<R> {
 
 /// The error for text that cannot be read or decoded after `at` bytes.
 pub(crate) fn unreadable_text(cause: std::io::Error, at: u64) -> Error {
-    let is_damage = matches!(
-        cause.kind(),
-        std::io::ErrorKind::UnexpectedEof
-            | std::io::ErrorKind::InvalidData
-            | std::io::ErrorKind::InvalidInput
-            | std::io::ErrorKind::Other
-    );
-    let kind = if is_damage {
-        Kind::Difference
-    } else {
-        Kind::Failed
-    };
-    Error::new(
-        kind,
-        format!("the data are damaged or truncated after {at} bytes of text: {cause}"),
-    )
-    .with_cause(cause)
+    Error::of_stream(cause).unwrap_or_else(|cause| {
+        damaged(format!(
+            "the data are damaged or truncated after {at} bytes of text: {cause}"
+        ))
+        .with_cause(cause)
+    })
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use super::remains::LONGEST;
 use crate::archive::header::{Contents, Header};
 use crate::archive::layout::Location;
 use crate::archive::layout::document::bytes::head;
-use crate::error::{Error, Kind, Result};
+use crate::error::{IoContext as _, Result};
 use crate::format::{Codec, SEPARATOR};
 use crate::storage::Stream;
 
@@ -27,8 +27,7 @@ impl Blocks {
         let codec = Codec::parse(&header.options.compression)?;
         let mut input = BufReader::with_capacity(1 << 20, Stream::new(at.storage.read(&at.key)?));
         let start = head(codec, header, false).len() as u64;
-        std::io::copy(&mut input.by_ref().take(start), &mut std::io::sink())
-            .map_err(cannot_read)?;
+        std::io::copy(&mut input.by_ref().take(start), &mut std::io::sink()).doing(cannot_read)?;
         Ok(Blocks {
             input,
             codec,
@@ -56,7 +55,7 @@ impl Blocks {
                 .by_ref()
                 .take(1 << 20)
                 .read_to_end(&mut self.buffer);
-            self.is_at_end = read.map_err(cannot_read)? == 0;
+            self.is_at_end = read.doing(cannot_read)? == 0;
         }
     }
 
@@ -73,6 +72,6 @@ impl Blocks {
     }
 }
 
-fn cannot_read(cause: std::io::Error) -> Error {
-    Error::new(Kind::Failed, "cannot read the archive").with_cause(cause)
+fn cannot_read() -> String {
+    "cannot read the archive".to_owned()
 }

@@ -65,7 +65,7 @@ pub(crate) fn choose_archives(
             .into_iter()
             .chain([it.collection.as_str()]);
         names.any(|name| selector.selects(name))
-    });
+    })?;
     let own = wanted.own_server.as_deref();
     let own = own.filter(|it| stock.holdings.servers().contains(it));
     let server = wanted.scope.cluster.as_deref().or(own);

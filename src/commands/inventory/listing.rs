@@ -142,6 +142,7 @@ impl Listing {
                 (entry.collection.clone(), entry.timestamp, as_full)
             });
         listing.names = names;
+        listing.set_aside_differentials_of_unread_bases();
         listing.mark_differentials_without_base();
         Ok(listing)
     }
@@ -166,6 +167,28 @@ impl Listing {
     pub(super) fn opening_error(&self, file: &str) -> Option<&Error> {
         let mut all = self.unreadable.iter();
         all.find(|it| it.0 == file).map(|it| &it.1)
+    }
+
+    /// Fails if the system or the store has failed to read the archive `file`, which may be intact.
+    pub(super) fn check_was_read(&self, file: &str) -> Result<()> {
+        match self.opening_error(file).filter(|it| it.is_failed_read()) {
+            Some(error) => Err(Error::new(error.kind(), error.message()).with_hint(
+                "run the command again; if the archive stays unreadable, move it out of its folder",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Counts each differential as unread whose base could not be read. It would otherwise pass for incomplete.
+    fn set_aside_differentials_of_unread_bases(&mut self) {
+        for archived in std::mem::take(&mut self.archives) {
+            let outline = self.outlines.get(&archived.entry.file);
+            let base = outline.and_then(|it| it.features.base.as_ref());
+            match base.map_or(Ok(()), |base| self.check_was_read(&base.name)) {
+                Ok(()) => self.archives.push(archived),
+                Err(error) => self.unreadable.push((archived.entry.file, error)),
+            }
+        }
     }
 
     /// The features and files that a listed archive shows without a key; empty if the listing has no outline of it.
@@ -277,10 +300,11 @@ impl Listing {
             .unwrap_or_else(|| no_archives_error(storage)))
     }
 
-    /// The error with which the store has refused the last of the archives whose names satisfy `is_wanted`.
+    /// The error with which the store has refused, or failed to read, the last archive whose name satisfies `is_wanted`.
     pub(super) fn refusal_among(&self, is_wanted: impl Fn(&str) -> bool) -> Option<Error> {
         let (_, error) = self.unreadable.iter().rfind(|(name, error)| {
-            matches!(error.kind(), Kind::SourceRefused | Kind::Unauthorised) && is_wanted(name)
+            let is_refused = matches!(error.kind(), Kind::SourceRefused | Kind::Unauthorised);
+            (is_refused || error.is_failed_read()) && is_wanted(name)
         })?;
         Some(Error::new(error.kind(), error.message()).with_hint_of(error))
     }

@@ -44,7 +44,7 @@ impl Overview {
         };
         // A server without archives may be about to get those of another one.
         let is_new = !stock.holdings.servers().contains(&cluster);
-        stock.load_aliases_and_references(None, |it| is_new || it.cluster == cluster);
+        stock.load_aliases_and_references(None, |it| is_new || it.cluster == cluster)?;
         let names = stock.listing.names.keys().map(String::as_str);
         let mut drills = DrillMark::read_marks_among_file_names(&*stock.storage, names)?;
         drills.retain(|it| catalog::counts_for_cluster(&it.cluster, cluster));

@@ -48,7 +48,7 @@ impl Runs {
         }) {
             match read {
                 Ok(record) => all.extend(record),
-                Err(error) if error.is_inconclusive() => {
+                Err(error) if error.is_failed_read() => {
                     return Err(error);
                 }
                 Err(error) => session.warn(&format!("a run is ignored: {error}")),

@@ -105,7 +105,7 @@ impl DestinationContents {
         &mut self,
         until: Option<Timestamp>,
         is_wanted: impl Fn(&Entry) -> bool,
-    ) {
+    ) -> Result<()> {
         let mut tried = BTreeSet::new();
         // There are two rounds, because references can lead the choice to another archive.
         for _ in 0..2 {
@@ -128,7 +128,7 @@ impl DestinationContents {
                     && tried.insert(*at)
             });
             if places.is_empty() {
-                return;
+                break;
             }
             let look = |at: usize| {
                 let archive =
@@ -136,18 +136,21 @@ impl DestinationContents {
                 let has_summary = holdings.archives[at].summary.is_some();
                 let listed =
                     |it: &Archive| (!has_summary).then(|| Arc::new(tenants_of_archive(it)));
-                archive
-                    .ok()
-                    .map(|it| (aliases_and_references(&it), listed(&it)))
+                match archive {
+                    Ok(it) => Ok(Some((aliases_and_references(&it), listed(&it)))),
+                    Err(error) if error.is_failed_read() => Err(error),
+                    Err(_) => Ok(None),
+                }
             };
             for (nth, found) in map_on_threads(&*self.storage, &places, look) {
                 let holding = &mut self.holdings.archives[places[nth]];
-                if let Some((links, tenants)) = found {
+                if let Some((links, tenants)) = found? {
                     holding.links = links;
                     holding.tenants = tenants.unwrap_or(holding.tenants.clone());
                 }
             }
         }
+        Ok(())
     }
 
     /// Returns the recipients for whom an archive is encrypted; `None` if it is not encrypted.
@@ -228,6 +231,8 @@ impl DestinationContents {
         if all.clone().any(CatalogArchive::could_be_opened) {
             return Ok(());
         }
+        all.clone()
+            .try_for_each(|it| self.listing.check_was_read(&it.entry.file))?;
         let Some(error) = all
             .next_back()
             .and_then(|it| self.error_from_opening_archive(&it.entry))

@@ -306,7 +306,7 @@ fn missing_tenant_warnings(
 ) -> Result<Vec<String>> {
     let mut stock =
         DestinationContents::read_for_restore_points(session, all.iter().map(|it| &it.archive))?;
-    stock.load_aliases_and_references(None, |_| true);
+    stock.load_aliases_and_references(None, |_| true)?;
     let target_of = |collection: &str| {
         let found = all
             .iter()

@@ -21,7 +21,7 @@ use parquet::file::reader::{ChunkReader, Length};
 
 use super::any_value::{write_id, write_value, write_vector};
 use super::cells::{Cells, with_microseconds};
-use super::pages::{CheckedPages, Oversized};
+use super::pages::{CheckedPages, KeptError};
 use super::read::{batch_rows, guarded};
 use super::show::checked;
 use super::{NOTE, unreadable};
@@ -65,7 +65,7 @@ pub struct ForeignReader {
     batches: ParquetRecordBatchReader,
     /// Reads the columns with INT96 times again, with nanoseconds; with the indexes of these columns.
     fine: Option<(ParquetRecordBatchReader, Vec<usize>)>,
-    oversized: Oversized,
+    kept_error: KeptError,
     roles: Vec<Role>,
     /// The columns of the batch that is read, its number of rows, and how many of them were read.
     current: Vec<Cells>,
@@ -147,11 +147,17 @@ impl ForeignReader {
     }
 
     fn open_as(input: Arc<dyn Input>, names: Option<&ColumnNames>) -> Result<Self> {
-        let oversized = Oversized::default();
-        let input = || CheckedPages(Chunks(input.clone()), oversized.clone());
+        let kept_error = KeptError::default();
+        let input = || {
+            CheckedPages(
+                Chunks(input.clone(), kept_error.clone()),
+                kept_error.clone(),
+            )
+        };
         // Ignore the Arrow types that the writer recorded: they are variants of the types in the file.
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
-        let file = guarded(|| ArrowReaderMetadata::load(&input(), options))?;
+        let file = guarded(|| ArrowReaderMetadata::load(&input(), options))
+            .map_err(|error| kept_error.explain(error))?;
         let metadata = file.metadata().clone();
         let note = |key: &str| {
             let notes = metadata.file_metadata().key_value_metadata();
@@ -215,7 +221,7 @@ impl ForeignReader {
             tenant: note("tenant").filter(|_| collection.is_some()),
             batches: guarded(|| builder(file).build())?,
             fine,
-            oversized,
+            kept_error,
             roles,
             current: Vec::new(),
             rows: 0,
@@ -271,7 +277,7 @@ impl ForeignReader {
     fn next_row(&mut self) -> Result<Option<usize>> {
         while self.done == self.rows {
             let batch = guarded(|| self.batches.next().transpose());
-            let Some(batch) = batch.map_err(|error| self.oversized.explain(error))? else {
+            let Some(batch) = batch.map_err(|error| self.kept_error.explain(error))? else {
                 return Ok(None);
             };
             let cells = |values: &ArrayRef| Cells {
@@ -281,8 +287,9 @@ impl ForeignReader {
             self.current = batch.columns().iter().map(cells).collect();
             (self.rows, self.done) = (batch.num_rows(), 0);
             if let Some((reader, indexes)) = &mut self.fine {
-                let fine =
-                    guarded(|| reader.next().transpose())?.filter(|it| it.num_rows() == self.rows);
+                let fine = guarded(|| reader.next().transpose())
+                    .map_err(|error| self.kept_error.explain(error))?
+                    .filter(|it| it.num_rows() == self.rows);
                 let fine = fine.ok_or_else(|| unreadable("the columns differ in length"))?;
                 for (index, values) in indexes.iter().zip(fine.columns()) {
                     self.current[*index].fine = Some(values.clone());
@@ -478,10 +485,11 @@ fn push_members(members: &mut String, object: &str) -> Result<()> {
 }
 
 /// Adapts an [`Input`] to the Parquet reader.
-struct Chunks(Arc<dyn Input>);
+struct Chunks(Arc<dyn Input>, KeptError);
 
 struct ChunkStream {
     input: Arc<dyn Input>,
+    kept_error: KeptError,
     offset: u64,
 }
 
@@ -491,7 +499,7 @@ impl Read for ChunkStream {
         let count = usize::try_from(left).map_or(buffer.len(), |left| left.min(buffer.len()));
         self.input
             .read_exact_at(&mut buffer[..count], self.offset)
-            .map_err(std::io::Error::other)?;
+            .map_err(|error| std::io::Error::other(self.kept_error.keep(error)))?;
         self.offset += count as u64;
         Ok(count)
     }
@@ -507,9 +515,13 @@ impl ChunkReader for Chunks {
     type T = BufReader<ChunkStream>;
 
     fn get_read(&self, offset: u64) -> parquet::errors::Result<Self::T> {
-        let input = self.0.clone();
+        let stream = ChunkStream {
+            input: self.0.clone(),
+            kept_error: self.1.clone(),
+            offset,
+        };
         // Only headers of pages are read in this way; what is read beyond them is read again.
-        Ok(BufReader::with_capacity(256, ChunkStream { input, offset }))
+        Ok(BufReader::with_capacity(256, stream))
     }
 
     fn get_bytes(&self, start: u64, length: usize) -> parquet::errors::Result<Bytes> {
@@ -519,7 +531,7 @@ impl ChunkReader for Chunks {
         }
         let mut bytes = vec![0; length];
         let outcome = self.0.read_exact_at(&mut bytes, start);
-        outcome.map_err(|error| ParquetError::External(Box::new(error)))?;
+        outcome.map_err(|error| ParquetError::General(self.1.keep(error)))?;
         Ok(bytes.into())
     }
 }

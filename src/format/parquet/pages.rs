@@ -5,13 +5,14 @@
 //! `PageHeader` of `parquet.thrift`, in the compact protocol of Thrift.
 
 use std::io::{Chain, Cursor, Read as _};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use parquet::errors::ParquetError;
 use parquet::file::reader::{ChunkReader, Length};
 
 use crate::error::{Error, Kind};
+use crate::sync::Mutex;
 
 /// The longest page that is decoded. Writers end a page at about a megabyte; only long values make longer ones.
 const LONGEST: i64 = 256 << 20;
@@ -23,23 +24,22 @@ const SIZES: u64 = 32;
 const DEEPEST: usize = 64;
 
 /// A file whose pages are looked at before they are decoded.
-pub(super) struct CheckedPages<R>(pub R, pub Oversized);
+pub(super) struct CheckedPages<R>(pub R, pub KeptError);
 
-/// The size of a page that was refused. The decoder turns every error into text, so its cause is kept here.
+/// The reason for a failure that is no damage: a read has failed, or a page of another program is too large. The decoder
+/// turns every error into text, so the error itself is kept here.
 #[derive(Clone, Default)]
-pub(super) struct Oversized(Arc<OnceLock<i64>>);
+pub(super) struct KeptError(Arc<Mutex<Option<Error>>>);
 
-impl Oversized {
-    /// The error for a file of another program, whose pages may have any size without being damaged.
+impl KeptError {
+    /// Keeps the error, and returns its text for the decoder.
+    pub fn keep(&self, error: Error) -> String {
+        self.0.lock().insert(error).to_string()
+    }
+
+    /// The kept error, or else the `error` of the decoder.
     pub fn explain(&self, error: Error) -> Error {
-        let Some(size) = self.0.get() else {
-            return error;
-        };
-        let message = format!(
-            "a page holds {size} bytes; the limit is {} MiB",
-            LONGEST >> 20
-        );
-        Error::new(Kind::Incompatible, message)
+        self.0.lock().take().unwrap_or(error)
     }
 }
 
@@ -61,7 +61,11 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
                 "a page of {size} bytes claims to hold {values} values"
             ))),
             (Some(size), _) if size > LONGEST => {
-                let size = self.1.0.get_or_init(|| size);
+                let message = format!(
+                    "a page holds {size} bytes; the limit is {} MiB",
+                    LONGEST >> 20
+                );
+                self.1.keep(Error::new(Kind::Incompatible, message));
                 Err(ParquetError::General(format!(
                     "a page claims to hold {size} bytes, more than any page has"
                 )))

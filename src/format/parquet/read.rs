@@ -20,7 +20,7 @@ use serde::Deserialize;
 use super::columns;
 use super::extra::{Extra, show_vector};
 use super::numbers::NumberStyle;
-use super::pages::{CheckedPages, Oversized};
+use super::pages::{CheckedPages, KeptError};
 use super::show::{ShownProperty, ShownVectors, text_column};
 use super::vector_pages::slice_vectors;
 use super::{
@@ -52,7 +52,7 @@ impl PartReader {
         let file = guarded(|| {
             ParquetRecordBatchReaderBuilder::try_new(CheckedPages(
                 part.clone(),
-                Oversized::default(),
+                KeptError::default(),
             ))
         })?;
         let metadata = file.metadata().clone();

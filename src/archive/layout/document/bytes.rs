@@ -9,8 +9,8 @@ use std::io::{BufRead, BufReader};
 
 use crate::archive::header::{self, Header, mark};
 use crate::archive::trailer::{MAX_CONTENTS, Trailer, broken_seal, damaged_or_edited, hex, seal};
-use crate::error::{Error, Kind, Result};
-use crate::format::{Codec, Decoder, Scanner, damaged, decode_exact};
+use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::format::{Codec, Decoder, Scanner, damaged, decode_exact, if_well_formed};
 use crate::model::Definition;
 use crate::printed;
 use crate::storage::{Handle, Storage, Stream};
@@ -60,7 +60,7 @@ pub(crate) struct Opening {
 pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Opening>> {
     let codec = recognise(storage, key)?;
     let input = BufReader::with_capacity(64 << 10, Stream::new(storage.read(key)?));
-    let Some((metadata, schema)) = read_head(codec, input) else {
+    let Some((metadata, schema)) = read_head(codec, input)? else {
         return Ok(None);
     };
     let Some(is_sealed) = mark(&metadata) else {
@@ -114,7 +114,7 @@ pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<
         let mut start = vec![0; handle.length()?.min(most as u64) as usize];
         handle.read_exact_at(&mut start, 0)?;
         // A long header has several blocks. Resetting a field that lies in two of them would damage an intact header.
-        let intact = read_head(codec, start.as_slice()).and_then(|(metadata, schema)| {
+        let intact = read_head(codec, start.as_slice())?.and_then(|(metadata, schema)| {
             let mut metadata = metadata.into_bytes();
             header::reset_final_fields(&mut metadata);
             let metadata = String::from_utf8(metadata).ok()?;
@@ -124,7 +124,7 @@ pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<
             return Ok(intact);
         }
         header::reset_final_fields(&mut start);
-        Ok(read_head(codec, start.as_slice()))
+        read_head(codec, start.as_slice())
     };
     let mut heads = [USUAL_HEAD, MAX_TORN].into_iter().map(within);
     let Some((metadata, schema)) = heads.find_map(Result::transpose).transpose()? else {
@@ -141,28 +141,30 @@ pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<
 pub(crate) fn recognise(storage: &dyn Storage, key: &str) -> Result<Codec> {
     let mut start = [0; 4];
     let handle = storage.read(key)?;
-    let count = handle.read_at(&mut start, 0).map_err(|cause| {
-        Error::new(
-            Kind::Failed,
-            format!("cannot read `{}`", storage.path(key).display()),
-        )
-        .with_cause(cause)
-    })?;
+    let read = handle.read_at(&mut start, 0);
+    let count = read.doing(|| format!("cannot read `{}`", storage.path(key).display()))?;
     Ok(Codec::recognise(&start[..count]))
 }
 
-fn read_head(codec: Codec, input: impl BufRead) -> Option<(String, String)> {
-    let mut scanner = Scanner::new(Decoder::new(codec, input).ok()?);
-    let mut member = |before: u8, name: &str| -> Option<String> {
-        scanner.byte(before).ok()?;
+/// The texts of the metadata and the schema; `None` if the input does not begin with them.
+fn read_head(codec: Codec, input: impl BufRead) -> Result<Option<(String, String)>> {
+    let mut scanner = Scanner::new(Decoder::new(codec, input)?);
+    let mut member = |before: u8, name: &str| -> Result<Option<String>> {
+        scanner.byte(before)?;
         // Checks the name first: a value after another name may be very long.
-        (scanner.peek().ok()?? == b'"' && scanner.text().ok()? == name).then_some(())?;
-        scanner.byte(b':').ok()?;
-        matches!(scanner.peek().ok()??, b'{').then(|| scanner.text().ok())?
+        if scanner.peek()? != Some(b'"') || scanner.text()? != name {
+            return Ok(None);
+        }
+        scanner.byte(b':')?;
+        (scanner.peek()? == Some(b'{'))
+            .then(|| scanner.text())
+            .transpose()
     };
-    let metadata = member(b'{', "\"metadata\"")?;
-    let schema = member(b',', "\"schema\"")?;
-    Some((metadata, schema))
+    let Some(metadata) = if_well_formed(member(b'{', "\"metadata\""))?.flatten() else {
+        return Ok(None);
+    };
+    let schema = if_well_formed(member(b',', "\"schema\""))?.flatten();
+    Ok(schema.map(|schema| (metadata, schema)))
 }
 
 /// T and S, parsed and checked.

@@ -13,8 +13,8 @@ use super::reading::FileOptions;
 use crate::archive::layout::Location;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::format::damaged;
 use crate::format::parquet::ForeignReader;
+use crate::format::{damaged, unreadable_text};
 use crate::storage::{Storage, Stream, if_found};
 
 pub(in crate::archive) const METADATA: &str = "export_metadata.json";
@@ -201,6 +201,9 @@ fn read<T: serde::de::DeserializeOwned>(storage: &dyn Storage, key: &str) -> Res
     ));
     parsed.map(Some).map_err(|cause| {
         let path = storage.path(key);
+        if cause.is_io() {
+            return unreadable_text(cause.into(), 0).within(format_args!("`{}`", path.display()));
+        }
         damaged(format!("`{}` is damaged: {cause}", path.display())).with_cause(cause)
     })
 }

@@ -10,7 +10,7 @@ use crate::archive::layout::Location;
 use crate::archive::layout::document::bytes::recognise;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::Input;
-use crate::format::{Codec, Decoder};
+use crate::format::{Codec, Decoder, if_well_formed, unreadable_text};
 use crate::storage::{Handle, Stream};
 use crate::sync::Mutex;
 
@@ -47,7 +47,8 @@ impl File {
         let text = Decoder::new(codec, BufReader::with_capacity(size, Stream::new(handle)))?;
         let mut start = Vec::new();
         // Those who read the text report what is wrong with it.
-        let _ = text.take(size as u64).read_to_end(&mut start);
+        let read = text.take(size as u64).read_to_end(&mut start);
+        if_well_formed(read.map_err(|cause| unreadable_text(cause, 0)))?;
         let unsupported = |what: &str, hint: &str| {
             Err(Error::new(Kind::Incompatible, format!("the file is {what}")).with_hint(hint))
         };

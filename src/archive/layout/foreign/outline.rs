@@ -12,7 +12,7 @@ use super::source::Source;
 use super::text::{Shape, Text, member_name, next_object, not_json};
 use crate::error::{Error, Result};
 use crate::format::values::json::{beginning, members_of};
-use crate::format::{Scanner, damaged};
+use crate::format::{Scanner, damaged, if_well_formed};
 
 /// Lists are looked for below this number of names.
 const MAX_DEPTH: usize = 4;
@@ -141,7 +141,7 @@ impl Outline {
             return Ok(self);
         }
         // A text that is too long to be read whole is no schema.
-        let text = source.open_beginning(LONGEST_FIRST)?.text().ok();
+        let text = if_well_formed(source.open_beginning(LONGEST_FIRST)?.text())?;
         let is_schema = |text: &String| {
             let value: Value = serde_json::from_str(text).unwrap_or_default();
             let properties = value["properties"].as_array();
@@ -359,7 +359,7 @@ fn is_one_after_another(source: &Source) -> Result<bool> {
         names.any(|name| ["schema", "objects", "classes"].contains(&name.as_str()))
     };
     // Most documents show it at once, and need not be read to their end.
-    if is_document(&top_names(source.open_beginning(64 << 10)?)) {
+    if is_document(&top_names(source.open_beginning(64 << 10)?)?) {
         return Ok(false);
     }
     let mut text = source.open_beginning(LONGEST_FIRST)?;
@@ -367,10 +367,10 @@ fn is_one_after_another(source: &Source) -> Result<bool> {
         return Ok(false);
     }
     // The first value may be too long or wrong; those who read it find out.
-    let first = text.text().ok();
+    let first = if_well_formed(text.text())?;
     let names = match &first {
-        Some(first) => top_names(Scanner::new(first.as_bytes())),
-        None => top_names(source.open_beginning(LONGEST_FIRST)?),
+        Some(first) => top_names(Scanner::new(first.as_bytes()))?,
+        None => top_names(source.open_beginning(LONGEST_FIRST)?)?,
     };
     let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
     if first.is_none() {
@@ -393,7 +393,7 @@ fn is_one_after_another(source: &Source) -> Result<bool> {
 }
 
 /// The names of an object's members; what cannot be read has none.
-fn top_names(mut text: Scanner<impl std::io::Read>) -> Vec<String> {
+fn top_names(mut text: Scanner<impl std::io::Read>) -> Result<Vec<String>> {
     let mut names = Vec::new();
     let mut read = || -> Result<()> {
         text.token(b'{')?;
@@ -406,8 +406,8 @@ fn top_names(mut text: Scanner<impl std::io::Read>) -> Vec<String> {
         }
     };
     // It ends at the closing brace at the latest.
-    let _ = read();
-    names
+    if_well_formed(read())?;
+    Ok(names)
 }
 
 fn each_member(text: &mut Text, mut take: impl FnMut(&mut Text, &str) -> Result<()>) -> Result<()> {

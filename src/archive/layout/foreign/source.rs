@@ -17,7 +17,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::parquet::{ForeignReader, OwnNames};
 use crate::format::values::cells::Origin;
 use crate::format::values::json::{MAX_COLUMNS, too_many_columns};
-use crate::format::{Codec, Decoder, Scanner};
+use crate::format::{Codec, Decoder, Scanner, if_well_formed, unreadable_text};
 use crate::storage::Stream;
 
 /// Where the text of objects comes from.
@@ -78,7 +78,8 @@ impl Source {
             .decoded(0)?
             .take(by_columns::MAX_TEXT_BYTES)
             .read_to_string(&mut text);
-        let table = read.ok().and_then(|_| ColumnOrientedTable::parse(text));
+        let read = if_well_formed(read.map_err(|cause| unreadable_text(cause, 0)))?;
+        let table = read.and_then(|_| ColumnOrientedTable::parse(text));
         Ok(table.map(|table| Source {
             kind: SourceKind::ColumnOrientedTable(Arc::new(table)),
             ..self.clone()

@@ -110,10 +110,10 @@ impl Listing {
     }
 }
 
-/// Turns the failure to open one archive into `None`. An interruption or an unreachable store stays an error.
+/// Turns the failure to open one archive into `None`. An interruption or a failed read stays an error.
 fn none_if_unreadable<T>(opened: Result<T>) -> Result<Option<T>> {
     match opened {
-        Err(error) if error.is_inconclusive() => Err(error),
+        Err(error) if error.is_failed_read() => Err(error),
         opened => Ok(opened.ok()),
     }
 }

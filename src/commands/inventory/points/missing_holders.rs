@@ -71,6 +71,8 @@ impl DestinationContents {
         };
         let mut lost = self.missing_or_unreadable_archives(&entry.collection, &entry.cluster);
         lost.retain(|file, _| backup_start_in_name(file) < Some(own));
+        lost.keys()
+            .try_for_each(|file| self.listing.check_was_read(file))?;
         self.read_lost_archive_details(lost)
     }
 

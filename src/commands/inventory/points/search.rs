@@ -132,6 +132,7 @@ impl HolderSearch<'_> {
         drop(record);
         for (named, held) in by_holder.into_iter().rev() {
             self.session.stop.check()?;
+            self.stock.listing.check_was_read(&named.file)?;
             let is_settled = match self.stock.holdings.find_named(&named) {
                 Some(place) => found.record_examined_holder(
                     self,
