@@ -27,6 +27,7 @@ pub struct Ends {
     lanes: Option<Vec<(Member, Bounds)>>,
     last: Vec<Member>,
     serial: Vec<Member>,
+    has_vectorizer: bool,
 }
 
 impl Ends {
@@ -39,6 +40,7 @@ impl Ends {
             lanes: None,
             last: Vec::new(),
             serial: Vec::new(),
+            has_vectorizer: false,
         }
     }
 
@@ -64,6 +66,15 @@ impl Ends {
     /// Sets the collections that get one batch at a time, however many workers the pass has.
     pub(crate) fn with_serial_collections(self, serial: Vec<Member>) -> Self {
         Ends { serial, ..self }
+    }
+
+    /// Sets whether the server may compute vectors for the written objects. Even a short pass then begins with a small
+    /// write.
+    pub(crate) fn with_vectorizer(self, has_vectorizer: bool) -> Self {
+        Ends {
+            has_vectorizer,
+            ..self
+        }
     }
 
     /// Sets whether the sink is a distant server, which needs as many batches in flight as memory allows. `source` says
@@ -109,6 +120,7 @@ impl Ends {
         let work = PendingLanes {
             lanes: LaneQueue::new(lanes, &self.serial),
             expected: job.expected,
+            has_vectorizer: self.has_vectorizer,
             commits_early,
             committed: job.tally.accepted,
             linked: job

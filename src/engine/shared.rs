@@ -38,6 +38,8 @@ pub(super) struct PendingLanes {
     pub lanes: LaneQueue,
     /// The number of objects of the whole pass, if known.
     pub expected: Option<u64>,
+    /// True if the server may compute vectors, so that even a short pass may take long.
+    pub has_vectorizer: bool,
     /// True if the first batches of each lane are short.
     pub commits_early: bool,
     /// The number of accepted objects that are committed so far.
@@ -115,6 +117,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
             ));
         }
         let is_timed = K::NEEDS_INTENT && context.tuning.batch_size.is_none();
+        let write_size = WriteSize::new(workers, total.filter(|_| !work.has_vectorizer));
         PassState {
             source,
             sink,
@@ -123,7 +126,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
             read_rate: RateLimiter::new(&context.tuning),
             write_rate: RateLimiter::new(&context.tuning),
             size: Mutex::new(size),
-            write_size: is_timed.then(|| Mutex::new(WriteSize::new(workers, total))),
+            write_size: is_timed.then(|| Mutex::new(write_size)),
             commits_early: work.commits_early,
             linked: work.linked.into(),
             expected: total,

@@ -44,6 +44,7 @@ pub(super) struct WriteSize {
 }
 
 impl WriteSize {
+    /// `total` is the number of objects in the pass. Pass `None` if it is unknown, or if even a few may take long.
     pub fn new(workers: usize, total: Option<u64>) -> Self {
         WriteSize {
             most: if total.is_some_and(|it| it <= FEW) {

@@ -62,7 +62,7 @@ fn post(world: &World, path: &str, body: &Value) {
 fn rented() -> World {
     let world = World::new(Settings::default());
     let definition = json!({"class": "Rented", "vectorizer": "none", "multiTenancyConfig": {"enabled": true},
-        "properties": [{"name": "n", "dataType": ["int"]}]});
+        "vectorIndexConfig": {"skip": true}, "properties": [{"name": "n", "dataType": ["int"]}]});
     world.store().create(&definition).unwrap();
     for (tenant, count) in [("a", 5), ("b", 7), ("empty", 0)] {
         world.store().add_tenant("Rented", tenant, Activity::Hot);

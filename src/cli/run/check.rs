@@ -135,6 +135,7 @@ fn miss_line(collection: &str, miss: &Miss) -> serde_json::Value {
 
 fn print_check_report(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
     let notes = report.describe_gaps_and_causes();
+    let without_vector = Vec::from_iter(report.describe_missing_vectors());
     let members = json!({
         "collection": name,
         "objects": report.objects,
@@ -142,10 +143,13 @@ fn print_check_report(run: &Run, name: &str, report: &CheckReport) -> Result<()>
         "objects_missing_from_index": report.missing,
         "is_complete": report.has_searched_everything(),
         "tenants_not_checked": Vec::from_iter(report.inactive.iter().chain(&report.closed)),
-        "notes": Vec::from_iter(notes.iter().map(String::as_str).chain([CheckReport::LIMIT])),
+        "notes": Vec::from_iter(notes.iter().chain(&without_vector).map(String::as_str).chain([CheckReport::LIMIT])),
     });
     let text = || {
         let result = match report.verdict() {
+            Verdict::Complete if !without_vector.is_empty() => {
+                "no index lacks a stored vector".to_owned()
+            }
             Verdict::Complete => "none is missed by searches".to_owned(),
             Verdict::Incomplete => "the check is incomplete".to_owned(),
             Verdict::Different => format!("{} missed by searches", grouped(report.unfindable)),
@@ -155,6 +159,7 @@ fn print_check_report(run: &Run, name: &str, report: &CheckReport) -> Result<()>
         text.extend(
             report
                 .describe_misses()
+                .chain(without_vector.iter().cloned())
                 .map(|line| format!("\n  {}", clean(&line))),
         );
         text

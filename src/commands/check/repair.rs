@@ -16,7 +16,7 @@ use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::indexes::{
-    CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudges_to_undo,
+    CheckGaps, RepairRounds, RewrittenObjects, UNSTABLE_INDEX_MESSAGE, has_nudges_to_undo,
     mender_with_recorded_doubts, undo_nudges,
 };
 use crate::commands::live::obligations;
@@ -229,6 +229,7 @@ impl Operation for RepairOperation<'_> {
         let mending = Mending {
             mender: mender_with_recorded_doubts(&self.client, &folder, &plan.definition)?,
             folder: folder.clone(),
+            rewritten: RewrittenObjects::new(&folder, 0),
             standby: self.standby.take(),
             follows_another: self.follows_another,
             is_first_scan: AtomicBool::new(true),
@@ -303,6 +304,12 @@ impl Verb for Repair<'_> {
             let scan: OperationFuture<'_, CheckReport> = Box::pin(scan.run());
             let report = scan.await?;
             mended += report.mended;
+            rounds.show(
+                self.session,
+                &self.plan.name,
+                report.mended,
+                report.unfindable,
+            );
             self.mending.is_first_scan.store(false, Ordering::Relaxed);
             if report.mended == 0 || !rounds.record_round_and_should_continue(report.mended) {
                 break report;
@@ -315,7 +322,7 @@ impl Verb for Repair<'_> {
             });
         }
         report.mended = mended;
-        let summary = Some(repair_summary(&report));
+        let summary = Some(repair_summary(&report, self.mending.rewritten.note()?));
         // Changes may be left to undo, because a tenant may have been deactivated between the two writes of an object.
         undo_temporary_changes(self.session, &self.plan.client, &self.mending.folder).await?;
         Ok(RepairFacts { summary })
@@ -331,11 +338,12 @@ impl Verb for Repair<'_> {
     }
 }
 
-fn repair_summary(report: &CheckReport) -> Summary {
+fn repair_summary(report: &CheckReport, rewritten: Option<String>) -> Summary {
     let mut notes = vec![format!(
         "this attempt has repaired {}",
         counted(report.mended, "object")
     )];
+    notes.extend(rewritten);
     if report.repairable > 0 {
         notes.push(format!(
             "{} could not be repaired; delete each by its id and write it again, or copy the collection to a new name; `col check --json` lists all ids",
@@ -346,6 +354,7 @@ fn repair_summary(report: &CheckReport) -> Summary {
         report
             .describe_misses()
             .take(LISTED)
+            .chain(report.describe_missing_vectors())
             .chain(report.describe_gaps_and_causes()),
     );
     notes.push(CheckReport::LIMIT.to_owned());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::copy::RepairedStandby;
-use crate::commands::live::indexes::{IndexCheck, Miss, keys_of_misses};
+use crate::commands::live::indexes::{IndexCheck, Miss, RewrittenObjects, keys_of_misses};
 use crate::commands::session::OperationFuture;
 use crate::error::Result;
 use crate::journal::JobFolder;
@@ -17,6 +17,7 @@ use crate::weaviate::Mender;
 pub(super) struct Mending<'a> {
     pub folder: Arc<JobFolder>,
     pub mender: Arc<Mender>,
+    pub rewritten: Arc<RewrittenObjects>,
     pub standby: Option<RepairedStandby<'a>>,
     /// True if an earlier attempt may have ended after it had objects indexed again, and before it flushed the indexes.
     pub follows_another: bool,

@@ -28,6 +28,8 @@ pub(crate) struct CheckReport {
     /// The size of the largest group of equal vectors in a graph in which searches do not reach some objects.
     duplicates: usize,
     pub mended: u64,
+    /// For each vector index, the number of objects that have no such vector. That is no damage.
+    pub(super) without_vector: BTreeMap<Index, u64>,
     /// The selected tenants that were not active at the start.
     pub inactive: Vec<String>,
     /// The tenants that were deleted or deactivated during the scan.
@@ -123,6 +125,19 @@ impl CheckReport {
                     holes.first_ids.join(", ")
                 )
             })
+    }
+
+    /// Returns one sentence for each vector that some objects lack, with their number.
+    pub fn describe_missing_vectors(&self) -> impl Iterator<Item = String> {
+        self.without_vector.iter().map(|(index, &count)| {
+            let (has, them) = if count == 1 {
+                ("has", "it")
+            } else {
+                ("have", "them")
+            };
+            let objects = counted(count, "object");
+            format!("{objects} {has} no {index}, so no search by {index} finds {them}")
+        })
     }
 
     /// Returns one sentence for each part of the collection that was not checked, and one if duplicate vectors make

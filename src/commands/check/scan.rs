@@ -83,8 +83,14 @@ impl ScanPlan {
     }
 
     /// Creates the [`IndexCheck`] that searches the indexes of this plan's collection.
-    fn new_index_check<'a>(&self, session: &'a Session) -> Result<IndexCheck<'a>> {
-        IndexCheck::new(session, self.client.clone(), self.definition.clone())
+    fn new_index_check<'a>(
+        &self,
+        session: &'a Session,
+        mending: Option<&Mending<'_>>,
+    ) -> Result<IndexCheck<'a>> {
+        let mut check = IndexCheck::new(session, self.client.clone(), self.definition.clone())?;
+        check.rewritten = mending.map(|it| it.rewritten.clone());
+        Ok(check)
     }
 }
 
@@ -110,7 +116,7 @@ impl<'a> Scan<'a> {
         on_miss: OnMiss<'a>,
     ) -> Result<Self> {
         Ok(Scan {
-            check: plan.new_index_check(session)?,
+            check: plan.new_index_check(session, mending)?,
             report: CheckReport::default(),
             reported: None,
             is_grpc_confirmed: false,
@@ -165,7 +171,7 @@ impl<'a> Scan<'a> {
                 }
             }
             // A new check is needed, because the old one may have given up an index because of such a tenant.
-            self.check = self.plan.new_index_check(self.session)?;
+            self.check = self.plan.new_index_check(self.session, self.mending)?;
         }
         Ok(())
     }
@@ -237,6 +243,9 @@ impl<'a> Scan<'a> {
         // The listing skips a tenant that was deleted.
         self.retain_active_tenants(window).await?;
         self.report.objects += self.check.checked_key_count() - before;
+        for (index, count) in self.check.take_counts_without_vector() {
+            *self.report.without_vector.entry(index).or_default() += count;
+        }
         self.report
             .add_unchecked_parts(self.check.describe_unchecked_parts());
         Ok(true)

@@ -247,6 +247,7 @@ impl Verb for Copy<'_> {
             let is_far = open.iter().any(|(member, _)| member.target.client.is_far());
             return Ok(Ends::new(sources, sinks)
                 .expecting(expected)
+                .with_vectorizer(self.receiver.targets().any(|it| it.has_vectorizer()))
                 .with_serial_collections(self.receiver.announce_serial_collections()?)
                 .with_distant_sink(is_far, SourceMemoryNeeds::PAGES));
         }

@@ -50,10 +50,15 @@ pub(crate) struct VectorIndex {
     /// A search among fewer ids than this looks each of them up in the index. `None` if it reads the stored vectors
     /// instead, and so also returns objects that the index lacks.
     pub looks_up_below: Option<u64>,
+    /// True for HNSW, and for a dynamic index, which becomes HNSW.
+    pub is_graph: bool,
+    /// Why even a healthy graph with these settings need not lead to each object from its own vector, as a clause for
+    /// the user; `None` if it must.
+    pub why_inexact: Option<&'static str>,
     /// True for a graph in which a vector is its own nearest neighbour.
     pub is_metric_graph: bool,
     /// True if quantized vectors or few connections keep even a healthy graph from leading to every object.
-    pub is_lossy: bool,
+    is_lossy: bool,
     /// For HFresh: the number of objects among which a search chooses its results, in some versions whatever its limit.
     pub candidates: Option<usize>,
     pub(super) is_quantized: bool,
@@ -97,12 +102,21 @@ impl VectorIndex {
             .iter()
             .any(|it| is_on(&graph[it]) || is_on(&settings["flat"][it]));
         let rescored = settings["rq"]["rescoreLimit"].as_u64();
+        let is_sparse = graph["maxConnections"].as_u64().is_some_and(|it| it < 16);
+        let reasons = [
+            (is_on(multi), "it holds multi-vectors"),
+            (distance == "dot", "its distance is `dot`"),
+            (is_quantized, "it is quantized"),
+            (is_sparse, "its `maxConnections` is below 16"),
+        ];
         VectorIndex {
             name,
+            is_graph,
+            why_inexact: reasons.iter().find(|it| it.0).map(|it| it.1),
             distance: distance.to_owned(),
             looks_up_below: looks_up.then_some(cutoff.unwrap_or(FLAT_SEARCH_CUTOFF)),
             is_metric_graph: is_graph && !is_on(multi) && distance != "dot",
-            is_lossy: is_quantized || graph["maxConnections"].as_u64().is_some_and(|it| it < 16),
+            is_lossy: is_quantized || is_sparse,
             has_own_log: kind == "hnsw" && !is_on(multi),
             candidates: (kind == "hfresh").then(|| rescored.unwrap_or(RESCORE_LIMIT) as usize),
             learner: TrainableQuantizer::of(graph).filter(|_| kind == "hnsw"),

@@ -79,7 +79,7 @@ impl Mender {
     }
 
     /// True if a module computes the vectors that an object lacks.
-    pub(in crate::weaviate) fn has_vectorizer(&self) -> bool {
+    pub fn has_vectorizer(&self) -> bool {
         !self.indexes().modules.is_empty()
     }
 

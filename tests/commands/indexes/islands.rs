@@ -1,15 +1,17 @@
 //! An interrupted insertion can leave an island in a graph. Searches that end there miss objects of any batch.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use elysiactl::sandbox::{Rule, Settings, When};
+use elysiactl::sandbox::{Rule, Settings, When, sample_definition};
 use serde_json::json;
-use support::program::World;
+use support::program::{Ended, World};
 use uuid::Uuid;
 
-use super::{assert_says, back_up};
+use super::{assert_says, back_up, says, world_with};
 
 const FLUSH: (&str, &str) = ("DELETE", "/v1/batch/objects");
+const UNCHECKED: &str = "not checked for islands";
 const OBJECTS: usize = 120;
 
 /// A server with `Article` and its ids. With fewer `results` than objects, no search lists the whole graph.
@@ -48,6 +50,16 @@ fn assert_has_no_island(world: &World, name: &str, ids: &[Uuid]) {
     }
 }
 
+/// Requires that the result counts the objects that the server was asked to patch, which are more than the missed ones.
+#[track_caller]
+fn assert_counts_rewrites(world: &World, ended: &Ended) {
+    let requests = world.sandbox.requests();
+    let patches = requests.iter().filter(|it| it.method == "PATCH");
+    let count = BTreeSet::from_iter(patches.map(|it| &it.path)).len();
+    assert!(count > 5, "{count}");
+    assert_says(ended, &format!("a new update time: {count} objects"));
+}
+
 #[test]
 fn a_disturbed_restore_repairs_an_island_that_hides_objects_of_earlier_batches() {
     let (world, ids) = world_with_limit(10_000);
@@ -56,6 +68,13 @@ fn a_disturbed_restore_repairs_an_island_that_hides_objects_of_earlier_batches()
     let ended = world.run(&format!("{restore} --batch-size 10")).with(0);
     assert_has_no_island(&world, "Copy", &ids);
     assert_says(&ended, "because searches did not find them: 5 objects");
+    assert_says(
+        &ended,
+        "round 1 of the search in `Copy`: 5 objects missed, 0 still missed",
+    );
+    assert_says(&ended, "round 2 of the search in `Copy`: no object missed");
+    assert_counts_rewrites(&world, &ended);
+    assert!(!says(&ended, UNCHECKED), "{ended:#?}");
     world.assert_equal("Article", "Copy");
 }
 
@@ -80,6 +99,92 @@ fn a_check_counts_the_objects_that_an_island_hides_and_repairs_the_island() {
     store.advance_clock(Duration::from_mins(2));
     let ended = world.run("col check Article").with(13);
     assert_says(&ended, "not reached by a search: 5 objects");
-    world.run("col check Article --repair --force").with(0);
+    let ended = world.run("col check Article --repair --force").with(0);
+    assert_says(
+        &ended,
+        "round 2 of the search in `Article`: no object missed",
+    );
+    assert_counts_rewrites(&world, &ended);
     assert_has_no_island(&world, "Article", &ids);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_merge_counts_the_neighbours_that_it_writes_again() {
+    let (world, ids) = world_with_limit(10_000);
+    let restore = back_up(&world, "");
+    world.run(&restore).with(0);
+    world.store().unindex("Copy", "", &ids[..2], None);
+    world.store().cut_off("Copy", "", &ids[2..8]);
+    let merge = format!("{restore} --merge --on-conflict skip --force");
+    assert_counts_rewrites(&world, &world.run(&merge).with(0));
+}
+
+#[test]
+fn a_check_says_why_a_graph_gets_no_check_for_islands() {
+    for (kind, index, why) in [
+        ("hnsw", json!({}), None),
+        ("flat", json!({"distance": "dot"}), None),
+        ("hnsw", json!({"distance": "dot"}), Some("`dot`")),
+        ("hnsw", json!({"bq": {"enabled": true}}), Some("quantized")),
+        (
+            "hnsw",
+            json!({"maxConnections": 8}),
+            Some("`maxConnections`"),
+        ),
+        (
+            "hnsw",
+            json!({"flatSearchCutoff": 0}),
+            Some("`flatSearchCutoff`"),
+        ),
+    ] {
+        let world = world_with(&json!({"vectorIndexType": kind, "vectorIndexConfig": index}));
+        world.store().fill("Article", 3, 4, 1);
+        let ended = world.run("col check Article").with(0);
+        assert_eq!(says(&ended, UNCHECKED), why.is_some(), "{ended:#?}");
+        assert!(why.is_none_or(|why| says(&ended, why)), "{ended:#?}");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_job_names_an_unchecked_graph_only_after_an_outage() {
+    for (settings, why, is_sampled) in [
+        (
+            json!({"vectorIndexConfig": {"distance": "dot"}}),
+            "`dot`",
+            false,
+        ),
+        (
+            json!({"shardingConfig": {"desiredCount": 2}}),
+            "several shards",
+            false,
+        ),
+        (json!({}), "objects or more", true),
+    ] {
+        let world = World::new(Settings {
+            query_maximum_results: 100,
+            ..Settings::default()
+        });
+        let mut definition = sample_definition("Article");
+        definition
+            .as_object_mut()
+            .unwrap()
+            .extend(settings.as_object().unwrap().clone());
+        world.store().create(&definition).unwrap();
+        world.store().fill("Article", OBJECTS, 4, 1);
+        assert_says(&world.run("col check Article").with(0), why);
+        let restore = back_up(&world, "--batch-size 60");
+        let calm = world.run(&format!("{restore}Calm --verify")).with(0);
+        assert!(!says(&calm, UNCHECKED), "{calm:#?}");
+        let outage = Rule::new(
+            "POST",
+            "/v1/batch/objects",
+            When::Nth(1..=1),
+            support::unavailable(),
+        );
+        world.sandbox.faults().add(outage);
+        let ended = world.run(&restore).with(0);
+        assert_eq!(says(&ended, UNCHECKED), !is_sampled, "{ended:#?}");
+    }
 }

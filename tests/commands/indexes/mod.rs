@@ -6,6 +6,7 @@ mod islands;
 mod position;
 mod queues;
 mod training;
+mod vectors;
 
 use elysiactl::sandbox::{Settings, sample_definition};
 use serde_json::Value;

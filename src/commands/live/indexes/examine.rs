@@ -37,6 +37,16 @@ fn one_search_checks_page(index: &VectorIndex) -> bool {
         .is_some_and(|cutoff| cutoff > IDS_PER_SEARCH as u64)
 }
 
+/// Why the graph of this index gets no check for islands at any size; `None` if it gets one, or if the index is no graph.
+/// `expires` is true if the collection has a time to live.
+fn why_graph_is_unchecked(index: &VectorIndex, expires: bool) -> Option<&'static str> {
+    let why = index
+        .why_inexact
+        .or(expires.then_some("its objects expire"))
+        .or((!one_search_checks_page(index)).then_some("its `flatSearchCutoff` is 1,000 or less"));
+    why.filter(|_| index.is_graph)
+}
+
 /// Divides sorted keys into pages that each belong to one tenant and fit into one search.
 fn split_into_search_pages(keys: &[Key]) -> Vec<&[Key]> {
     let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
@@ -124,6 +134,7 @@ impl IndexCheck<'_> {
                 found.misses.append(&mut of_page.misses);
                 found.absent.append(&mut of_page.absent);
                 found.around.append(&mut of_page.around);
+                found.without_vector.append(&mut of_page.without_vector);
             }
         }
         Ok(())
@@ -141,6 +152,21 @@ impl IndexCheck<'_> {
                 misses.extend(self.find_misses_on_node(node, &objects, expires).await?);
             }
             found.misses.extend(misses);
+            for vector in &self.indexes.vectors {
+                let index = Index::Vector(vector.name.clone());
+                let lacking = objects
+                    .iter()
+                    .filter(|it| !it.values.contains_key(&index))
+                    .count();
+                if lacking < objects.len()
+                    && let Some(why) = why_graph_is_unchecked(vector, expires)
+                {
+                    self.note_unchecked_graph(&index, why);
+                }
+                found
+                    .without_vector
+                    .extend((lacking > 0).then_some((index, lacking as u64)));
+            }
         }
         if !found.misses.is_empty() {
             found.around.extend_from_slice(page);

@@ -8,6 +8,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use crate::commands::live::indexes::{GraphDoubt, IndexCheck};
+use crate::count::grouped;
 use crate::error::Result;
 use crate::model::{Key, ObjectId};
 use crate::weaviate::{Client, Embedding, Index};
@@ -28,8 +29,32 @@ impl IndexCheck<'_> {
             .indexes
             .vectors
             .iter()
-            .filter(|it| it.is_metric_graph && !it.is_lossy);
+            .filter(|it| it.is_graph && it.why_inexact.is_none());
         graphs.map(|it| Index::Vector(it.name.clone())).collect()
+    }
+
+    /// Notes that the graph of `index` gets no check for islands, unless there is no reason to expect any.
+    pub(super) fn note_unchecked_graph(&self, index: &Index, why: &str) {
+        if self.graph_doubt != GraphDoubt::None {
+            self.record_unchecked_part(format!(
+                "the paths of the HNSW graph were not checked for islands, because {why}; if the server has \
+                 crashed during a write, searches by {index} may miss objects"
+            ));
+        }
+    }
+
+    /// Notes that a large graph gets no check for islands, if that is so. With several shards, the other shards fill
+    /// the results of a search that ends on an island, so that the island cannot be told from the rest.
+    fn note_large_graph(&self, index: &Index) {
+        let size = grouped(self.large_graph_size() as u64);
+        if self.indexes.shards > 1 {
+            self.note_unchecked_graph(
+                index,
+                &format!("it has {size} objects or more in several shards"),
+            );
+        } else if self.graph_doubt.step_in_large_graph().is_none() {
+            self.note_unchecked_graph(index, &format!("it has {size} objects or more"));
+        }
     }
 
     /// Forgets which objects the small graphs were seen to lead to. Call this before the same objects are checked
@@ -109,7 +134,10 @@ impl IndexCheck<'_> {
             };
             for node in self.live.client.clients_to_search(&self.live.name) {
                 match self.ids_reached(node, key, (&index, &probe)).await? {
-                    Some(ids) if ids.len() >= self.large_graph_size() => reached.has_large = true,
+                    Some(ids) if ids.len() >= self.large_graph_size() => {
+                        reached.has_large = true;
+                        self.note_large_graph(&index);
+                    }
                     Some(ids) => reached.small.push((index.clone(), ids)),
                     None => {}
                 }

@@ -12,6 +12,7 @@ mod interrupted;
 mod islands;
 mod queue;
 mod queue_wait;
+mod rewritten;
 mod searches;
 mod training;
 mod training_sink;
@@ -27,11 +28,11 @@ use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::session::Session;
 use crate::commands::session::progress_counter::ProgressCounter;
-use crate::count::counted;
+use crate::count::{counted, grouped};
 use crate::engine::Permit;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
-use crate::model::{Definition, Key, Tenant};
+use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use confirmation::OtherWriters;
@@ -42,6 +43,7 @@ pub(crate) use interrupted::{
 pub(crate) use islands::GraphDoubt;
 pub(crate) use queue::NoQueueAnswerCache;
 pub(crate) use queue_wait::QueueWait;
+pub(crate) use rewritten::RewrittenObjects;
 pub(crate) use training::{CompressionTrainer, FillProgress};
 pub(crate) use training_sink::{SourceTraining, TrainingDuringWrites, TrainingSink};
 
@@ -93,9 +95,30 @@ pub(crate) struct RepairRounds {
     fewest: Option<u64>,
     /// The number of rounds since one had to mend fewer objects than all before it.
     idle: usize,
+    /// The number of rounds that have ended.
+    ended: usize,
 }
 
 impl RepairRounds {
+    /// Tells the user that a round has ended, how many objects it has `mended`, and how many are `left` that searches
+    /// still miss. A first round that finds every object is the usual case, and is not shown.
+    pub fn show(&mut self, session: &Session, name: &CollectionName, mended: u64, left: u64) {
+        self.ended += 1;
+        let found = match mended + left {
+            0 if self.ended == 1 => return,
+            0 => "no object missed".to_owned(),
+            missed => format!(
+                "{} missed, {} still missed after the repair",
+                counted(missed, "object"),
+                grouped(left)
+            ),
+        };
+        session.emit_note(&format!(
+            "round {} of the search in `{name}`: {found}",
+            self.ended
+        ));
+    }
+
     /// Records a round that has mended this many objects, and returns true if another round of checking and mending is
     /// worthwhile.
     pub fn record_round_and_should_continue(&mut self, mended: u64) -> bool {
@@ -146,6 +169,8 @@ pub(crate) struct Findings {
     /// The keys of all objects that share a page with an object that searches miss. They were probably written together
     /// with it.
     pub around: Vec<Key>,
+    /// The vector indexes, each with a number of objects that have no such vector. An index may occur several times.
+    without_vector: Vec<(Index, u64)>,
 }
 
 /// A callback that receives each sorted group of keys whose objects were all found by searches. Once a group has a
@@ -189,6 +214,10 @@ pub(crate) struct IndexCheck<'a> {
     /// The tenants with a small graph that leads to different objects from different vectors.
     split: Mutex<BTreeSet<Tenant>>,
     pub graph_doubt: GraphDoubt,
+    /// Counts the objects that the check has indexed again, if a job reports them.
+    pub rewritten: Option<Arc<RewrittenObjects>>,
+    /// For each vector index, the number of checked objects that have no such vector.
+    without_vector: Mutex<BTreeMap<Index, u64>>,
     /// The cached answer to whether the server has no indexing queue. Several checks of one collection may share the
     /// cache, so that only the first asks the server.
     pub no_queue: NoQueueAnswerCache,
@@ -223,6 +252,8 @@ impl<'a> IndexCheck<'a> {
             reached: Mutex::default(),
             split: Mutex::default(),
             graph_doubt: GraphDoubt::Unknown,
+            rewritten: None,
+            without_vector: Mutex::default(),
             probes: Mutex::default(),
             no_queue: NoQueueAnswerCache::default(),
             has_small_tenants: false,
@@ -242,6 +273,11 @@ impl<'a> IndexCheck<'a> {
     /// The number of keys that the index check has taken from its input so far.
     pub fn checked_key_count(&self) -> u64 {
         self.checked.load(Ordering::Relaxed)
+    }
+
+    /// For each vector index, the number of objects without such a vector that were checked since the last call.
+    pub fn take_counts_without_vector(&self) -> BTreeMap<Index, u64> {
+        std::mem::take(&mut self.without_vector.lock())
     }
 
     /// Makes the progress display of the index check continue from `done` of `total` objects.
@@ -337,7 +373,11 @@ impl<'a> IndexCheck<'a> {
                 found.misses.truncate(before.0);
                 found.absent.truncate(before.1);
                 found.around.truncate(before.2);
+                found.without_vector.clear();
                 self.collect_search_misses(&some, false, &mut found).await?;
+            }
+            for (index, count) in found.without_vector.drain(..) {
+                *self.without_vector.lock().entry(index).or_default() += count;
             }
             // A later attempt would not know that a graph is split, so it must not skip these objects.
             if found.misses.is_empty() && found.absent.is_empty() && self.split_tenant_count() == 0
@@ -390,7 +430,21 @@ impl<'a> IndexCheck<'a> {
         mender: &Mender,
         keys: &[Key],
     ) -> Result<usize> {
-        let mut done = 0;
+        let mut done = Vec::new();
+        let outcome = self.reindex_in_batches(mender, keys, &mut done).await;
+        if let Some(rewritten) = self.rewritten.as_ref().filter(|_| !done.is_empty()) {
+            rewritten.add(&self.session.state, &done)?;
+        }
+        outcome.map(|()| done.len())
+    }
+
+    /// Adds each object that the server has indexed again to `done`, also if a later batch fails.
+    async fn reindex_in_batches(
+        &self,
+        mender: &Mender,
+        keys: &[Key],
+        done: &mut Vec<Key>,
+    ) -> Result<()> {
         let doing = format!("index objects of `{}` again", self.live.name);
         if !keys.is_empty() {
             self.delay_next_search();
@@ -404,10 +458,11 @@ impl<'a> IndexCheck<'a> {
                 .live
                 .policy
                 .run("index objects again", || Box::pin(mender.mend(some)));
-            done += some.len() - stuck.await?.len();
+            let stuck = stuck.await?;
+            done.extend(some.iter().filter(|key| !stuck.contains(key)).cloned());
             counter.add_done(some.len());
         }
-        Ok(done)
+        Ok(())
     }
 
     /// Has the server index again the objects with these keys, whose writes were interrupted. Afterwards those writes

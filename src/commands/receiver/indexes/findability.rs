@@ -51,6 +51,13 @@ pub(super) struct SearchCheckResult {
     pub gaps: CheckGaps,
 }
 
+impl SearchCheckResult {
+    /// The number of stored objects that searches miss although they were repaired.
+    pub fn still_missed(&self) -> u64 {
+        self.unfindable.count + self.cut_off
+    }
+}
+
 /// The number of objects that are stored in the target but that some search does not find, with a few examples.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct UnfindableObjects {
@@ -188,6 +195,7 @@ impl Target<'_> {
         ] {
             notes.extend((count > 0).then(|| format!("{what}: {}", counted(count, "object"))));
         }
+        notes.extend(self.rewritten_objects().note()?);
         if let Some(queued) = found.queued {
             let count = if queued > 0 {
                 grouped(queued)

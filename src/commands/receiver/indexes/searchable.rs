@@ -160,6 +160,7 @@ impl Target<'_> {
         self.indexing.mender.follow(&definition)?;
         let mut check = IndexCheck::new(self.session, self.client.clone(), definition)?;
         check.no_queue = self.indexing.no_queue.clone();
+        check.rewritten = Some(self.rewritten_objects().clone());
         if recent.is_some() {
             // The writes of applications may be blocked by now, so the check ignores the rate limit.
             check.live.rate.remove_limits();
@@ -262,6 +263,13 @@ impl<'a> MakeSearchableStage<'a> {
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
             if target.needs_search_check()? {
                 is_changed |= Box::pin(self.search_and_repair_once(tenants, round == 0)).await?;
+                let left = self.result.still_missed() - before.still_missed();
+                rounds.show(
+                    target.session,
+                    &target.name,
+                    self.result.mended - mended,
+                    left,
+                );
             }
             let is_stable = self.result.mended == mended;
             let is_last = self.check.split_tenant_count() == split

@@ -9,7 +9,9 @@ use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::indexes::{GraphDoubt, NoQueueAnswerCache, mender_with_recorded_doubts};
+use crate::commands::live::indexes::{
+    GraphDoubt, NoQueueAnswerCache, RewrittenObjects, mender_with_recorded_doubts,
+};
 use crate::commands::receiver::indexes::early_results::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
@@ -37,6 +39,7 @@ pub(in crate::commands) struct IndexingState {
     /// `Verify`.
     pub(super) early: Mutex<EarlyResults>,
     pub(super) no_queue: NoQueueAnswerCache,
+    rewritten: OnceLock<Arc<RewrittenObjects>>,
 }
 
 /// The tenants and keys of the objects that a job has written since the stage `MakeSearchable` last ran. The next run
@@ -60,11 +63,23 @@ impl IndexingState {
             recent: Mutex::default(),
             early: Mutex::default(),
             no_queue: NoQueueAnswerCache::default(),
+            rewritten: OnceLock::new(),
         })
     }
 }
 
 impl Target<'_> {
+    /// True if the server computes the vectors that a written object lacks. Call this after the sink was opened.
+    pub fn has_vectorizer(&self) -> bool {
+        self.indexing.mender.has_vectorizer()
+    }
+
+    /// The objects of the target that the job has written again to repair its indexes.
+    pub(super) fn rewritten_objects(&self) -> &Arc<RewrittenObjects> {
+        let new = || RewrittenObjects::new(&self.folder, self.member);
+        self.indexing.rewritten.get_or_init(new)
+    }
+
     /// True if the job has created the target collection, or has recorded that it is about to, and has not yet handed
     /// it over to the user.
     pub(in crate::commands::receiver) fn is_created_but_unreleased(&self) -> Result<bool> {

@@ -64,6 +64,7 @@ pub(in crate::commands) async fn build_source_and_sink<S: Source>(
     let mut sources = Vec::new();
     let mut sinks = Vec::new();
     let mut last = Vec::new();
+    let mut has_vectorizer = false;
     for one in open {
         let target = one.sinks.target;
         let mut existing = None;
@@ -80,6 +81,7 @@ pub(in crate::commands) async fn build_source_and_sink<S: Source>(
                 own,
                 referred,
             ));
+            has_vectorizer |= target.has_vectorizer();
         }
         let references =
             ActivatingSink::new(one.sinks.second_pass_reference_sink()?, own, referred);
@@ -99,7 +101,9 @@ pub(in crate::commands) async fn build_source_and_sink<S: Source>(
         });
         Ends::new(Group::of(sources), Group::of(sinks.collect()))
     };
-    Ok(ends.with_last_collections(last))
+    Ok(ends
+        .with_last_collections(last)
+        .with_vectorizer(has_vectorizer))
 }
 
 type References = ActivatingSink<ReferenceSink>;

@@ -1,0 +1,63 @@
+//! Counts the objects that a job has written again to repair indexes, which gives them new update times.
+//!
+//! They are often more than searches have missed, because a repair also writes islands and neighbours. The count is kept
+//! in the job's state. An object counts once in each attempt, however often that attempt writes it.
+
+use std::sync::Arc;
+
+use crate::commands::listing::versions::{Version, Versions};
+use crate::count::counted;
+use crate::error::Result;
+use crate::job::Member;
+use crate::journal::{JobFolder, Note, StateDir};
+use crate::model::Key;
+use crate::sync::Mutex;
+
+const COUNT: Note<u64> = Note::named("rewritten objects");
+
+/// The objects of one collection that a job has written again.
+pub(crate) struct RewrittenObjects {
+    folder: Arc<JobFolder>,
+    count: Note<u64>,
+    /// The keys of this attempt, in a temporary file that the first repair creates.
+    keys: Mutex<Option<Versions>>,
+}
+
+impl RewrittenObjects {
+    pub fn new(folder: &Arc<JobFolder>, member: Member) -> Arc<Self> {
+        Arc::new(RewrittenObjects {
+            folder: folder.clone(),
+            count: COUNT.of_member(member),
+            keys: Mutex::default(),
+        })
+    }
+
+    fn count(&self) -> Result<u64> {
+        Ok(self.count.of(&*self.folder.cached_state()?)?.unwrap_or(0))
+    }
+
+    /// Counts those of the distinct `keys` that this attempt has not written before.
+    pub(super) fn add(&self, state: &StateDir, keys: &[Key]) -> Result<()> {
+        let mut file = self.keys.lock();
+        let known = match &*file {
+            Some(known) => known,
+            None => file.insert(Versions::temporary(state)?),
+        };
+        let new = keys.len() - known.keys_with_version(keys)?.len();
+        known.set_version_of_keys(keys, Version::Uncertain)?;
+        let count = self.count()? + new as u64;
+        self.folder.update_state(|it| self.count.set(it, &count))?;
+        Ok(())
+    }
+
+    /// The sentence for the result of the job; `None` if no object was written again.
+    pub fn note(&self) -> Result<Option<String>> {
+        let count = self.count()?;
+        Ok((count > 0).then(|| {
+            format!(
+                "written again to repair the indexes, with the same content and a new update time: {}",
+                counted(count, "object")
+            )
+        }))
+    }
+}

@@ -1,0 +1,95 @@
+//! Objects that come without vectors: either the server computes them, or the user learns that no search finds them.
+
+use std::sync::mpsc::channel;
+
+use elysiactl::sandbox::Settings;
+use serde_json::{Value, json};
+use support::program::World;
+use uuid::Uuid;
+
+use super::{assert_says, back_up, says};
+
+const MODULE: &str = "text2vec-ollama";
+const RESTORE: &str = "col restore herbs.json --schema schema.json";
+const NO_VECTOR: &str = "no object has a vector";
+
+/// Writes a schema with these settings, and a reply of the server in which only the last objects have vectors.
+fn herbs(mut schema: Value, without_vector: u128, with_vector: u128) -> World {
+    let world = World::new(Settings {
+        modules: vec![MODULE.to_owned()],
+        ..Settings::default()
+    });
+    schema["class"] = json!("Herb");
+    schema["properties"] = json!([{"name": "text", "dataType": ["text"]}]);
+    let objects = Vec::from_iter((1..=without_vector + with_vector).map(|at| {
+        let mut object =
+            json!({"class": "Herb", "id": Uuid::from_u128(at), "properties": {"text": "herb"}});
+        if at > without_vector {
+            object["vector"] = json!([1, 0]);
+        }
+        object
+    }));
+    std::fs::write(world.at("schema.json"), schema.to_string()).unwrap();
+    std::fs::write(
+        world.at("herbs.json"),
+        json!({"objects": objects}).to_string(),
+    )
+    .unwrap();
+    world
+}
+
+#[test]
+fn a_restore_warns_if_a_vector_index_stays_empty() {
+    for (schema, with_vector, warns) in [
+        (json!({"vectorizer": "none"}), 0, true),
+        (json!({"vectorizer": "none"}), 1, false),
+        (json!({"vectorIndexConfig": {"skip": true}}), 0, false),
+    ] {
+        let world = herbs(schema, 4, with_vector);
+        let plan = world.run(&format!("{RESTORE} --dry-run")).with(0);
+        assert_eq!(plan.stdout.contains(NO_VECTOR), warns, "{plan:#?}");
+        let ended = world.run(RESTORE).with(0);
+        assert_eq!(
+            says(&ended, &format!("warning: {NO_VECTOR}")),
+            warns,
+            "{ended:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_restore_warns_of_an_archive_that_was_made_without_vectors() {
+    for flags in ["--skip-vectors", ""] {
+        let world = World::with(3);
+        let ended = world.run(&back_up(&world, flags)).with(0);
+        assert_eq!(says(&ended, NO_VECTOR), !flags.is_empty(), "{ended:#?}");
+    }
+}
+
+#[test]
+fn a_check_counts_the_objects_without_a_vector() {
+    for with_vector in [0, 2] {
+        let world = herbs(json!({"vectorizer": "none"}), 4, with_vector);
+        world.run(RESTORE).with(0);
+        for flags in ["", "--json"] {
+            let ended = world.run(&format!("col check Herb {flags}")).with(0);
+            assert_says(&ended, "4 objects have no vector");
+            assert!(!says(&ended, "none is missed"), "{ended:#?}");
+        }
+    }
+}
+
+#[test]
+fn a_short_restore_begins_with_a_small_write_if_the_server_computes_vectors() {
+    // Over gRPC, the first object is sent alone.
+    let world = herbs(json!({"vectorizer": MODULE}), 150, 0).over_rest();
+    let (sender, stored) = channel();
+    let store = world.store().clone();
+    world.at_request(2, ("POST", "/v1/batch/objects"), move || {
+        sender.send(store.count("Herb")).unwrap();
+    });
+    let ended = world.run(&format!("{RESTORE} --revectorize")).with(0);
+    assert_eq!(stored.try_recv(), Ok(100));
+    assert_eq!(world.store().count("Herb"), 150);
+    assert!(!says(&ended, NO_VECTOR), "{ended:#?}");
+}
