@@ -272,3 +272,47 @@ fn a_copy_that_has_deactivated_all_its_tenants_is_resumed() {
         sites.assert_equal("Article", flags);
     }
 }
+
+#[test]
+#[ignore = "thorough"]
+fn an_alias_stays_with_the_old_standby_while_the_new_one_lacks_objects_or_one_of_its_tenants() {
+    for (inactive, is_rejected, why) in [
+        ("c", true, Some("lacks 1 rejected object")),
+        ("b", false, Some("has not synced these tenants: b")),
+        ("c", false, None),
+    ] {
+        let sites = Sites::with(2, &["a", "b"]);
+        let (source, words) = (sites.source.store(), sites.words("A*", "--skip-inactive"));
+        source.add_alias("Live", "Article");
+        sites.standby.run(&words).with(0);
+        let mut definition = sample_definition("ArticleNext");
+        definition["multiTenancyConfig"] = json!({"enabled": true});
+        source.create(&definition).unwrap();
+        source.add_tenant("ArticleNext", "a", Activity::Hot);
+        source.add_tenant("ArticleNext", inactive, Activity::Cold);
+        source.fill("ArticleNext", 4, 4, 1);
+        source.add_alias("Live", "ArticleNext");
+        if is_rejected {
+            let refused = ObjectFault::Says("invalid object");
+            sites
+                .standby
+                .sandbox
+                .faults()
+                .fail_object(sample_id("ArticleNext", 1, 2), refused);
+        }
+        let ended = sites.standby.run(&words);
+        let expected = why.map_or("ArticleNext", |_| "Article");
+        assert_eq!(
+            sites.standby.store().aliases()["Live"],
+            expected,
+            "{ended:#?}"
+        );
+        let ended = ended.with(why.map_or(0, |_| 3));
+        if let Some(why) = why {
+            assert_says(
+                &ended,
+                &format!("alias `Live` still leads to `Article`, because `ArticleNext` {why}"),
+            );
+        }
+    }
+}

@@ -19,6 +19,8 @@ use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
+use crate::commands::live::tenants::presence::fetch_visible_tenants;
+use crate::commands::proof::ReadyForSwitch;
 use crate::commands::receiver::empty_blob_hashes_warning;
 use crate::count::{counted, some_of};
 use crate::error::{Kind, Result};
@@ -45,6 +47,15 @@ pub(super) struct StandbyUpdater<'a> {
     /// The number of changed objects that the source has deleted since the scan.
     vanished: AtomicU64,
     done: Mutex<&'a mut Synced>,
+}
+
+/// What a sync has done with an alias of the source whose name is taken at the standby's server.
+enum TakenAlias {
+    Moved,
+    /// The alias stays with an older standby, for the reason in this sentence.
+    HeldBack(String),
+    /// The name belongs to something that is no standby of the same source server.
+    Foreign,
 }
 
 impl<'a> StandbyUpdater<'a> {
@@ -209,42 +220,87 @@ impl<'a> StandbyUpdater<'a> {
 
         let make = || member.target.create_missing_aliases(&aliases);
         let mut left = policy.run("create aliases", make).await?;
+        let mut missing = Vec::new();
         for alias in std::mem::take(&mut left.taken) {
             match policy
                 .run("move an alias", || self.take_alias_from_standby(&alias))
                 .await
             {
-                Ok(true) => {}
+                Ok(TakenAlias::Moved) => {}
+                Ok(TakenAlias::HeldBack(why)) => missing.push(why),
                 Err(error) if error.kind() != Kind::Unauthorised => return Err(error),
                 _ => left.taken.push(alias),
             }
         }
-        let mut missing = left.describe_for_report();
+        missing.extend(left.describe_for_report());
         missing.extend(unlisted.map(|why| format!("the aliases were not copied: {why}")));
         Ok(missing)
     }
 
-    /// Points an alias at this standby if it leads to another standby of the same source server. Returns false if the
-    /// name belongs to anything else.
-    async fn take_alias_from_standby(&self, alias: &str) -> Result<bool> {
+    /// Points an alias at this standby if it leads to another standby of the same source server, and this one can
+    /// take its place.
+    async fn take_alias_from_standby(&self, alias: &str) -> Result<TakenAlias> {
         let (member, target) = (self.member, &self.member.target);
         let Some(old) = target
             .client
             .alias_target(&CollectionName::parse(alias)?)
             .await?
         else {
-            return Ok(false);
+            return Ok(TakenAlias::Foreign);
         };
         if !record::is_recorded_standby(member.session, &old, [&member.source, &target.client])? {
-            return Ok(false);
+            return Ok(TakenAlias::Foreign);
         }
-        target.client.point_alias(alias, &target.name).await?;
+        let mut lacks = Vec::new();
+        let check = async {
+            lacks = self.describe_lacks_beside(&old).await?;
+            Ok(if lacks.is_empty() {
+                Verdict::Complete
+            } else {
+                Verdict::Incomplete
+            })
+        };
+        let Some(proof) = ReadyForSwitch::after(check).await? else {
+            let (name, lacks) = (&target.name, lacks.join(", and "));
+            return Ok(TakenAlias::HeldBack(format!(
+                "alias `{alias}` still leads to `{old}`, because `{name}` {lacks}"
+            )));
+        };
+        proof
+            .point_alias(&member.session.stop, &target.client, alias, &target.name)
+            .await?;
         let note = format!(
             "alias `{alias}` now leads to `{}`, as in the source",
             target.name
         );
         member.session.emit_note(&note);
-        Ok(true)
+        Ok(TakenAlias::Moved)
+    }
+
+    /// Describes what applications would miss if they moved from the standby `old` to this one.
+    async fn describe_lacks_beside(&self, old: &CollectionName) -> Result<Vec<String>> {
+        let (target, mut lacks) = (&self.member.target, Vec::new());
+        let rejected = self.rejected.lock().len() as u64;
+        if rejected > 0 {
+            lacks.push(format!("lacks {}", counted(rejected, "rejected object")));
+        }
+        if target.search_verdict_with_notes(&mut Vec::new())? != Verdict::Complete {
+            lacks.push("has failed the search check".to_owned());
+        }
+        let unsynced = BTreeSet::from_iter(self.standby.tenants_where(|it| match it.treatment {
+            Treatment::Skip | Treatment::Hidden => true,
+            Treatment::Ignore => it.source.is_some() && it.standby.is_none(),
+            Treatment::Follow | Treatment::Delete => false,
+        }));
+        if !unsynced.is_empty() {
+            let there = fetch_visible_tenants(&target.client, old).await?;
+            let mut names = Vec::from_iter(there.iter().map(|it| it.name.as_str()));
+            names.retain(|it| unsynced.contains(&Tenant::named(it)));
+            if !names.is_empty() {
+                lacks.push(format!("has not synced these tenants: {}", some_of(&names)));
+            }
+        }
+        Ok(lacks)
     }
 }
 
