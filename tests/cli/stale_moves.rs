@@ -198,7 +198,7 @@ fn a_tenant_that_is_created_or_deactivated_after_the_switch_makes_the_move_incom
             ))
             .with(3);
         assert!(
-            ended.stderr.contains(&format!("shard `{tenant}`")),
+            ended.stderr.contains(&format!("tenant `{tenant}`")),
             "{ended:#?}"
         );
     }

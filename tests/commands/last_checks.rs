@@ -153,6 +153,54 @@ fn no_merge_is_advised_for_a_target_with_a_tenant_that_the_source_has_deleted() 
 }
 
 #[test]
+fn a_copy_that_is_resumed_in_its_verification_catches_up_again() {
+    let words = format!("{MOVE} --catch-up --verify");
+    let before_verification =
+        count_requests(plain(), "col copy Article Copy --catch-up", LIST_COPY);
+    let world = plain();
+    world.run_killed(&words, before_verification + 1, LIST_COPY, Moment::Before);
+    delete_objects(&world, "Article", "");
+    write_more(world.store(), "Article");
+    world.run(&words).with(0);
+    assert_eq!(live(&world), "Copy");
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_merge_counts_the_objects_that_only_its_target_has() {
+    let world = plain();
+    world.run("col copy Article Copy").with(0);
+    delete_objects(&world, "Article", "");
+    let ended = world.run(&format!("{MOVE} --merge --force --verify"));
+    assert_says(
+        &ended.with(0),
+        "other objects that stay in the collection: 10",
+    );
+}
+
+#[test]
+fn a_lasting_block_is_checked_and_renewed_at_the_end() {
+    let words = "col copy Article Copy --block-writes --leave-blocked --verify";
+    let last = count_requests(plain(), words, LIST_COPY);
+    for is_written in [true, false] {
+        let world = plain();
+        let store = world.store().clone();
+        world.at_request(last, LIST_COPY, move || {
+            store.set_read_only("Article", false);
+            if is_written {
+                write_more(&store, "Article");
+            }
+        });
+        let ended = world.run(words).with(if is_written { 3 } else { 0 });
+        assert_eq!(
+            ended.stderr.contains("has writes that were not copied"),
+            is_written
+        );
+        assert!(!world.store().read_only_shards("Article").is_empty());
+    }
+}
+
+#[test]
 fn an_object_that_was_overwritten_in_the_target_prevents_the_switch() {
     let world = killed_at_last(plain, MOVE, SWITCH);
     world.store().advance_clock(Duration::from_secs(5));
@@ -215,8 +263,14 @@ fn a_resumed_copy_compares_the_inactive_tenants_before_it_switches_or_blocks() {
             if is_changed {
                 delete_objects(&world, "Article", "t07");
             }
-            let ended = world.run(&words).with(if is_changed { 3 } else { 0 });
-            assert_eq!(live(&world) == "Article", is_changed, "{ended:#?}");
+            // `--block-writes` copies the change.
+            let is_refused = is_changed && flags.is_empty();
+            let ended = world.run(&words).with(if is_refused { 3 } else { 0 });
+            assert_eq!(live(&world) == "Article", is_refused, "{ended:#?}");
+            assert_eq!(
+                world.store().dump("Article") != world.store().dump("Copy"),
+                is_refused
+            );
             let states = ["Article", "Copy"].map(|it| world.store().tenants(it));
             assert_eq!(states[0], with_tenants().store().tenants("Article"));
             assert_eq!(states[0], states[1]);

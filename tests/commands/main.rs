@@ -14,4 +14,5 @@ mod reads;
 mod recovery;
 mod rollback;
 mod situations;
+mod sleeping_tenants;
 mod sync;

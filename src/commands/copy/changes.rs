@@ -4,7 +4,7 @@
 //! not that of the version that was copied is read from both ends and compared. Times of different servers are never
 //! compared.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::commands::copy::CopyOptions;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::commands::listing::keys::Keys;
-use crate::commands::listing::versions::{Version, VersionReader, Versions};
+use crate::commands::listing::versions::{Version, VersionReader, Versions, key_before_tenant};
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::receiver::{ContentHasher, Contents};
 use crate::commands::session::Session;
@@ -72,7 +72,13 @@ pub(super) struct Changes {
     /// longer lacks them.
     #[serde(default)]
     pub copied_late: u64,
+    /// The number of objects that only the target of a merge has, and that may stay there.
+    #[serde(default)]
+    pub others: u64,
 }
+
+/// The differences in each tenant that has some, by the tenant's name in the source.
+pub(super) type ChangesByTenant = BTreeMap<Tenant, Changes>;
 
 impl Changes {
     /// True if no difference between source and target is left.
@@ -82,6 +88,7 @@ impl Changes {
             == Changes {
                 gone,
                 copied_late,
+                others: self.others,
                 ..Changes::default()
             }
     }
@@ -234,6 +241,8 @@ pub(super) struct Comparison {
     pub vanished: Option<Versions>,
     /// True if only objects that match a filter are copied.
     pub is_filtered: bool,
+    /// The compared tenants, by their names in the target.
+    pub tenants: Vec<Tenant>,
 }
 
 impl Comparison {
@@ -275,6 +284,7 @@ impl Comparison {
             rereads_from: i64::MAX,
             rereads_target_from: i64::MAX,
             vanished: None,
+            tenants: written,
             is_filtered: !selection.filters.is_empty(),
         })
     }
@@ -352,8 +362,22 @@ impl Comparison {
             copied: self
                 .copied
                 .as_ref()
-                .map(|it| it.reader_for_range(after, None)),
+                .map(|it| self.version_reader(it, after, None)),
         }
+    }
+
+    /// Returns a reader of the `versions` in a range of keys. An open range ends with the compared tenants, so that a few
+    /// of many tenants do not need the whole file.
+    pub fn version_reader<'v>(
+        &self,
+        versions: &'v Versions,
+        after: Option<Key>,
+        until: Option<Key>,
+    ) -> VersionReader<'v> {
+        versions.reader_for_range(
+            after.or_else(|| self.tenants.iter().min().and_then(key_before_tenant)),
+            until.or_else(|| self.tenants.iter().max().map(Key::last_in)),
+        )
     }
 
     /// Returns how many objects are read and compared in one request, within the limits of their size and of `--rate`.

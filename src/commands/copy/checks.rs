@@ -10,7 +10,9 @@ use crate::commands::compare::verify::stage;
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::job_settings::recorded_write_block_settings;
+use crate::commands::copy::inactive_tenants::MAX_TENANT_ROUNDS;
+use crate::commands::copy::job_settings::{recorded_write_block_settings, switches_aliases};
+use crate::commands::copy::never_copied::NeverCopied;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::StaleReplicaCheck;
@@ -25,8 +27,9 @@ use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Verdict};
 use crate::journal::StageProgress;
-use crate::model::{Key, Tenant};
+use crate::model::{Key, Tenant, Times};
 use crate::pipe::Selection;
+use crate::sync::erased;
 use crate::weaviate::SKEW;
 
 /// The maximum number of rejected objects that are looked up in the source.
@@ -134,29 +137,7 @@ impl CollectionCopy<'_> {
         });
         self.require_same_ends().await?;
         self.record_missing_replicas()?;
-        // The active tenants come last, because applications may write to them at any moment.
-        let inactive = Box::pin(self.count_inactive_differences(facts)).await?;
-        let followed = facts.followed_tenant_changes();
-        let mut tenants = self.compare_and_activate_tenants(facts, &followed).await?;
-        let now = self.read_both_schemas().await?;
-        let mut changes = loop {
-            let error = match self
-                .copy_missed_then_count_differences(facts, &now, &tenants.active)
-                .await
-            {
-                Err(error) if error.kind() == Kind::SourceRefused => error,
-                counted => break counted?,
-            };
-            let compared = tenants.active;
-            tenants = self.compare_and_activate_tenants(facts, &followed).await?;
-            if compared
-                .iter()
-                .all(|it| tenants.active.binary_search(it).is_ok())
-            {
-                return Err(error);
-            }
-        };
-        changes.add_object_counts(inactive);
+        let (mut changes, tenants, now) = erased(self.compare_all_tenants(facts)).await?;
         let copied_earlier = facts.changes.map_or(0, |it| it.copied_late);
         changes.copied_late = changes.copied_late.max(copied_earlier);
         let (seen, verifies) = (&self.seen, self.is_to_be_verified()?);
@@ -179,12 +160,14 @@ impl CollectionCopy<'_> {
         if !self.job_created_target(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
             // The target of a merge may hold other objects, unless `--catch-up` is meant to make it equal to the
             // source.
-            changes.removed = 0;
+            changes.others = std::mem::take(&mut changes.removed);
         }
         // Objects that `--on-conflict` has kept differ as the user asked, so they do not count.
         let kept = MergeOutcomeCounts::from_receipts(job, self.number).kept;
         changes.changed = changes.changed.saturating_sub(kept);
-        changes.uncounted = self.count_tenants_changed_while_read()?;
+        if facts.catch_up_result().is_none() {
+            changes.uncounted = self.count_tenants_changed_while_read()?;
+        }
         if self.source_guard.witness_renewal_count() > 0 {
             // Inactive tenants are not compared, and may have been read from another collection.
             let settled = tenants.active.len() + tenants.deleted.len();
@@ -198,6 +181,57 @@ impl CollectionCopy<'_> {
                 .await?;
         }
         Ok(changes)
+    }
+
+    /// Counts the differing objects in the inactive and the active tenants. A live migration repeats that while others
+    /// activate or deactivate tenants. Also returns the tenants and the schemas for which the count holds.
+    async fn compare_all_tenants(
+        &self,
+        facts: &MemberFacts,
+    ) -> Result<(Changes, SourceTenants, Definitions)> {
+        let (followed, mut rounds) = (facts.followed_tenant_changes(), 0);
+        loop {
+            // The active tenants come last, because applications may write to them at any moment.
+            erased(self.compare_inactive_tenants(facts)).await?;
+            let mut tenants = self.compare_and_activate_tenants(facts, &followed).await?;
+            let now = self.read_both_schemas().await?;
+            let mut changes = loop {
+                let error = match self
+                    .copy_missed_then_count_differences(facts, &now, &tenants.active)
+                    .await
+                {
+                    Err(error) if error.kind() == Kind::SourceRefused => error,
+                    counted => break counted?,
+                };
+                let compared = tenants.active;
+                tenants = self.compare_and_activate_tenants(facts, &followed).await?;
+                if compared
+                    .iter()
+                    .all(|it| tenants.active.binary_search(it).is_ok())
+                {
+                    return Err(error);
+                }
+            };
+            changes.add_object_counts(self.watch.differences_in(&tenants.inactive));
+            if !self.is_live_migration()? {
+                return Ok((changes, tenants, now));
+            }
+            let mut later = self.compare_tenants(facts, &followed).await?;
+            let mut due = self.due_tenants(facts, &later.inactive);
+            due.extend(
+                later
+                    .active
+                    .iter()
+                    .filter(|it| tenants.active.binary_search(it).is_err())
+                    .cloned(),
+            );
+            rounds += 1;
+            if due.is_empty() || rounds == MAX_TENANT_ROUNDS {
+                later.closed.extend(due.iter().map(Tenant::to_string));
+                self.record_uncompared_tenants(&later)?;
+                return Ok((changes, later, now));
+            }
+        }
     }
 
     /// Returns a function that builds the comparison of some tenants of the source with what the job has copied of them.
@@ -336,6 +370,17 @@ impl CollectionCopy<'_> {
         presence.refresh_deactivations_and_deletions().await?;
         copied.retain(|it| !presence.is_deleted(it) && !facts.shared.deleted_tenants.contains(it));
         let has_tenants = self.source_definition.has_tenants()?;
+        // The comparison activates the inactive tenants, and does not tell who else uses them meanwhile.
+        let has_watched = self.watch.reset();
+        let to_activate_in_target = self.target.deactivate_and_plan_reactivation().await?;
+        let presence_in_target = self.track_target_tenants(&copied).await?;
+        let is_target_followed = presence_in_target.is_some();
+        let missed = NeverCopied::open(self, facts)?;
+        let was_never_copied = |key: &Key, times: Times| {
+            missed
+                .as_ref()
+                .is_some_and(|it| it.check_object(key, times))
+        };
         let tenants = has_tenants.then(|| copied.into_iter().collect());
         let mut skipped = self
             .target
@@ -370,7 +415,9 @@ impl CollectionCopy<'_> {
             cut_over: facts
                 .cut_over_result()
                 .map(|done| (done.target_time, done.source_time)),
-            to_activate_in_target: self.target.deactivate_and_plan_reactivation().await?,
+            was_never_copied: &was_never_copied,
+            to_activate_in_target,
+            presence_in_target,
             to_activate: TenantsToActivate {
                 tenants: self.seen.to_activate.clone(),
                 folder: self.target.folder.clone(),
@@ -385,13 +432,20 @@ impl CollectionCopy<'_> {
             if is_following {
                 self.source_guard.require_same_collection().await?;
             }
+            if is_target_followed {
+                self.target.guard.require_same_collection().await?;
+            }
             Ok(found)
         };
         let made = stage::run_verification(self.session, &self.target.folder, comparison).await;
-        let made = made.map_err(|error| error.within("source and target were not compared"))?;
+        let mut made = made.map_err(|error| error.within("source and target were not compared"))?;
+        if let Some(missed) = missed {
+            made.findings.extend(missed.take_finding()?);
+        }
         facts.shared.verification = Some(made);
-        if saw_change {
-            (facts.saw_source_change, facts.shared.checked_by) = (true, None);
+        facts.saw_source_change |= saw_change;
+        if saw_change || has_watched && switches_aliases(&self.target.folder.state()?) {
+            (facts.caught_up_by, facts.shared.checked_by) = (None, None);
         }
         Ok(())
     }

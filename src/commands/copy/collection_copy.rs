@@ -7,8 +7,11 @@ use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::{Comparison, object_shape_in_target};
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
 use crate::commands::copy::first_sync_writes::SentObjects;
-use crate::commands::copy::job_settings::{has_user_schema_changes, switches_aliases};
+use crate::commands::copy::job_settings::{
+    has_user_schema_changes, recorded_write_block_settings, switches_aliases,
+};
 use crate::commands::copy::source::{OnRead, PassSource, SourceDeletionDetector, VersionRecorder};
+use crate::commands::copy::tenant_watch::TenantWatch;
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
@@ -96,9 +99,7 @@ pub(super) struct CollectionCopy<'a> {
     pub seen: InspectedSource,
     /// The source's tenants that earlier attempts may have read, and that this attempt has not read or compared since.
     pub unread: Mutex<BTreeSet<Tenant>>,
-    /// True if a tenant stays `unread` until it is compared. That holds before a switch if the references pass reads the
-    /// tenant a second time, because that pass may see a change and does not copy it.
-    pub compares_all_tenants: bool,
+    pub watch: TenantWatch,
     pub selection: Selection,
     /// The conversion of the selected objects to the target's schema, as both schemas were at the start of this
     /// attempt; `None` if none is needed.
@@ -374,6 +375,14 @@ impl CollectionCopy<'_> {
     pub fn is_live_migration(&self) -> Result<bool> {
         let state = self.target.folder.state()?;
         Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
+    }
+
+    /// True if applications leave the source at the end of the job, because it switches an alias or leaves the source
+    /// blocked.
+    pub fn moves_applications(&self) -> Result<bool> {
+        let state = self.target.folder.state()?;
+        Ok(switches_aliases(&state)
+            || recorded_write_block_settings(&state)?.is_some_and(|it| it.stays))
     }
 
     /// Builds the detector that lets the job go on if this source is deleted. It detects nothing unless a pattern has

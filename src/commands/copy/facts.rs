@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::commands::copy::changes::Changes;
 use crate::commands::receiver::{
@@ -34,6 +35,9 @@ pub(super) struct MemberFacts {
 
     pub settled: Option<Settled>,
     caught_up: Option<CaughtUp>,
+    /// The attempt that has last caught up with the source; `None` if that must be done again.
+    #[serde(default)]
+    pub caught_up_by: Option<Uuid>,
     /// Whether the alias was switched. It is false if the copy was incomplete, and `None` before that stage or without
     /// `--switch-alias`.
     is_switched: Option<bool>,
@@ -158,6 +162,13 @@ pub(super) struct CutOver {
     pub source_time: i64,
     /// The time just before writes were blocked, in Unix milliseconds by the target's clock.
     pub target_time: i64,
+    /// If applications leave the source, the end of the second of the last pass, in Unix milliseconds by the source's
+    /// clock. Inactive tenants cannot be blocked, but the target must have what was written to them until then.
+    #[serde(default)]
+    pub promised_until: Option<i64>,
+    /// The size of the file of copied versions after the last pass, when it listed every object of the target.
+    #[serde(default)]
+    pub versions_bytes: Option<u64>,
 }
 
 impl CutOver {

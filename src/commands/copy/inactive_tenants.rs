@@ -1,29 +1,29 @@
 //! Decides which inactive tenants the end of a copy compares with the source, and compares them.
 //!
-//! A tenant that this attempt has read needs no comparison. Of the others, a pending switch needs all, and a job without
-//! an alias only those that were active in the target. If `--verify` has seen the source change, all are compared,
-//! and so are all before the switch to a collection with references.
+//! A live migration compares all of them, and again each one that has not [rested](super::tenant_watch) since. A plain
+//! copy compares only those that an earlier attempt has read and that were active in the target, or all if `--verify`
+//! has seen the source change.
 
 use std::collections::BTreeSet;
 
-use crate::commands::copy::changes::Changes;
+use crate::commands::copy::changes::ChangesByTenant;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::job_settings::switches_aliases;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::live::tenants::temporary_activation::undo_activations_listing_untouched;
 use crate::commands::receiver::earlier_checks_note;
-use crate::error::Result;
+use crate::commands::session::OperationFuture;
+use crate::error::{Error, Kind, Result};
 use crate::job::{Cursor, Job, Lane, Pass};
-use crate::journal::StageProgress;
 use crate::model::{Key, Tenant};
+
+/// The most rounds in a row in which a job compares the tenants that others have activated or deactivated.
+pub(super) const MAX_TENANT_ROUNDS: usize = 5;
 
 impl CollectionCopy<'_> {
     /// Notes the tenants that the objects pass of this attempt reads from their beginning to their end.
     pub(super) fn note_tenants_read_by_pass(&self, job: &Job) {
-        if self.compares_all_tenants {
-            return;
-        }
         let is_own = |it: &&Lane| it.member == self.number && it.pass == Pass::Objects;
         let lanes = Vec::from_iter(job.lanes.iter().filter(is_own));
         self.unread.lock().retain(|tenant| {
@@ -32,60 +32,119 @@ impl CollectionCopy<'_> {
         });
     }
 
-    /// Compares those inactive tenants with the source that the end of the job cannot take on trust, and returns their
-    /// differences.
-    pub(super) async fn count_inactive_differences(&self, facts: &MemberFacts) -> Result<Changes> {
-        let (mut changes, due) = (
-            Changes::default(),
-            self.choose_inactive_tenants(facts).await?,
-        );
-        if due.is_empty() {
-            return Ok(changes);
-        }
-        let now = self.read_both_schemas().await?;
-        let comparison = self.comparison_with_copied_versions(facts, &now)?;
-        let live = &self.seen.live;
-        let scope = TenantScope::new(&live.policy, &self.target.folder, &live.client, &live.name);
-        for window in due.chunks(TENANTS_PER_WINDOW) {
+    /// Runs the comparison `compare` while a `window` of the source's tenants is active, and notes its differences in
+    /// the watch. Returns the tenants for which the result holds, because nobody else has activated, changed or
+    /// deactivated them meanwhile.
+    pub(super) fn compare_in_window<'s>(
+        &'s self,
+        window: &'s [Tenant],
+        compare: OperationFuture<'s, ChangesByTenant>,
+    ) -> OperationFuture<'s, Vec<Tenant>> {
+        Box::pin(async move {
+            let (live, folder) = (&self.seen.live, &self.target.folder);
             let names = Vec::from_iter(window.iter().map(Tenant::to_string));
-            let mut count =
-                self.load_difference_count_progress(&StageProgress::unrecorded(), window)?;
-            let counted = self.count_differences_by_window(&mut count, window, &comparison);
-            scope.with_tenants_active(&names, Box::pin(counted)).await?;
-            changes.add_object_counts(count.changes);
-            if count.changes.is_empty() {
+            let scope = TenantScope::new(&live.policy, folder, &live.client, &live.name);
+            scope.activate_tenants(&names).await?;
+            let compared = async {
+                let before = self.count_if_replicated(window).await?;
+                self.watch.note_differences(window, compare.await?);
+                Ok::<_, Error>(before == self.count_if_replicated(window).await?)
+            };
+            let outcome = compared.await;
+            let undo =
+                || undo_activations_listing_untouched(folder, &live.client, &live.name, &names);
+            let untouched = live.policy.run("deactivate tenants", undo).await?;
+            // A tenant that falls asleep makes the server refuse a request. A live migration then has another round.
+            let may_repeat = untouched.len() < window.len() && self.is_live_migration()?;
+            let holds = match outcome {
+                Err(error) if error.kind() == Kind::SourceRefused && may_repeat => false,
+                outcome => outcome?,
+            };
+            if !holds {
+                return Ok(Vec::new());
+            }
+            if self.watch.differences_in(window).is_empty() {
                 let in_target = Vec::from_iter(self.request.tenants_in_target(window));
                 self.target.forget_found_active(&in_target)?;
                 let mut unread = self.unread.lock();
                 window.iter().for_each(|it| _ = unread.remove(it));
             }
+            Ok(Vec::from_iter(untouched.iter().map(|it| Tenant::named(it))))
+        })
+    }
+
+    /// Counts the objects in these tenants of a replicated source, where the end of an activation notices no deletion.
+    async fn count_if_replicated(&self, tenants: &[Tenant]) -> Result<Vec<u64>> {
+        let name = &self.request.collection;
+        if self.source.replication(name).is_none() {
+            return Ok(Vec::new());
         }
-        Ok(changes)
+        self.session
+            .server_handle(&self.source)
+            .counts_of(name, tenants)
+            .await
+    }
+
+    /// Compares those inactive tenants with the source that the end of the job cannot take on trust. The watch gets
+    /// their differences.
+    pub(super) async fn compare_inactive_tenants(&self, facts: &MemberFacts) -> Result<()> {
+        let due = self.choose_inactive_tenants(facts).await?;
+        if due.is_empty() {
+            return Ok(());
+        }
+        let now = self.read_both_schemas().await?;
+        let comparison = self.comparison_with_copied_versions(facts, &now)?;
+        for window in due.chunks(TENANTS_PER_WINDOW) {
+            self.session.stop.check()?;
+            let comparison = comparison(window)?;
+            let count = async {
+                let (mut found, mut differences) =
+                    (ChangesByTenant::new(), comparison.difference_reader());
+                while let Some(group) = differences.next().await? {
+                    for (key, change) in group.changed {
+                        let tenant = self.request.tenant_in_source(&key.tenant);
+                        found
+                            .entry(tenant.clone())
+                            .or_default()
+                            .count_change(change);
+                    }
+                }
+                Ok(found)
+            };
+            let count = self.target.with_tenants_active(&comparison.tenants, count);
+            let untouched = self.compare_in_window(window, Box::pin(count)).await?;
+            if self.is_live_migration()? {
+                self.watch.mark_resting(untouched);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns those of the source's `inactive` tenants that do not rest. Those that the target has lost are left out,
+    /// because they are reported as such.
+    pub(super) fn due_tenants(&self, facts: &MemberFacts, inactive: &[Tenant]) -> Vec<Tenant> {
+        let (mut due, lost) = (
+            self.watch.due_among(inactive),
+            &facts.shared.deleted_tenants,
+        );
+        due.retain(|it| !lost.contains(&self.request.tenant_in_target(it)));
+        due
     }
 
     /// Returns the sorted tenants that are inactive in the source and must be compared.
     async fn choose_inactive_tenants(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
-        let mut due = self.copied_tenants(facts)?;
-        due.retain(|it| {
-            *it != Tenant::NONE && (facts.saw_source_change || self.unread.lock().contains(it))
-        });
-        if due.is_empty() {
-            return Ok(due);
+        let needs_all = facts.saw_source_change || self.is_live_migration()?;
+        let mut doubted = BTreeSet::from_iter(self.copied_tenants(facts)?);
+        doubted.retain(|it| needs_all || self.unread.lock().contains(it));
+        if doubted.is_empty() || !self.seen.presence.may_activate {
+            return Ok(Vec::new());
         }
         let now = self
             .compare_tenants(facts, &facts.followed_tenant_changes())
             .await?;
-        // The tenants that were deactivated or deleted during the job are reported as such.
-        let reported = BTreeSet::from_iter(now.closed.into_iter().chain(now.deleted));
-        due.retain(|it| {
-            now.active.binary_search(it).is_err()
-                && !reported.contains(it.as_str())
-                && !(facts.shared.deleted_tenants).contains(&self.request.tenant_in_target(it))
-        });
-        if due.is_empty()
-            || facts.saw_source_change
-            || switches_aliases(&self.target.folder.state()?)
-        {
+        let mut due = self.due_tenants(facts, &now.inactive);
+        due.retain(|it| doubted.contains(it));
+        if due.is_empty() || needs_all {
             return Ok(due);
         }
         let mut active = self.target.tenants_found_active()?;

@@ -14,6 +14,7 @@ mod first_sync_writes;
 mod inactive_tenants;
 mod job_settings;
 mod migration;
+mod never_copied;
 mod opening;
 mod plan;
 mod replicas;
@@ -23,6 +24,8 @@ mod second_pass;
 mod source;
 mod sync;
 mod tenant_move;
+mod tenant_states;
+mod tenant_watch;
 mod tenants;
 mod training;
 mod unfinished_job;
@@ -501,6 +504,7 @@ impl Operation for CopyOperation<'_> {
             access: self.access.filter(|_| !only_syncs),
         };
         let run = Box::pin(self.session.run_job(&job, claimed, &subject));
+        let run = verb.run_while_watching_tenants(run);
         let outcome = migration::target_in_use::run_while_recording_heartbeat(
             first_entry_or_error(&verb.receiver.members)?,
             run,

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::collection_copy::CollectionCopy;
 use super::collection_plan::CollectionPlan;
+use super::tenant_watch::TenantWatch;
 use super::verb::Copy;
 use super::{job_settings, target_plans};
 use crate::commands::live::identity::{IdentityGuard, WitnessRenewalRule};
@@ -63,12 +64,11 @@ fn open_collection_copy<'a>(
         &planned.ends.found.definition,
         began,
     )?;
-    let compares_all = job_settings::switches_aliases(state) && target.has_references();
     let unread = planned.seen.chosen.iter();
-    let unread = unread.filter(|_| target.is_resumed || compares_all);
+    let unread = unread.filter(|_| target.is_resumed);
     Ok(CollectionCopy {
         unread: Mutex::new(unread.cloned().collect()),
-        compares_all_tenants: compares_all,
+        watch: TenantWatch::default(),
         number: target.member,
         session: target.session,
         request: request.clone(),

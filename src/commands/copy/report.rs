@@ -9,15 +9,17 @@ use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{MemberFacts, Synced};
 use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
+use crate::commands::copy::tenants::UNCOMPARED;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
 use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, dangling_references_note};
 use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
-use crate::count::{counted, grouped};
+use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Job, Summary, Tally, Verdict};
 use crate::journal::Obligation;
+use crate::model::Tenant;
 use crate::pipe::Reject;
 use crate::printed;
 
@@ -194,6 +196,7 @@ impl CollectionCopy<'_> {
             ));
         }
         notes.extend(self.unread_tenants_note(facts)?);
+        notes.extend(self.describe_what_merge_keeps(facts)?);
         if let expired @ 1.. = facts.settle_stage_result()?.expired {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }
@@ -214,6 +217,36 @@ impl CollectionCopy<'_> {
             tally,
             notes,
         })
+    }
+
+    /// Describes the objects that only the target of a merge has, and also such tenants if applications move there.
+    fn describe_what_merge_keeps(&self, facts: &MemberFacts) -> Result<Vec<String>> {
+        let (created, mut notes) = (facts.full_create_stage_result()?, Vec::new());
+        let existing = &created.made.active | &created.made.inactive;
+        if let others @ 1.. = facts.compare_stage_result()?.others {
+            let mut compared = self.copied_tenants(facts)?;
+            if !self.is_live_migration()? {
+                compared.retain(|it| self.seen.presence.is_active(it));
+            }
+            let is_exact = existing.is_subset(&self.request.tenants_in_target(&compared));
+            let least = if is_exact { "" } else { "at least " };
+            notes.push(format!(
+                "other objects that stay in the collection: {least}{}",
+                grouped(others)
+            ));
+        }
+        let followed = facts.followed_tenant_changes().created;
+        let names = existing.iter().filter_map(Tenant::name);
+        let names = Vec::from_iter(
+            names.filter(|it| !created.known.contains(*it) && !followed.contains(*it)),
+        );
+        if !names.is_empty() && self.request.moved.is_none() && self.moves_applications()? {
+            notes.push(format!(
+                "other tenants that stay in the collection: {}",
+                some_of(&names)
+            ));
+        }
+        Ok(notes)
     }
 
     /// Returns the verdict on `--catch-up`, `--block-writes` and `--switch-alias`, and adds what they have done to
@@ -257,6 +290,12 @@ impl CollectionCopy<'_> {
                 printed::jobs_cancel(&folder.id())
             ));
         }
+        let uncompared = UNCOMPARED.of_member(self.number).of(&folder.state()?)?;
+        if let Some(names) = uncompared.filter(|it| !it.is_empty()) {
+            notes.push(format!(
+                "tenants that could not be compared with the source: {names}"
+            ));
+        }
         if facts.is_alias_switched() == Some(false) {
             let changes = facts.compare_stage_result()?;
             let remedy = match changes.removed + changes.deleted_tenants {
@@ -267,7 +306,12 @@ impl CollectionCopy<'_> {
                 0 if folder.state()?.spec.identity.is_group() => {
                     "stop the writes to the source and copy again with --merge, without the collections whose aliases have moved"
                 }
-                0 => "stop the writes to the source and copy again with --merge",
+                0 if changes.closed_tenants > 0 => {
+                    "copy to a new collection with --block-writes and --activate-tenants, and deactivate or offload no tenant meanwhile"
+                }
+                0 => {
+                    "stop the writes to the source and copy again with --merge, which keeps the objects that the source deletes until then"
+                }
                 _ => "a merge deletes nothing, so copy to a new collection with --block-writes",
             };
             notes.push(format!(
@@ -301,6 +345,7 @@ impl CollectionCopy<'_> {
                 .of_member(self.number)
                 .of(&self.target.folder.state()?)?,
         );
+        left_out.extend(self.describe_late_writes()?);
         let settled = facts.settle_stage_result()?;
         if let Some(why) = &settled.unlisted {
             left_out.push(format!("the aliases were not copied: {why}"));

@@ -8,19 +8,26 @@ use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::presence;
+use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
+use crate::journal::Note;
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
+/// The note that names some tenants of the source which the last comparison of a live migration has not covered.
+pub(super) const UNCOMPARED: Note<String> = Note::named("uncompared tenants");
+
 /// The current tenants of the source, compared with those of the target.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 pub(super) struct SourceTenants {
     /// The active tenants of the source that the target has too, sorted; only [`Tenant::NONE`] for a collection without
     /// tenants.
     pub active: Vec<Tenant>,
     /// Selected tenants that the target lacks.
     pub new: Vec<TenantState>,
-    /// Copied tenants that were active and no longer are.
+    /// The copied tenants that are inactive, and that the job may activate to compare them, sorted.
+    pub inactive: Vec<Tenant>,
+    /// Copied tenants that were deactivated or offloaded during the job, and that it does not compare.
     pub closed: Vec<String>,
     /// Copied tenants that no longer exist.
     pub deleted: Vec<String>,
@@ -36,19 +43,51 @@ impl SourceTenants {
 }
 
 impl CollectionCopy<'_> {
+    /// True if the job can read a tenant of the source that has this status.
+    pub(super) fn can_read(&self, status: TenantStatus) -> bool {
+        status == TenantStatus::Hot
+            || status == TenantStatus::Cold && self.seen.presence.may_activate
+    }
+
+    /// Records the names of the new and the closed `tenants` for the report.
+    pub(super) fn record_uncompared_tenants(&self, tenants: &SourceTenants) -> Result<()> {
+        let names = tenants.new.iter().map(|it| &it.name).chain(&tenants.closed);
+        let names = some_of(&Vec::from_iter(names.map(String::as_str)));
+        let (folder, note) = (&self.target.folder, UNCOMPARED.of_member(self.number));
+        if note.of(&folder.state()?)?.unwrap_or_default() != names {
+            folder.update_state(|state| note.set(state, &names))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the rule for whether a copied tenant that is not active counts as `inactive`, and not as `closed`. The
+    /// rule gets the tenant's status, and whether it was active when it was copied.
+    fn rule_for_inactive_tenants(&self) -> Result<impl Fn(TenantStatus, bool) -> bool + Send + '_> {
+        let is_move = self.is_live_migration()?;
+        Ok(move |status, was_active: bool| {
+            if is_move {
+                self.can_read(status)
+            } else {
+                !was_active
+            }
+        })
+    }
+
     /// Returns the current state of the single tenant that is copied under another name. Fails if it was deleted from
     /// the source.
     async fn fetch_moved_tenant_state(&self, tenant: &Tenant) -> Result<SourceTenants> {
         let (name, mut found) = (&self.request.collection, SourceTenants::default());
-        let all = self.source.tenants(name).await?;
+        let all = self.watch.look(&self.source, name).await?;
+        let is_inactive = self.rule_for_inactive_tenants()?;
         match all
             .iter()
             .find(|it| it.name == tenant.as_str())
             .map(|it| it.status)
         {
             Some(TenantStatus::Hot) => found.active.push(tenant.clone()),
-            // The tenant was inactive from the start, and was read while the copy had activated it.
-            Some(_) if self.seen.to_activate.contains(tenant) => {}
+            Some(status) if is_inactive(status, !self.seen.to_activate.contains(tenant)) => {
+                found.inactive.push(tenant.clone())
+            }
             Some(_) => found.closed.push(tenant.to_string()),
             None => {
                 let message = format!("tenant `{tenant}` of `{name}` was deleted during the copy");
@@ -118,7 +157,12 @@ impl CollectionCopy<'_> {
         }
         copied.extend(followed.created.iter().map(|name| (name.as_str(), true)));
         let mut found = SourceTenants::default();
-        for tenant in self.source.tenants(&self.request.collection).await? {
+        let is_inactive = self.rule_for_inactive_tenants()?;
+        for tenant in self
+            .watch
+            .look(&self.source, &self.request.collection)
+            .await?
+        {
             let name = tenant.name.as_str();
             let is_left_out = || {
                 let was_there = created.known.contains(name) && !followed.deleted.contains(name);
@@ -126,9 +170,10 @@ impl CollectionCopy<'_> {
             };
             match (copied.remove(name), tenant.status) {
                 (Some(_), TenantStatus::Hot) => found.active.push(Tenant::named(name)),
-                (Some(true), _) => found.closed.push(tenant.name),
-                // The tenant was inactive from the start, and was read while the copy had activated it.
-                (Some(false), _) => {}
+                (Some(was_active), status) if is_inactive(status, was_active) => {
+                    found.inactive.push(Tenant::named(name))
+                }
+                (Some(_), _) => found.closed.push(tenant.name),
                 (None, _) if is_left_out() => {}
                 (None, _) => found.new.push(tenant),
             }
@@ -145,7 +190,7 @@ impl CollectionCopy<'_> {
         }
         found.deleted = deleted.iter().map(Tenant::to_string).collect();
         found.active.sort();
-
+        found.inactive.sort();
         Ok(found)
     }
 }

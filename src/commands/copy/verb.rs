@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
+use futures_util::future::select_all;
 use serde_json::json;
 
 use crate::commands::compare::verify::stage;
@@ -12,6 +13,7 @@ use crate::commands::copy::job_settings::{recorded_write_block_settings, switche
 use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::CollectionOutcome;
 use crate::commands::copy::sync;
+use crate::commands::live::tenants::change::pair_tenants_with_status;
 use crate::commands::receiver::{
     FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
     create_or_check_targets,
@@ -25,7 +27,8 @@ use crate::job::{self, Job, Pass, Summary, Tally, Verdict};
 use crate::model::Tenant;
 use crate::pipe::Group;
 use crate::printed::{self, Flag, PrintedCommand};
-use crate::weaviate::TenantState;
+use crate::sync::erased;
+use crate::weaviate::{TenantState, TenantStatus};
 
 /// A running copy of one or more collections, as the engine's verb.
 pub(super) struct Copy<'a> {
@@ -45,12 +48,58 @@ impl Copy<'_> {
             .any(|it| it.request.sync.is_some())
     }
 
+    /// Awaits `run`, and meanwhile watches the inactive tenants that the job has compared.
+    pub async fn run_while_watching_tenants<T>(&self, run: impl Future<Output = T>) -> T {
+        let mut watches = vec![erased(std::future::pending())];
+        for member in &self.receiver.members {
+            if member.seen.presence.may_activate {
+                watches.push(erased(
+                    member
+                        .watch
+                        .keep_looking(&member.source, &member.request.collection),
+                ));
+            }
+        }
+        tokio::select! {
+            outcome = run => outcome,
+            (never, ..) = select_all(watches) => match never {},
+        }
+    }
+
+    /// Repeats a finished `--catch-up` that an earlier attempt has made, or after which the source may have changed.
+    /// Targets that applications already reach are left alone.
+    async fn repeat_outdated_catch_up(&self, group: &mut [Participant<'_>]) -> Result<()> {
+        let is_outdated = group.iter().any(|(member, facts)| {
+            facts.catch_up_result().is_some() && facts.caught_up_by != Some(member.target.attempt)
+        });
+        let is_decided = group.iter().any(|(_, facts)| {
+            facts.cut_over_result().is_some() || facts.is_alias_switched().is_some()
+        });
+        if !is_outdated || is_decided {
+            return Ok(());
+        }
+        let in_use = self.receiver.find_switched_targets(group).await?;
+        let mut due: Vec<Participant<'_>> = Vec::new();
+        for ((member, facts), is_in_use) in group.iter_mut().zip(in_use) {
+            if !is_in_use {
+                due.push((*member, &mut **facts));
+            }
+        }
+        migration::catch_up(&mut due).await
+    }
+
     async fn run_stage(&self, stage: Stage, job: &Job, facts: &mut CopyFacts) -> Result<()> {
         let mut group = self
             .receiver
             .prepare_collections_for_stage(stage, job, &mut facts.members)
             .await?;
         group.retain(|(_, facts)| !facts.is_source_deleted);
+        if matches!(
+            stage,
+            Stage::Compare | Stage::Settle | Stage::SwitchAlias | Stage::Release
+        ) {
+            erased(self.repeat_outdated_catch_up(&mut group)).await?;
+        }
         match stage {
             Stage::Create => create_or_check_target_collections(group).await?,
             Stage::CheckStandbys => sync::check_standbys_syncable(&group).await?,
@@ -69,12 +118,15 @@ impl Copy<'_> {
             Stage::CutOver => {
                 migration::cut_over(job, &mut group).await?;
                 for (member, facts) in group {
-                    if facts.is_alias_switched() == Some(false) {
+                    if facts.is_alias_switched() != Some(true) {
                         self.receiver.record_deleted_tenants(member, facts).await?;
                     }
                 }
             }
-            Stage::SwitchAlias => Box::pin(self.receiver.switch_aliases(job, &mut group)).await?,
+            Stage::SwitchAlias => {
+                Box::pin(self.receiver.switch_aliases(job, &mut group)).await?;
+                self.receiver.deactivate_borrowed_tenants().await?;
+            }
             Stage::CheckConflicts
             | Stage::CreateTenants
             | Stage::FindIds
@@ -315,7 +367,19 @@ impl Supplier for CollectionCopy<'_> {
             facts.followed_tenant_changes(),
         );
         tenants.retain(|tenant| followed.target_has_tenant(&tenant.name, true));
+        tenants.retain(|tenant| !followed.created.contains(&tenant.name));
+        tenants.extend(pair_tenants_with_status(
+            &followed.created,
+            TenantStatus::Hot,
+        ));
         Ok(tenants)
+    }
+
+    fn decide_final_tenant_states<'s>(
+        &'s self,
+        facts: &'s MemberFacts,
+    ) -> OperationFuture<'s, Vec<TenantState>> {
+        Box::pin(self.remaining_tenant_states(facts))
     }
 
     fn tenants_with_objects(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
@@ -371,8 +435,10 @@ impl Supplier for CollectionCopy<'_> {
                 // The tenants have their final states, and the source may have activated an inactive one since.
                 let (inactive, filled) = (&self.target.inactive, self.tenants_with_objects(facts)?);
                 inactive.load_existing_inactive_tenants(filled).await?;
+                self.target.deactivate_and_list_inactive_tenants().await?;
             }
-            self.run_last_check(job, facts).await
+            self.run_last_check(job, facts).await?;
+            erased(self.leave_tenants_to_applications(facts)).await
         })
     }
 
@@ -419,6 +485,7 @@ impl Supplier for CollectionCopy<'_> {
                 Stage::Settle => {
                     facts.settled = Some(self.create_aliases_and_count_expired(facts).await?)
                 }
+                Stage::Release => erased(self.check_lasting_block(facts)).await?,
                 Stage::CheckStandbys
                 | Stage::Create
                 | Stage::CreateTenants
@@ -430,7 +497,6 @@ impl Supplier for CollectionCopy<'_> {
                 | Stage::MakeSearchable
                 | Stage::Count
                 | Stage::SwitchAlias
-                | Stage::Release
                 | Stage::Switch
                 | Stage::Sync => {}
             }

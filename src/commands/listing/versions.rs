@@ -16,7 +16,7 @@ use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::format::PackedKeys;
 use crate::journal::StateDir;
-use crate::model::Key;
+use crate::model::{Key, Tenant};
 use crate::sync::Mutex;
 
 /// The size, in bytes, of the length and the checksum before each sorted run in the file.
@@ -61,6 +61,15 @@ impl Version {
             time => Version::Updated(time),
         }
     }
+}
+
+/// Returns a key shortly before all keys of `tenant`, after which a reader of its versions can start; `None` without
+/// tenants.
+pub(crate) fn key_before_tenant(tenant: &Tenant) -> Option<Key> {
+    // The name without its last letter sorts shortly before the name.
+    let mut letters = tenant.name()?.chars();
+    letters.next_back();
+    Some(Key::last_in(&Tenant::named(letters.as_str())))
 }
 
 /// A file that stores the version of each object by its key.
@@ -166,6 +175,11 @@ impl Versions {
             count += 1;
         }
         Ok(count)
+    }
+
+    /// The size of the intact part of the file, which grows with each recorded version.
+    pub fn size_bytes(&self) -> u64 {
+        self.runs.lock().last().map_or(0, |run| run.end)
     }
 
     /// Makes the recorded versions durable.
@@ -374,7 +388,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::model::{ObjectId, Tenant};
+    use crate::model::ObjectId;
 
     fn all(mut reader: VersionReader<'_>) -> Vec<(Key, Version)> {
         std::iter::from_fn(|| reader.next_key_and_version().unwrap()).collect()

@@ -13,6 +13,7 @@ use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::receiver::{Target, TargetRules};
+use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::{
     OperationFuture, Session, is_missing_permission_error, is_permanent_refusal,
 };
@@ -41,6 +42,14 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
 
     /// The tenants to create in the target, each with the state that it should have when the job ends.
     fn tenants_to_create(&self, facts: &Self::Facts) -> Result<Vec<TenantState>>;
+
+    /// The states that the job gives the tenants of the target at its end.
+    fn decide_final_tenant_states<'s>(
+        &'s self,
+        facts: &'s Self::Facts,
+    ) -> OperationFuture<'s, Vec<TenantState>> {
+        Box::pin(async move { self.tenants_to_create(facts) })
+    }
 
     /// The tenants of the target that the job writes objects to.
     fn tenants_with_objects(&self, facts: &Self::Facts) -> Result<BTreeSet<Tenant>>;
@@ -346,11 +355,12 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Ok(())
     }
 
-    /// Stores in `facts` which of the job's tenants others have deleted. A job that switches no alias looks only if they
-    /// have had the opportunity.
+    /// Stores in `facts` which of the job's tenants others have deleted. A job that neither switches an alias nor
+    /// catches up looks only if they have had the opportunity.
     pub async fn record_deleted_tenants(&self, member: &M, facts: &mut M::Facts) -> Result<()> {
         let target = member.target();
         if target.may_borrow_tenants()?
+            || CATCH_UP.is_in(&*self.folder.cached_state()?)
             || AliasSwitch::job_switches_any_alias(&*self.folder.cached_state()?)
         {
             let mut tenants = member.tenants_to_create(facts)?;
@@ -364,7 +374,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Gives the tenants of a target their final states, except for those that others have deleted.
     pub(super) async fn set_final_tenant_states(&self, member: &M, facts: &M::Facts) -> Result<()> {
-        let mut tenants = member.tenants_to_create(facts)?;
+        let mut tenants = member.decide_final_tenant_states(facts).await?;
         let deleted = &facts.common_facts().deleted_tenants;
         tenants.retain(|it| !deleted.contains(&Tenant::named(&it.name)));
         let made = facts.result_of_create_stage()?;

@@ -104,7 +104,7 @@ impl<M: Supplier> Receiver<'_, M> {
 
     /// Says for each collection whether applications already reach its target. They reach a target without an alias
     /// through references, as soon as any alias of the group has moved.
-    async fn find_switched_targets(&self, group: &[(&M, &mut M::Facts)]) -> Result<Vec<bool>> {
+    pub async fn find_switched_targets(&self, group: &[(&M, &mut M::Facts)]) -> Result<Vec<bool>> {
         let (policy, mut own) = (self.session.context().policy, Vec::new());
         for (member, _) in group {
             let target = member.target();
@@ -170,7 +170,7 @@ impl<M: Supplier> Receiver<'_, M> {
             if !is_in_use && self.has_passed_checks(job, member, facts)? {
                 self.record_deleted_tenants(member, facts).await?;
                 member.check_right_before_switch(job, facts).await?;
-                // That check may take long, and does not look at the inactive tenants.
+                // That check may take long, and looks at the inactive tenants first.
                 self.record_deleted_tenants(member, facts).await?;
             }
             if !self.has_passed_checks(job, member, facts)? {

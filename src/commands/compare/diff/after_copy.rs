@@ -22,6 +22,10 @@ use crate::pipe::TenantMove;
 use crate::weaviate::Client;
 use crate::weaviate::with_names;
 
+/// Says whether the job's records prove that an object of the source, which has these times, is older than the
+/// cut-over and was never copied.
+type WasNeverCopied<'a> = &'a (dyn Fn(&Key, Times) -> bool + Sync);
+
 /// The source and the target of a finished copy, with all that `--verify` must know about what was copied.
 pub(crate) struct CopiedPart<'a> {
     pub source: &'a Client,
@@ -47,6 +51,7 @@ pub(crate) struct CopiedPart<'a> {
     /// The time just before the copy's last pass with blocked writes (the cut-over), in Unix milliseconds by the clocks
     /// of the target and the source. Applications may have changed both collections since. `None` without a cut-over.
     pub cut_over: Option<(i64, i64)>,
+    pub was_never_copied: WasNeverCopied<'a>,
     /// The inactive tenants of the source that the comparison activates in order to read them.
     pub to_activate: TenantsToActivate,
     /// The tracker of the source's tenant states, if the comparison should follow what applications do to them. The
@@ -54,6 +59,8 @@ pub(crate) struct CopiedPart<'a> {
     pub presence: Option<&'a Arc<TenantStateTracker>>,
     /// The inactive tenants of the target that the comparison activates in order to read them.
     pub to_activate_in_target: TenantsToActivate,
+    /// Like `presence`, for a target that applications may use.
+    pub presence_in_target: Option<Arc<TenantStateTracker>>,
     pub progress: StageProgress,
 }
 
@@ -62,7 +69,10 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     // The source is the second end, because the times of the second end decide whether a difference is explained.
     let one = InspectedEnd::from_live_collection(session, part.target, part.target_name).await;
     let mut one = one.map_err(as_target_error)?;
-    one.allow_tenant_activation(part.to_activate_in_target);
+    match &part.presence_in_target {
+        Some(presence) => one.adapt_to_tenant_changes(presence, &part.to_activate.folder),
+        None => one.allow_tenant_activation(part.to_activate_in_target),
+    }
     let mut two =
         InspectedEnd::from_live_collection(session, part.source, part.source_name).await?;
     match part.presence {
@@ -93,6 +103,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         // A cut-over with rejected objects explains nothing, because the ends were never equal and no alias was
         // switched.
         cut_over: part.cut_over.filter(|_| has_no_rejects),
+        was_never_copied: part.was_never_copied,
         is_filtered: !part.selection.filters.is_empty(),
     };
     let wanted = ComparisonOptions {
@@ -113,7 +124,8 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     })
 }
 
-struct CopyJudge {
+struct CopyJudge<'a> {
+    was_never_copied: WasNeverCopied<'a>,
     computed: ComputedVectors,
     rejected: BTreeSet<Key>,
     merged: bool,
@@ -135,13 +147,14 @@ pub(crate) fn has_seen_source_change(found: &Comparison) -> bool {
         .any(|why| found.counts.explained.contains_key(why))
 }
 
-impl Judge for CopyJudge {
+impl Judge for CopyJudge<'_> {
     fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
     }
 
     /// Decides how a difference between target and source counts. After a cut-over, both had the same ids, so a missing
     /// or extra object is explained; different contents are explained only if one side was updated since.
+    /// Nothing explains a write that the cut-over has missed.
     fn classify_with_both_times(
         &self,
         change: Change,
@@ -154,6 +167,9 @@ impl Judge for CopyJudge {
         let [target, source] = times.map(Option::unwrap_or_default);
         let is_newer = target.updated >= target_time || source.updated >= source_time;
         match change {
+            Change::Extra | Change::Different if (self.was_never_copied)(key, source) => {
+                Judgement::Differs
+            }
             Change::Different if !is_newer => Judgement::Differs,
             Change::Missing if self.merged => Judgement::Ignored,
             Change::Different | Change::Missing | Change::Extra => {

@@ -5,14 +5,20 @@
 //! source. Every pass can be repeated.
 //!
 //! Rejected objects are tried again after each pass: they may have needed a new property, or a new object to refer to.
+//!
+//! A pass covers the active tenants. `inactive` takes the others through it, and `blocked` decides which tenants need
+//! another pass while writes are blocked.
 
-use std::collections::BTreeMap;
+mod blocked;
+mod inactive;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use futures_util::future::try_join_all;
 
-use crate::commands::copy::changes::{Change, Changes, Comparison};
+use crate::commands::copy::changes::{Change, Changes, ChangesByTenant, Comparison};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
 use crate::commands::copy::job_settings::whole_millis;
@@ -29,7 +35,8 @@ use crate::event::Event;
 use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::pipe::Reject;
-use crate::weaviate::{TenantState, TenantStatus};
+use crate::sync::erased;
+use crate::weaviate::TenantState;
 
 /// The most times that a pass starts again because a tenant was deleted or deactivated while it was read.
 const MAX_RESTARTS: u64 = 100;
@@ -45,8 +52,8 @@ pub(super) struct CatchUp<'a> {
     started: i64,
     /// For each object in the target, the update time that its copied version has in the source.
     copied: Arc<Versions>,
-    /// True if `copied` lists every object of the target, so that a pass need not list the target.
-    knows_target: bool,
+    /// The tenants of which `copied` lists every object in the target, so that a pass need not list the target.
+    known_in_target: BTreeSet<Tenant>,
     /// The schema that the source had when the versions in `copied` were recorded.
     definition: Definition,
     /// Why the last pass with blocked writes is not proven to have seen the objects of every replica; `None` if it is
@@ -62,32 +69,44 @@ pub(super) struct CatchUp<'a> {
     /// The differences between source and target that remain after a pass with blocked writes, without the rejected
     /// objects.
     pub left: Changes,
-    /// The differences in inactive tenants, which no pass copies.
-    pub in_inactive: Changes,
+    /// The source's tenants at the start of the last pass. The inactive ones that were due count as closed.
+    pub tenants: SourceTenants,
+    /// The tenants that were found equal while they were blocked, and that have stayed blocked. Passes skip them.
+    finished: BTreeSet<Tenant>,
+    /// The objects that only the target has, and that the current pass has not deleted.
+    kept: ChangesByTenant,
     current: PassResult,
     done: CaughtUp,
 }
 
 impl<'a> CatchUp<'a> {
     pub fn new(member: &'a CollectionCopy<'a>, facts: &'a MemberFacts) -> Result<Self> {
-        let copied = member.open_source_versions_file()?;
+        let mut passes = CatchUp::from_records(member, facts)?;
+        member.watch.reset();
         if member.verifies_before_block()? {
-            // Without their versions, all objects are compared by their contents.
-            copied.clear()?;
+            passes.forget_versions()?;
         }
+        Ok(passes)
+    }
+
+    /// Continues with what the job has recorded, and changes nothing.
+    pub fn from_records(member: &'a CollectionCopy<'a>, facts: &'a MemberFacts) -> Result<Self> {
+        let copied = member.open_source_versions_file()?;
         Ok(CatchUp {
             member,
             facts,
             started: member.began,
             copied: Arc::new(copied),
-            knows_target: false,
+            known_in_target: BTreeSet::new(),
             definition: member.source_definition.clone(),
             unproven: None,
             compared: Vec::new(),
             rejected: member.reject_reasons()?,
             is_stuck: false,
             left: Changes::default(),
-            in_inactive: Changes::default(),
+            tenants: SourceTenants::default(),
+            finished: BTreeSet::new(),
+            kept: ChangesByTenant::new(),
             current: PassResult::default(),
             done: facts.catch_up_result().cloned().unwrap_or_default(),
         })
@@ -104,14 +123,34 @@ impl<'a> CatchUp<'a> {
         }
     }
 
+    /// Returns the results of the earlier stages together with that of the passes so far.
+    pub fn facts_so_far(&self) -> MemberFacts {
+        let mut facts = self.facts.clone();
+        facts.record_catch_up(self.progress_so_far());
+        facts
+    }
+
+    /// The size of the file of copied versions.
+    pub fn versions_bytes(&self) -> u64 {
+        self.copied.size_bytes()
+    }
+
+    /// Forgets which versions were copied, so that all objects of all tenants are compared by their contents.
+    fn forget_versions(&mut self) -> Result<()> {
+        self.member.watch.reset();
+        self.known_in_target.clear();
+        self.finished.clear();
+        self.copied.clear()
+    }
+
     /// The number of rejected objects.
     pub fn rejected_count(&self) -> usize {
         self.rejected.len()
     }
 
-    /// Runs one pass: copies the objects that have changed in the source, and deletes those that are gone. If
-    /// `writes_blocked` is set, it compares the handled objects once more.
-    pub async fn run_pass_with_retries(&mut self, writes_blocked: bool) -> Result<()> {
+    /// Checks that the job may still write to the target, and records that it does.
+    async fn begin_writing(&self) -> Result<()> {
+        self.member.session.stop.check()?;
         // Somebody may have switched the alias by hand, and a pass would then undo the applications' writes.
         let policy = self.member.session.context().policy;
         if let Some(name) = self.member.alias_to_switch()?
@@ -121,9 +160,16 @@ impl<'a> CatchUp<'a> {
         {
             return Err(alias_in_use_error(&name, &self.member.target.name));
         }
+        self.member.set_left_to_applications(false)
+    }
+
+    /// Runs one pass: copies the objects that have changed in the source, and deletes those that are gone. If
+    /// `writes_blocked` is set, it compares the handled objects once more.
+    pub async fn run_pass_with_retries(&mut self, writes_blocked: bool) -> Result<()> {
+        self.begin_writing().await?;
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);
-        while let Err(error) = self.try_pass_once().await {
+        while let Err(error) = erased(self.try_pass_once()).await {
             if restarts == MAX_RESTARTS || !self.has_unavailable_compared_tenant().await? {
                 return Err(error);
             }
@@ -196,33 +242,42 @@ impl<'a> CatchUp<'a> {
         session.stop.check()?;
         let doing = "copy what was changed in the source";
         session.reporter.event(&Event::Stage { doing });
-        let policy = session.context().policy;
-        let time = session.server_handle(&self.member.source).server_time();
-        let time = time.await?.unwrap_or(self.member.began);
-        let is_still = self
-            .member
-            .source
-            .is_blocked(&self.member.request.collection);
-        self.started = if is_still { i64::MAX } else { time };
-        let before = self.done.tenants.created.clone();
-        let tenants = self.mirror_source_tenants().await?;
-        let created = &self.done.tenants.created - &before;
-        self.left = Changes::default();
+        self.note_start_of_read().await?;
+        let mut tenants = self.mirror_source_tenants().await?;
+        let due = self.due_tenants(&tenants);
+        tenants.closed.extend(due.iter().map(Tenant::to_string));
+        self.left = self.member.watch.differences_in(&tenants.inactive);
         tenants.store_changed_tenant_counts(&mut self.left);
-        // A tenant that was inactive during the last pass may have older changes.
-        if tenants.active.iter().any(|tenant| {
-            self.compared.binary_search(tenant).is_err() && !created.contains(tenant.as_str())
-        }) {
-            self.knows_target = false;
-        }
-        self.compared = tenants.active;
-        let (copier, member) = (self.update_schema_and_build_copier().await?, self.member);
+        self.finished
+            .retain(|it| tenants.active.binary_search(it).is_ok());
+        self.compared.clone_from(&tenants.active);
+        self.compared.retain(|it| !self.finished.contains(it));
+        self.tenants = tenants;
+        let copier = self.update_schema_and_build_copier().await?;
+        erased(self.apply_changes_checking_replicas(&copier)).await
+    }
+
+    async fn note_start_of_read(&mut self) -> Result<()> {
+        let member = self.member;
+        self.started = if self.current.writes_blocked {
+            i64::MAX
+        } else {
+            let time = member.session.server_handle(&member.source).server_time();
+            time.await?.unwrap_or(member.began)
+        };
+        Ok(())
+    }
+
+    /// Applies the changes in the compared tenants to the target, and checks that no replica of the source was stale.
+    async fn apply_changes_checking_replicas(&mut self, copier: &Copier) -> Result<()> {
+        let (member, session) = (self.member, self.member.session);
+        let policy = session.context().policy;
         let (name, waiting) = (&member.request.collection, policy.apart());
         if self.current.writes_blocked {
             let mut counts =
                 ReadCompletenessCheck::new(&waiting, &member.source, name, self.compared.clone());
             counts.reset_and_count_before_read().await?;
-            self.apply_changes_to_target(&copier).await?;
+            self.apply_changes_to_target(copier).await?;
             self.unproven = match counts.require_proven_complete_read().await {
                 Err(error) if error.kind() != Kind::Exhausted => return Err(error),
                 proof => proof.err(),
@@ -238,7 +293,7 @@ impl<'a> CatchUp<'a> {
         );
         loop {
             check.record_counts_before_read().await?;
-            self.apply_changes_to_target(&copier).await?;
+            self.apply_changes_to_target(copier).await?;
             if check.decide_whether_to_reread().await?.is_break() {
                 return Ok(());
             }
@@ -246,7 +301,11 @@ impl<'a> CatchUp<'a> {
     }
 
     async fn apply_changes_to_target(&mut self, copier: &Copier) -> Result<()> {
-        let knew_target = std::mem::take(&mut self.knows_target);
+        self.kept.clear();
+        let mut knew_target = true;
+        for tenant in &self.compared {
+            knew_target &= self.known_in_target.remove(tenant);
+        }
         // Nothing else writes to a collection that the job has created, so the source alone shows what was changed.
         if self.current.writes_blocked
             && knew_target
@@ -256,7 +315,7 @@ impl<'a> CatchUp<'a> {
         } else {
             self.apply_changes_listing_both(copier).await?;
         }
-        self.knows_target = true;
+        self.known_in_target.extend(self.compared.iter().cloned());
         Ok(())
     }
 
@@ -265,8 +324,7 @@ impl<'a> CatchUp<'a> {
         let member = self.member;
         let mut now = member.read_both_schemas().await?;
         if now.source_vector_names_changed(&self.definition)? {
-            self.copied.clear()?;
-            self.knows_target = false;
+            self.forget_versions()?;
         }
         self.definition = now.source.clone();
         let new = member.properties_missing_in_target(self.facts, &now)?;
@@ -332,9 +390,11 @@ impl<'a> CatchUp<'a> {
         let KeyRange { after, until } = part;
         let recorded =
             |key: &Key| key.in_tenant(&self.member.request.tenant_in_target(&key.tenant));
-        let copied = self
-            .copied
-            .reader_for_range(after.as_ref().map(recorded), until.as_ref().map(recorded));
+        let copied = comparison.version_reader(
+            &self.copied,
+            after.as_ref().map(recorded),
+            until.as_ref().map(recorded),
+        );
         let listed = Keys::within(
             &comparison.policy,
             &source,
@@ -368,7 +428,7 @@ impl<'a> CatchUp<'a> {
         let look = || member.compare_and_activate_tenants(facts, &self.done.tenants);
         let found = policy.run("list tenants", look).await?;
         let new = found.new.iter();
-        let new = new.filter(|tenant| tenant.status == TenantStatus::Hot);
+        let new = new.filter(|tenant| member.can_read(tenant.status));
         let new: Vec<TenantState> = new.cloned().collect();
         let deleted = match member.request.merge {
             true => Vec::new(),
@@ -390,6 +450,11 @@ impl<'a> CatchUp<'a> {
         }
         let names: Vec<String> = new.iter().map(|tenant| tenant.name.clone()).collect();
         member.target.create_active_tenants(new).await?;
+        // Only an earlier attempt can have written to a tenant that this one has just created.
+        if !member.target.is_resumed {
+            self.known_in_target
+                .extend(names.iter().map(|it| Tenant::named(it)));
+        }
         self.done.tenants.mark_created(names.into_iter());
         let look = || member.compare_and_activate_tenants(facts, &self.done.tenants);
         policy.run("list tenants", look).await
@@ -440,6 +505,10 @@ impl<'a> CatchUp<'a> {
             Vec::new()
         };
         self.current.deleted += deleted.len() as u64;
+        for key in keys.iter().filter(|it| deleted.binary_search(it).is_err()) {
+            let tenant = self.member.request.tenant_in_source(&key.tenant);
+            self.kept.entry(tenant.clone()).or_default().removed += 1;
+        }
         if self.current.writes_blocked {
             let left = copier.comparison.count_present_in_target(keys).await?;
             self.left.removed += left;

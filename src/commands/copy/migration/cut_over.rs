@@ -8,7 +8,6 @@
 //! of the last pass is recorded before an alias is switched. If only some aliases of a group were switched, the
 //! cut-over is repeated for the other collections.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crate::archive::Assurance;
@@ -18,6 +17,7 @@ use crate::commands::copy::job_settings::{
     recorded_write_block_settings, switches_aliases, whole_millis,
 };
 use crate::commands::copy::migration::catch_up::CatchUp;
+use crate::commands::copy::migration::late_writes::{self, Coverage};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
 use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_write_block};
@@ -25,17 +25,19 @@ use crate::commands::live::obligations::{self, drain};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::proof::ReadyForSwitch;
 use crate::error::{Error, Kind, Result};
-use crate::job::{Job, Verdict};
+use crate::job::{Job, Member, Verdict};
 use crate::journal::{Note, Obligation};
-use crate::model::Tenant;
 use crate::retry::Policy;
-use crate::weaviate::{TenantState, TenantStatus, version_numbers};
+use crate::sync::erased;
+use crate::weaviate::version_numbers;
 
 /// The note with the result of the last pass with blocked writes, as JSON. It is recorded before an alias is switched.
 const PASSED: Note<String> = Note::named("cut over");
 /// The note that describes what went wrong in the source while writes were blocked, such as a new property without an
 /// index.
 pub(in crate::commands::copy) const DAMAGE: Note<String> = Note::named("damage by block");
+/// What is safe after a cut-over that has given up. An earlier attempt may have switched other aliases of the group.
+const NOT_SWITCHED: &str = "the source accepts writes, and no alias was changed by this attempt";
 /// The most times that a cut-over blocks writes. It tries again if its last pass is not proven to have seen every
 /// replica.
 const MAX_BLOCKS: u32 = 3;
@@ -55,17 +57,25 @@ pub(in crate::commands::copy) async fn cut_over(
     let Some(asked) = recorded_write_block_settings(&first.target.folder.state()?)? else {
         return Ok(());
     };
-    let outcome = cut_over_unswitched_collections(job, group, asked.at_most).await;
+    let mut blocked = Vec::new();
+    let outcome = erased(cut_over_unswitched_collections(
+        job,
+        group,
+        asked.at_most,
+        &mut blocked,
+    ))
+    .await;
     let stays = asked.stays
         && outcome.as_ref().is_ok_and(|all| {
             all.iter()
                 .all(|it| it.is_complete() && it.is_switched != Some(false))
         });
-    if !stays {
-        // This wait does not count as blocked time, because applications already write to the target.
-        drain::wait_before_unblocking_source(first.session, &first.target.folder, &first.source)
-            .await?;
-    }
+    // This does not count as blocked time, because applications already write to the target.
+    let results = outcome.as_deref().unwrap_or_default();
+    erased(watch_sources_after_last_pass(
+        group, results, &blocked, stays,
+    ))
+    .await?;
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
         if let Err(error) = member.report_write_block_damage(outcome.is_ok()).await {
@@ -101,12 +111,50 @@ pub(in crate::commands::copy) async fn cut_over(
     Ok(())
 }
 
-/// Runs the cut-over for the collections whose aliases an earlier attempt has not switched yet. Returns the results of
-/// all collections, in order.
+/// Waits for the drain if an alias may have moved and the block does not stay, and looks for writes that the sources
+/// have accepted since the last pass. This attempt has `blocked` these collections; `results` is empty after an error.
+async fn watch_sources_after_last_pass(
+    group: &[Participant<'_>],
+    results: &[CutOver],
+    blocked: &[Member],
+    stays: bool,
+) -> Result<()> {
+    let (mut watched, mut has_tenants) = (Vec::new(), false);
+    for ((member, facts), done) in group.iter().zip(results) {
+        let mut facts = MemberFacts::clone(facts);
+        facts.record_cut_over(done.clone());
+        let is_watched = blocked.contains(&member.number);
+        if stays {
+            let coverage = if is_watched {
+                Coverage::All
+            } else {
+                Coverage::Writable
+            };
+            member.check_for_late_writes(&facts, coverage).await?;
+        } else if is_watched {
+            has_tenants |= member.source_definition.has_tenants()?;
+            watched.push((*member, facts));
+        }
+    }
+    let Some((first, _)) = group.first().filter(|_| !stays) else {
+        return Ok(());
+    };
+    let (session, folder) = (first.session, &first.target.folder);
+    if !has_tenants {
+        return drain::wait_before_unblocking_source(session, folder, &first.source).await;
+    }
+    let watched = &watched;
+    let watch = |time| async move { late_writes::watch_drain(watched, time).await.map(|()| None) };
+    drain::spend_pending_wait(session, folder, watch).await
+}
+
+/// Runs the cut-over for the collections whose aliases an earlier attempt has not switched yet, and adds them to
+/// `blocked`. Returns the results of all collections, in order.
 async fn cut_over_unswitched_collections(
     job: &Job,
     group: &[Participant<'_>],
     at_most: Duration,
+    blocked: &mut Vec<Member>,
 ) -> Result<Vec<CutOver>> {
     let mut earlier = Vec::new();
     for (member, facts) in group {
@@ -125,13 +173,12 @@ async fn cut_over_unswitched_collections(
         if earlier.is_none() {
             // The long wait for the index comes before the passes and the block.
             member.make_searchable(job, facts).await?;
-            let in_inactive = Box::pin(member.count_inactive_differences(facts)).await?;
-            let mut passes = CatchUp::new(member, facts)?;
-            passes.in_inactive = in_inactive;
-            rounds.members.push(passes);
+            member.forget_late_writes()?;
+            blocked.push(member.number);
+            rounds.members.push(CatchUp::new(member, facts)?);
         }
     }
-    let mut moved = catch_up_and_cut_over(job, rounds, at_most)
+    let mut moved = erased(catch_up_and_cut_over(job, rounds, at_most, has_moved))
         .await?
         .into_iter();
     let all = earlier
@@ -141,11 +188,13 @@ async fn cut_over_unswitched_collections(
 }
 
 /// Copies the sources' changes until few are left, blocks writes, copies the rest, and switches the aliases if the
-/// targets lack nothing. Returns the result for each collection.
+/// targets lack nothing. `has_moved` is true if an earlier attempt has switched another alias of the group. Returns
+/// the result for each collection.
 async fn catch_up_and_cut_over(
     job: &Job,
     mut rounds: Rounds<'_>,
     at_most: Duration,
+    has_moved: bool,
 ) -> Result<Vec<CutOver>> {
     let members: Vec<&CollectionCopy<'_>> = rounds.members.iter().map(|it| it.member).collect();
     let Some(first) = members.first() else {
@@ -156,7 +205,7 @@ async fn catch_up_and_cut_over(
     for passes in &rounds.members {
         is_incomplete |= !passes.member.target.has_passed_search_check()?;
         is_incomplete |= passes.is_stuck
-            || !passes.in_inactive.is_empty()
+            || passes.left.differing_object_count() > 0
             || !passes
                 .member
                 .describe_uncopyable_parts(job, passes.facts)?
@@ -175,68 +224,90 @@ async fn catch_up_and_cut_over(
         member.check_ends_and_restore_settings().await?;
         drain_time = drain_time.max(member.drain_time_after_switch().await?);
     }
+    if switches && !rounds.can_cover_all_tenants().await? {
+        let mut results = results_of_last_pass(&rounds, &CutOver::default())?;
+        switch_aliases_if_ready(&members, &mut results, None, at_most).await?;
+        return Ok(results);
+    }
     let mut attempts = 0;
-    let (source_time, target_time, began) = loop {
-        let source_time = first.source.server_time().await?.unwrap_or_default();
-        let target_time = first.target.client.server_time().await?.unwrap_or_default();
+    let (mut results, proof, began) = 'blocks: loop {
+        for passes in &rounds.members {
+            passes
+                .activate_remainder(&first.session.context().policy)
+                .await?;
+        }
+        let mut common = CutOver {
+            drain_ms: whole_millis(drain_time),
+            source_time: first.source.server_time().await?.unwrap_or_default(),
+            target_time: first.target.client.server_time().await?.unwrap_or_default(),
+            ..CutOver::default()
+        };
         left_blocked::record_block_start(&first.target.folder)?;
         let began = Instant::now();
-        let Some(unproven) = block_writes_and_copy_changes(&members, &mut rounds, at_most).await?
-        else {
-            break (source_time, target_time, began);
+        let unproven = loop {
+            if let Some(unproven) =
+                erased(block_writes_and_copy_changes(&mut rounds, at_most, began)).await?
+            {
+                break unproven;
+            }
+            common.blocked_ms = whole_millis(began.elapsed());
+            if first.moves_applications()? {
+                common.promised_until = first.source.time_after_last_reply();
+            }
+            let results = results_of_last_pass(&rounds, &common)?;
+            let check = check_and_prepare_targets(job, &rounds, &results, at_most, began);
+            let proof = ReadyForSwitch::after(erased(check)).await?;
+            // Tenants may have woken during that check.
+            if proof.is_none() || are_tenants_unchanged(&mut rounds, at_most).await? {
+                break 'blocks (results, proof, began);
+            }
+            activate_remainders(&rounds, at_most).await?;
         };
         attempts += 1;
         if attempts == MAX_BLOCKS {
-            return Err(unproven.with_kept("the source accepts writes, and no alias was changed"));
+            return Err(unproven.with_kept(NOT_SWITCHED));
         }
         first.session.warn(&format!(
             "{unproven}; writes are allowed, and blocked again later"
         ));
-        for member in &members {
-            member.unblock_source_writes().await?;
+        for passes in &mut rounds.members {
+            passes.member.unblock_source_writes().await?;
+            passes.forget_block();
         }
         rounds.run_until_few_changes().await?;
     };
-    for member in &members {
-        let is_replicated = member.source.checks_replicas(&member.request.collection);
-        member
-            .source_assurance_recorder()
-            .record_and_warn_if_unproven(is_replicated.then_some(Assurance::Proven))?;
-    }
-    let mut results = Vec::new();
-    for passes in &mut rounds.members {
-        passes.left.add_object_counts(passes.in_inactive);
-        passes.left.uncounted = passes.member.count_tenants_changed_while_read()?;
-        results.push(CutOver {
-            caught_up: passes.progress_so_far(),
-            changes: passes.left,
-            is_switched: None,
-            blocked_ms: whole_millis(began.elapsed()),
-            drain_ms: whole_millis(drain_time),
-            source_time,
-            target_time,
-        });
-    }
-    let check = async {
-        if switches {
-            make_last_changes_searchable(job, &rounds, at_most, began).await?;
+    if let Some(proof) = &proof {
+        if has_moved {
+            proof.mark_as_begun();
+        } else {
+            first.session.stop.check()?;
         }
-        if !results.iter().all(CutOver::is_complete)
-            || switches && rounds.has_lost_tenants().await?
-        {
-            return Ok(Verdict::Incomplete);
-        }
-        check_aliases_and_record_tenants(&rounds, at_most).await?;
         drain::record_drain_time(&first.target.folder, drain_time)?;
-        Ok(Verdict::Complete)
-    };
-    let proof = ReadyForSwitch::after(Box::pin(check)).await?;
-    switch_aliases_if_ready(&members, &mut results, proof, at_most).await?;
+    }
+    let switched = switch_aliases_if_ready(&members, &mut results, proof.as_ref(), at_most).await;
+    if switched.is_err() && proof.is_some_and(|it| !it.may_have_switched()) {
+        drain::record_drain_time(&first.target.folder, Duration::ZERO)?;
+    }
+    switched?;
     let blocked_ms = whole_millis(began.elapsed());
     Ok(results
         .into_iter()
         .map(|done| CutOver { blocked_ms, ..done })
         .collect())
+}
+
+/// Returns the result of each collection, with the times in `common`, and records the tenants that it does not cover.
+fn results_of_last_pass(rounds: &Rounds<'_>, common: &CutOver) -> Result<Vec<CutOver>> {
+    let result = |passes: &CatchUp<'_>| {
+        passes.member.record_uncompared_tenants(&passes.tenants)?;
+        Ok(CutOver {
+            caught_up: passes.progress_so_far(),
+            changes: passes.left,
+            versions_bytes: Some(passes.versions_bytes()),
+            ..common.clone()
+        })
+    };
+    rounds.members.iter().map(result).collect()
 }
 
 /// Copies the sources' changes until few are left, and waits until searches find them. Fails if a pass over the changes
@@ -249,6 +320,11 @@ async fn catch_up_before_block(
     rounds.run_until_few_changes().await?;
     let caught_up = Instant::now();
     rounds.make_searchable(job).await?;
+    if !rounds.can_cover_all_tenants().await? {
+        // Many tenants may have fallen asleep while the index was built.
+        rounds.run_until_few_changes().await?;
+        rounds.make_searchable(job).await?;
+    }
     if rounds.took > at_most || caught_up.elapsed() > at_most / 2 {
         // The first round compares more than later ones, and applications write while the index is built.
         rounds.run_one_round(false).await?;
@@ -263,18 +339,67 @@ async fn catch_up_before_block(
     Ok(())
 }
 
-/// Fails if another program has pointed an alias elsewhere, and records the tenants that must be deactivated if the job
-/// is cancelled after the switch.
-async fn check_aliases_and_record_tenants(rounds: &Rounds<'_>, at_most: Duration) -> Result<()> {
+/// Judges the targets after a proven pass with blocked writes, and prepares their tenants for applications if all are
+/// complete. Fails if another program has pointed an alias elsewhere.
+async fn check_and_prepare_targets(
+    job: &Job,
+    rounds: &Rounds<'_>,
+    results: &[CutOver],
+    at_most: Duration,
+    began: Instant,
+) -> Result<Verdict> {
+    let mut switches = false;
+    for CatchUp { member, .. } in &rounds.members {
+        let is_replicated = member.source.checks_replicas(&member.request.collection);
+        member
+            .source_assurance_recorder()
+            .record_and_warn_if_unproven(is_replicated.then_some(Assurance::Proven))?;
+        switches |= member.alias_to_switch()?.is_some();
+    }
+    if switches {
+        make_last_changes_searchable(job, rounds, at_most, began).await?;
+    }
+    if !results.iter().all(CutOver::is_complete) {
+        return Ok(Verdict::Incomplete);
+    }
+    for passes in &rounds.members {
+        let (member, facts) = (passes.member, passes.facts_so_far());
+        let leave = || erased(member.leave_tenants_to_applications(&facts));
+        member
+            .time_limited_retry_policy(at_most)
+            .run("set the states of tenants", leave)
+            .await?;
+    }
+    if switches && rounds.has_lost_tenants().await? {
+        return Ok(Verdict::Incomplete);
+    }
     for CatchUp { member, .. } in &rounds.members {
         member
             .target
             .is_alias_switched(&member.time_limited_retry_policy(at_most))
             .await?;
     }
-    for CatchUp { member, facts, .. } in &rounds.members {
-        member
-            .record_tenants_to_deactivate(facts, &member.time_limited_retry_policy(at_most))
+    Ok(Verdict::Complete)
+}
+
+/// True if the last pass with blocked writes still holds for every source that has tenants.
+async fn are_tenants_unchanged(rounds: &mut Rounds<'_>, at_most: Duration) -> Result<bool> {
+    for passes in &mut rounds.members {
+        let policy = passes.member.time_limited_retry_policy(at_most);
+        if passes.member.source_definition.has_tenants()?
+            && !passes.is_source_unchanged(&policy).await?
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Activates the tenants that have fallen asleep under the block, so that the next pass can block and compare them.
+async fn activate_remainders(rounds: &Rounds<'_>, at_most: Duration) -> Result<()> {
+    for passes in &rounds.members {
+        passes
+            .activate_remainder(&passes.member.time_limited_retry_policy(at_most))
             .await?;
     }
     Ok(())
@@ -299,8 +424,7 @@ async fn make_last_changes_searchable(
     for CatchUp { member, .. } in &rounds.members {
         let mut notes = Vec::new();
         if member.target.search_verdict_with_notes(&mut notes)? != Verdict::Complete {
-            return Err(Error::new(Kind::Difference, notes.join("; "))
-                .with_kept("the source accepts writes, and no alias was changed"));
+            return Err(Error::new(Kind::Difference, notes.join("; ")).with_kept(NOT_SWITCHED));
         }
     }
     Ok(())
@@ -311,8 +435,7 @@ async fn make_last_changes_searchable(
 async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<CutOver>> {
     let mut results = Vec::new();
     for passes in &rounds.members {
-        let mut facts = passes.facts.clone();
-        facts.record_catch_up(passes.progress_so_far());
+        let facts = passes.facts_so_far();
         results.push(CutOver {
             changes: passes
                 .member
@@ -326,27 +449,28 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
     Ok(results)
 }
 
-/// Blocks writes and copies the remaining changes. It starts again, within `at_most`, if the source has accepted writes
-/// in the meantime. Returns the reason if the pass is not proven to have seen every replica, and `None` if it is.
+/// Blocks writes and copies the remaining changes. It starts again if the source has accepted writes or its tenants have
+/// changed in the meantime, until `at_most` after the block `began`. Returns the reason if the pass is not proven to
+/// have seen every replica, and `None` if it is.
 async fn block_writes_and_copy_changes(
-    members: &[&CollectionCopy<'_>],
     rounds: &mut Rounds<'_>,
     at_most: Duration,
+    began: Instant,
 ) -> Result<Option<Error>> {
-    let deadline = tokio::time::Instant::now() + at_most;
-    let is_replicated = members
-        .iter()
-        .any(|it| it.source.checks_replicas(&it.request.collection));
+    let deadline = tokio::time::Instant::from_std(began) + at_most;
+    let is_replicated = rounds.members.iter().any(|it| {
+        it.member
+            .source
+            .checks_replicas(&it.member.request.collection)
+    });
     let mut passes = 0;
     loop {
         passes += 1;
-        for member in members {
+        for source in &mut rounds.members {
             // The deadline does not cut this request short, because an abandoned request could still block a shard
             // later.
-            member
-                .source_write_blocker()
-                .block_writes(&member.time_limited_retry_policy(at_most))
-                .await?;
+            let policy = source.member.time_limited_retry_policy(at_most);
+            source.block_writes(&policy).await?;
         }
         let Ok(handled) = tokio::time::timeout_at(deadline, rounds.run_one_round(true)).await
         else {
@@ -355,22 +479,25 @@ async fn block_writes_and_copy_changes(
                 format_in_whole_millis(at_most)
             )));
         };
-        let handled = handled?;
+        // A replica may finish a write after the block, so only a pass without changes shows that none is left.
+        let is_final = handled? == 0 || !is_replicated;
         let mut is_exact = true;
-        for member in members {
-            is_exact &= member
-                .is_source_still_blocked(&member.time_limited_retry_policy(at_most))
-                .await?;
+        for source in &mut rounds.members {
+            if is_final {
+                source.finish_compared_tenants();
+            }
+            let policy = source.member.time_limited_retry_policy(at_most);
+            is_exact &= source.is_source_unchanged(&policy).await?;
         }
         if !is_exact {
+            activate_remainders(rounds, at_most).await?;
             continue;
         }
         if let Some(unproven) = rounds.members.iter_mut().find_map(|it| it.unproven.take()) {
             return Ok(Some(unproven));
         }
-        // A replica may finish a write after the block, so only a pass without changes shows that none is left.
         let differs = rounds.members.iter().any(|it| !it.left.is_empty());
-        if !is_replicated || handled == 0 || differs && passes >= MAX_BLOCKED_PASSES {
+        if is_final || differs && passes >= MAX_BLOCKED_PASSES {
             return Ok(None);
         }
     }
@@ -381,7 +508,7 @@ async fn block_writes_and_copy_changes(
 async fn switch_aliases_if_ready(
     members: &[&CollectionCopy<'_>],
     results: &mut [CutOver],
-    proof: Option<ReadyForSwitch>,
+    proof: Option<&ReadyForSwitch>,
     at_most: Duration,
 ) -> Result<()> {
     for (member, done) in members.iter().zip(results) {
@@ -390,11 +517,13 @@ async fn switch_aliases_if_ready(
             member.record_cut_over_result(done)?;
         }
     }
-    if let Some(proof) = &proof {
+    if let Some(proof) = proof {
         for member in members {
             let policy = member.time_limited_retry_policy(at_most);
-            let switch = || member.target.switch_alias(proof);
-            policy.run("switch the alias", switch).await?;
+            member
+                .target
+                .switch_alias_with_retries(proof, &policy)
+                .await?;
         }
     }
     Ok(())
@@ -424,29 +553,6 @@ impl CollectionCopy<'_> {
         .await
     }
 
-    /// Records the tenants that are active only for the copy, so that a cancellation after the switch deactivates them.
-    async fn record_tenants_to_deactivate(
-        &self,
-        facts: &MemberFacts,
-        policy: &Policy,
-    ) -> Result<()> {
-        let inactive = |tenants: &[TenantState]| {
-            let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
-            BTreeSet::from_iter(inactive.map(|it| Tenant::named(&it.name)))
-        };
-        let mut created = inactive(&facts.full_create_stage_result()?.tenants);
-        created.retain(|it| !self.target.inactive.manages_tenant(it));
-        if created.is_empty() || self.request.merge || self.alias_to_switch()?.is_none() {
-            return Ok(());
-        }
-        let now = ServerHandle::new(policy, &self.source)
-            .tenants(&self.request.collection)
-            .await?;
-        self.target
-            .inactive
-            .record_created_tenants_to_deactivate(&created & &inactive(&now))
-    }
-
     /// How long the source must stay blocked after its alias is switched.
     async fn drain_time_after_switch(&self) -> Result<Duration> {
         if self.alias_to_switch()?.is_none() {
@@ -467,24 +573,8 @@ impl CollectionCopy<'_> {
         ))
     }
 
-    async fn is_source_still_blocked(&self, policy: &Policy) -> Result<bool> {
-        let block = self.source_write_blocker();
-        let ready = policy
-            .run("check the shards", || block.fetch_writable_shard_names())
-            .await?;
-        if let Some(shard) = ready.first() {
-            self.session.warn(&format!(
-                "shard `{shard}` of `{}` accepted writes in the meantime, for example because \
-                 the server was restarted; writes are blocked again and the last changes are \
-                 copied once more",
-                self.request.collection
-            ));
-        }
-        Ok(ready.is_empty())
-    }
-
     /// Returns the handle that blocks writes to the source and checks that block. This call blocks nothing.
-    fn source_write_blocker(&self) -> WriteBlock<'_> {
+    pub(super) fn source_write_blocker(&self) -> WriteBlock<'_> {
         WriteBlock {
             session: self.session,
             client: &self.source,
@@ -589,7 +679,7 @@ impl CollectionCopy<'_> {
 
 fn block_time_limit_error(what: &str) -> Error {
     Error::new(Kind::Exhausted, format!("{what}, and --block-writes-at-most does not allow that"))
-        .with_kept("the source accepts writes, and no alias was changed")
+        .with_kept(NOT_SWITCHED)
         .with_hint("run the command again with --resume and a higher --block-writes-at-most, or when applications write less")
 }
 

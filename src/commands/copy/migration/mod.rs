@@ -7,6 +7,7 @@
 pub(super) mod batch;
 mod catch_up;
 mod cut_over;
+mod late_writes;
 pub(super) mod left_blocked;
 mod rounds;
 pub(super) mod target_in_use;

@@ -4,10 +4,13 @@ use std::time::{Duration, Instant};
 
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::inactive_tenants::MAX_TENANT_ROUNDS;
 use crate::commands::copy::migration::catch_up::CatchUp;
+use crate::commands::receiver::Supplier;
 use crate::engine::RateLimiter;
 use crate::error::Result;
 use crate::job::Job;
+use crate::sync::erased;
 
 /// The number of changes in a round at or below which the catch-up ends, because the next round would find about as
 /// many.
@@ -31,7 +34,8 @@ pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -
         .iter()
         .map(CatchUp::progress_so_far)
         .collect();
-    for ((_, facts), done) in group.iter_mut().zip(results) {
+    for ((member, facts), done) in group.iter_mut().zip(results) {
+        (facts.caught_up_by, facts.shared.checked_by) = (Some(member.target.attempt), None);
         facts.record_catch_up(done);
     }
     Ok(())
@@ -47,8 +51,10 @@ pub(super) struct Rounds<'a> {
 
 impl Rounds<'_> {
     /// Runs rounds until one has at most [`SMALL`] changes, or no fewer than the one before. In the second case it
-    /// first turns `--rate` off and continues.
+    /// first turns `--rate` off and continues. The inactive tenants come before these rounds, and those that have
+    /// fallen asleep meanwhile after them.
     pub async fn run_until_few_changes(&mut self) -> Result<()> {
+        self.copy_inactive_tenants().await?;
         let mut before = u64::MAX;
         for _ in 0..MAX_ROUNDS {
             let handled = self.run_one_round(false).await?;
@@ -59,7 +65,35 @@ impl Rounds<'_> {
             // with that.
             before = if handled < before { handled } else { u64::MAX };
         }
+        if self.copy_inactive_tenants().await? {
+            self.run_one_round(false).await?;
+        }
         Ok(())
+    }
+
+    /// Copies the changes in the inactive tenants that are due, and repeats that while fewer and fewer are due again.
+    /// Returns true if there were any.
+    async fn copy_inactive_tenants(&mut self) -> Result<bool> {
+        let mut before = None;
+        for _ in 0..MAX_TENANT_ROUNDS {
+            let mut due = 0;
+            for passes in &mut self.members {
+                due += erased(passes.copy_inactive_tenants()).await?;
+            }
+            if due == 0 || before.replace(due).is_some_and(|before| due >= before) {
+                break;
+            }
+        }
+        Ok(before.is_some())
+    }
+
+    /// True if a round with blocked writes could cover every tenant of every source now.
+    pub async fn can_cover_all_tenants(&mut self) -> Result<bool> {
+        let mut can_cover = true;
+        for passes in &mut self.members {
+            can_cover &= passes.can_cover_all_tenants().await?;
+        }
+        Ok(can_cover)
     }
 
     /// Turns `--rate` off for the catch-up, with a warning. Returns false if there was no rate limit.
@@ -134,9 +168,7 @@ impl Rounds<'_> {
     /// tenant.
     pub async fn has_lost_tenants(&self) -> Result<bool> {
         for passes in &self.members {
-            let mut tenants = passes.facts.full_create_stage_result()?.tenants.clone();
-            let followed = passes.progress_so_far().tenants;
-            tenants.retain(|it| followed.target_has_tenant(&it.name, true));
+            let tenants = passes.member.tenants_to_create(&passes.facts_so_far())?;
             let deleted = passes.member.target.find_deleted_tenants(tenants).await?;
             if !deleted.is_empty() {
                 return Ok(true);

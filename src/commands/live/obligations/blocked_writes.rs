@@ -18,6 +18,7 @@ use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Definition};
 use crate::printed;
 use crate::retry::Policy;
+use crate::sync::Mutex;
 use crate::weaviate::{
     Client, Collection, Quantizers, ShardState, ShardStatus, automation, with_automation,
 };
@@ -46,7 +47,13 @@ impl WriteBlock<'_> {
     /// Blocks all writes to the collection, and records the changes so that they can be undone. On return, no shard
     /// accepts writes. Safe to repeat.
     pub async fn block_writes(&self, policy: &Policy) -> Result<()> {
-        let block = || self.make_shards_read_only();
+        self.block_writable_shards(policy).await.map(drop)
+    }
+
+    /// Blocks all writes like [`Self::block_writes`], and returns the shards that have accepted writes until now.
+    pub async fn block_writable_shards(&self, policy: &Policy) -> Result<BTreeSet<String>> {
+        let writable = Mutex::default();
+        let block = || self.make_shards_read_only(&writable);
         if policy.run("block writes", block).await? {
             let mut all = self.property_names_at_block()?;
             let names = policy
@@ -61,12 +68,12 @@ impl WriteBlock<'_> {
             tokio::time::sleep(SECOND_PHASE_WAIT).await;
             self.client.note_blocked(self.name);
         }
-        Ok(())
+        Ok(std::mem::take(&mut *writable.lock()))
     }
 
     /// Makes all writable shards read-only and switches off the automatic creation and activation of tenants, in rounds
-    /// until no shard accepts writes. Returns true if anything had to be changed.
-    async fn make_shards_read_only(&self) -> Result<bool> {
+    /// until no shard accepts writes. Adds those shards to `writable`. Returns true if anything had to be changed.
+    async fn make_shards_read_only(&self, writable: &Mutex<BTreeSet<String>>) -> Result<bool> {
         let mut on = match self.client.collection(self.name).await? {
             Collection::Found(found) if !has_quantizer_to_train(&found)? => {
                 Some((automation(&found)?, found))
@@ -75,6 +82,7 @@ impl WriteBlock<'_> {
         };
         for round in 0..MAX_BLOCK_ROUNDS {
             let ready = self.fetch_writable_shard_names().await?;
+            writable.lock().extend(ready.iter().cloned());
             let on = on.take().filter(|(on, _)| !on.is_empty());
             if ready.is_empty() && on.is_none() {
                 return Ok(round > 0);

@@ -51,6 +51,20 @@ pub(crate) async fn wait_before_unblocking_source(
     folder: &JobFolder,
     source: &Client,
 ) -> Result<()> {
+    let wait = |time| async move {
+        tokio::time::sleep(time).await;
+        describe_lost_write_block(session, folder, source).await
+    };
+    spend_pending_wait(session, folder, wait).await
+}
+
+/// Like [`wait_before_unblocking_source`], for a caller that checks the source itself. `wait` must take at least the time
+/// that it is given, and returns the reason why the source may have accepted writes.
+pub(crate) async fn spend_pending_wait<F: Future<Output = Result<Option<String>>>>(
+    session: &Session,
+    folder: &JobFolder,
+    wait: impl FnOnce(Duration) -> F,
+) -> Result<()> {
     let time = Duration::from_millis(PENDING_WAIT.of(&folder.state()?)?.unwrap_or(0));
     if time.is_zero() {
         return Ok(());
@@ -62,16 +76,13 @@ pub(crate) async fn wait_before_unblocking_source(
             time.as_secs()
         ));
     }
-    tokio::time::sleep(time).await;
     // A failed check must not leave the source blocked.
     let failed = |error| {
         Some(format!(
             "the source could not be checked at the end of --drain: {error}"
         ))
     };
-    let doubt = describe_lost_write_block(session, folder, source)
-        .await
-        .unwrap_or_else(failed);
+    let doubt = wait(time).await.unwrap_or_else(failed);
     if let Some(doubt) = &doubt {
         session.warn(doubt);
     }

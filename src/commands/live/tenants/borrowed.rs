@@ -18,8 +18,8 @@ use crate::commands::session::leftovers::{Leftover, find_leftovers};
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{
-    Encoding, FilePerCollection, JobFolder, JobRecord, Obligation, OnDamage, OnRestart, OneFile,
-    State, StateDir,
+    Encoding, FilePerCollection, JobFolder, JobRecord, Note, Obligation, OnDamage, OnRestart,
+    OneFile, State, StateDir,
 };
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Role, TenantStatus, WatchedTenant};
@@ -43,6 +43,10 @@ const ACTIVATED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
         consequence: Some("some tenants may then stay active"),
     },
 };
+
+/// The note that is true while a copy has ended its writes to a target and expects applications there. Every write to a
+/// borrowed tenant is then theirs.
+pub(crate) const IS_LEFT_TO_APPLICATIONS: Note<bool> = Note::named("left to applications");
 
 /// The record of the inactive tenants that a restore or a copy has activated in one collection.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -227,19 +231,27 @@ async fn tenants_written_by_others(
         Some(Activation { time, count: None })
     };
     let mut names = Vec::from_iter(tenants.keys().cloned());
-    if folder
-        .cached_state()?
-        .spec
-        .identity
-        .targets()
-        .all(|it| it != name.as_str())
-    {
-        return Ok(tenants_written_since_activation(client, name, &names, &activation).await);
+    let state = folder.cached_state()?;
+    let target = (0..)
+        .zip(state.spec.identity.targets())
+        .find(|it| it.1 == name.as_str());
+    let job_writes = match target {
+        Some((member, _)) => IS_LEFT_TO_APPLICATIONS.of_member(member).of(&state)? != Some(true),
+        None => false,
+    };
+    if !job_writes {
+        return Ok(
+            tenants_written_since_activation(client, name, &names, &activation)
+                .await
+                .tenants,
+        );
     }
     let mut opened = None;
     if own.is_none() && OwnWritesFile::exists(folder, name)? {
         // The file of the job's own writes may be long, so it is read only if anybody has written.
-        names = tenants_written_since_activation(client, name, &names, &activation).await;
+        names = tenants_written_since_activation(client, name, &names, &activation)
+            .await
+            .tenants;
         opened = (!names.is_empty())
             .then(|| OwnWritesFile::open(folder, name))
             .transpose()?;

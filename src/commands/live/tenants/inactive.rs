@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::commands::live::identity::IdentityGuard;
@@ -223,9 +224,17 @@ impl InactiveTenants {
         })
     }
 
-    /// Records tenants that the job has already created as active, so that it keeps them inactive from now on. Call
-    /// this before applications begin to use the collection.
-    pub fn record_created_tenants_to_deactivate(&self, tenants: BTreeSet<Tenant>) -> Result<()> {
+    /// Records tenants that the job has created and kept active so far, so that it deactivates them from now on when they
+    /// are idle.
+    pub fn record_created_tenants_to_deactivate(
+        &self,
+        mut tenants: BTreeSet<Tenant>,
+    ) -> Result<()> {
+        self.existing
+            .lock()
+            .pinned
+            .retain(|it| !tenants.contains(it));
+        tenants.retain(|it| !self.manages_tenant(it));
         self.update_created_tenants_record(|record| {
             record.are_created |= record.tenants.is_empty() && !tenants.is_empty();
             record.tenants.extend(tenants);
@@ -249,6 +258,40 @@ impl InactiveTenants {
         self.update_created_tenants_record(|record| {
             record.tenants.retain(|tenant| !own.contains(tenant))
         })
+    }
+
+    /// Activates the managed tenants among `tenants` and stops managing them, so that they stay active after the job.
+    pub async fn activate_for_good(&self, tenants: &[Tenant]) -> Result<()> {
+        let own = self.managed_tenants_among(tenants);
+        if own.is_empty() {
+            return Ok(());
+        }
+        self.activate_until_job_ends(tenants).await?;
+        self.existing.lock().inactive.retain(|it| !own.contains(it));
+        borrowed::update_borrowed_tenants_record(&self.folder, &self.name, |entry| {
+            entry
+                .active
+                .retain(|it, _| !own.contains(&Tenant::named(it)))
+        })
+    }
+
+    /// Treats the created tenants like existing ones from now on, because applications are about to use the collection.
+    /// The job then undoes only its own activations. The tenants that it still keeps active count as borrowed just now.
+    /// `filled` are the tenants to which it has written objects.
+    pub async fn treat_created_as_existing(&self, filled: BTreeSet<Tenant>) -> Result<()> {
+        if self.manages_no_tenants() {
+            return Ok(());
+        }
+        let active = self.tenants_job_left_active(&self.client.tenants(&self.name).await?)?;
+        let active = Vec::from_iter(active.keys().map(Tenant::to_string));
+        let now = Timestamp::now().as_millisecond();
+        borrowed::record_tenants_as_borrowed(&self.folder, &self.name, &active, now)?;
+        let created = self.record.lock().tenants.clone();
+        self.clear_created_tenants_record()?;
+        let mut existing = self.existing.lock();
+        existing.inactive.extend(created);
+        existing.filled = filled;
+        Ok(())
     }
 
     /// Activates the managed tenants among `tenants`, and keeps them active until the result is dropped; `None` if

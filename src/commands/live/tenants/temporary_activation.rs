@@ -15,12 +15,13 @@ use crate::commands::live::tenants::change::{
 use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::writes::{
-    Activation, object_counts_or_empty, tenants_written_since_activation,
+    Activation, DetectedWrites, object_counts_or_empty, tenants_written_since_activation,
 };
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Tenant};
+use crate::sync::erased;
 use crate::weaviate::{Client, Role, TenantStatus};
 
 /// An entry in the state of a job that only reads: when it activated each tenant and how many objects the tenant had
@@ -142,6 +143,19 @@ pub(crate) async fn undo_tenant_activations(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
+    undo_activations_listing_untouched(folder, client, name, tenants)
+        .await
+        .map(drop)
+}
+
+/// Undoes activations like [`undo_tenant_activations`]. Returns the tenants that were active only for a job that reads:
+/// it has activated and deactivated them itself, and a complete check has found no write.
+pub(crate) async fn undo_activations_listing_untouched(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+) -> Result<Vec<String>> {
     let (created, _) = split_off_created_tenants(folder, client, name, tenants)?;
     if !created.is_empty() {
         deactivate_if_active(client, name, &created).await?;
@@ -152,14 +166,19 @@ pub(crate) async fn undo_tenant_activations(
     let mut owed = tenants_to_deactivate_per_obligation(folder, client, name)?;
     owed.retain(|all| all.iter().any(|it| tenants.contains(it)));
     if owed.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let all = BTreeSet::from_iter(owed.concat()).into_iter();
     let (own, others): (Vec<String>, Vec<String>) = all.partition(|it| tenants.contains(it));
-    deactivate_unless_written_by_others(folder, client, name, &own).await?;
+    let unused = deactivate_unused_tenants(folder, client, name, &own).await?;
     let obligation = |tenants| build_tenant_deactivation_obligation(client, name, tenants);
     let left = (!others.is_empty()).then(|| obligation(others));
-    folder.replace_obligations(&Vec::from_iter(owed.into_iter().map(obligation)), left)
+    folder.replace_obligations(&Vec::from_iter(owed.into_iter().map(obligation)), left)?;
+    Ok(if unused.is_certain {
+        unused.tenants
+    } else {
+        Vec::new()
+    })
 }
 
 /// The tenants of a collection that the job has activated and must still deactivate, according to its obligations.
@@ -179,7 +198,37 @@ pub(in crate::commands::live) async fn deactivate_unless_written_by_others(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<usize> {
+    let unused = deactivate_unused_tenants(folder, client, name, tenants).await?;
+    Ok(unused.tenants.len())
+}
+
+/// The tenants that are active only because the job has activated them: no other program is seen to have written there.
+pub(crate) async fn tenants_active_only_for_job(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<Vec<String>> {
+    let own = tenants_to_deactivate(folder, client, name)?;
+    Ok(find_unused_tenants(folder, client, name, &own)
+        .await?
+        .tenants)
+}
+
+/// Tenants that the job has activated, that are still active, and in which it has seen no write of another program.
+struct UnusedTenants {
+    tenants: Vec<String>,
+    /// True if the job has looked for writes, and no request has failed.
+    is_certain: bool,
+}
+
+async fn find_unused_tenants(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+) -> Result<UnusedTenants> {
     let mut unused = fetch_tenants_with_status(client, name, tenants, TenantStatus::Hot).await?;
+    let mut is_certain = false;
     if job_only_reads_at_server(folder, client)? {
         let activations = read_activation_times(folder)?;
         // It can take a second to find out when a write happened, so the remaining tenants are checked again.
@@ -189,7 +238,10 @@ pub(in crate::commands::live) async fn deactivate_unless_written_by_others(
                     .get(&hashed_tenant_key(name.as_str(), tenant))
                     .copied()
             };
-            let written = Box::pin(tenants_written_since_activation(
+            let DetectedWrites {
+                tenants: written,
+                is_complete,
+            } = Box::pin(tenants_written_since_activation(
                 client,
                 name,
                 &unused,
@@ -197,22 +249,35 @@ pub(in crate::commands::live) async fn deactivate_unless_written_by_others(
             ))
             .await;
             if written.is_empty() {
+                is_certain = is_complete;
                 break;
             }
             unused.retain(|it| !written.contains(it));
         }
     }
-    record_use_by_others(folder, name, tenants, &unused)?;
-    let count = unused.len();
+    Ok(UnusedTenants {
+        tenants: unused,
+        is_certain,
+    })
+}
+
+async fn deactivate_unused_tenants(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    tenants: &[String],
+) -> Result<UnusedTenants> {
+    let unused = erased(find_unused_tenants(folder, client, name, tenants)).await?;
+    record_use_by_others(folder, name, tenants, &unused.tenants)?;
     change_status_skipping_deleted_tenants(
         client,
         name,
-        unused,
+        unused.tenants.clone(),
         TenantStatus::Hot,
         TenantStatus::Cold,
     )
     .await?;
-    Ok(count)
+    Ok(unused)
 }
 
 /// In a backup, records that other programs use those of `tenants` that are not the job's `own`. Durable on return.

@@ -29,7 +29,15 @@ pub(super) struct Activation {
     pub count: Option<u64>,
 }
 
-/// Returns those of the active `tenants` that anybody has written to since their activation. A request that fails
+/// What a check has found out about the writes to some active tenants.
+pub(super) struct DetectedWrites {
+    /// The tenants that were written to.
+    pub tenants: Vec<String>,
+    /// False if a request has failed, so that the other tenants may have been written to as well.
+    pub is_complete: bool,
+}
+
+/// Finds those of the active `tenants` that anybody has written to since their activation. A request that fails
 /// counts as no write: the job may be ending because objects cannot be read, and that must not leave its tenants
 /// active.
 pub(super) async fn tenants_written_since_activation(
@@ -37,7 +45,7 @@ pub(super) async fn tenants_written_since_activation(
     name: &CollectionName,
     tenants: &[String],
     activation: &(dyn Fn(&str) -> Option<Activation> + Sync),
-) -> Vec<String> {
+) -> DetectedWrites {
     let first: Option<Vec<u64>> = tenants.iter().map(|it| activation(it)?.count).collect();
     let (is_exact, before) = match first {
         Some(first) => (true, first),
@@ -54,15 +62,20 @@ pub(super) async fn tenants_written_since_activation(
     let answers = client
         .are_written_since(name, &watched, &|_, _, _| Ok(()))
         .await;
+    let are_listed = answers.iter().all(Result::is_ok);
     let mut written = tenants_with_detected_writes(&watched, answers);
     // The listings take a while, so the single request that counts all tenants comes last.
     let after = object_counts_or_empty(client, name, tenants).await;
+    let is_complete = are_listed && before.len().min(after.len()) == tenants.len();
     for (tenant, (before, after)) in tenants.iter().zip(before.into_iter().zip(after)) {
         if after > before || after < before && is_exact && has_no_time_to_live(client, name).await {
             written.push(tenant.clone());
         }
     }
-    written
+    DetectedWrites {
+        tenants: written,
+        is_complete,
+    }
 }
 
 /// The names of the `watched` tenants that were written to. `answers` has one result for each tenant, and an error

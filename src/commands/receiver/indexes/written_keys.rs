@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::commands::listing::key_merge::{KeyStream, Next};
-use crate::commands::listing::versions::{VersionReader, Versions};
+use crate::commands::listing::versions::{VersionReader, Versions, key_before_tenant};
 use crate::error::{Error, Result};
 use crate::model::{Key, Tenant};
 
@@ -22,12 +22,7 @@ pub(super) struct WrittenKeysToSearchFor<'a> {
 
 impl<'a> WrittenKeysToSearchFor<'a> {
     pub fn new(all: &'a Versions, tenants: &'a BTreeSet<Tenant>) -> Self {
-        // The first tenant's name without its last letter sorts shortly before that name.
-        let before = tenants.first().and_then(Tenant::name).map(|name| {
-            let mut letters = name.chars();
-            letters.next_back();
-            Key::last_in(&Tenant::named(letters.as_str()))
-        });
+        let before = tenants.first().and_then(key_before_tenant);
         let keys = all.reader_for_range(before, tenants.last().map(Key::last_in));
         WrittenKeysToSearchFor {
             found: BTreeMap::new(),

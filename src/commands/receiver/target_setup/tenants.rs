@@ -14,6 +14,7 @@ use crate::commands::session;
 use crate::count::some_of;
 use crate::error::{Error, Result};
 use crate::model::{Definition, Tenant};
+use crate::sync::erased;
 use crate::weaviate::{Collection, Incarnation, TenantState, TenantStatus};
 
 impl Target<'_> {
@@ -165,8 +166,16 @@ impl Target<'_> {
             return Ok(none.into_iter().zip(counts).collect());
         }
         let active = active_tenants_among(&self.client.tenants(&self.name).await?);
-        let counts = self.client.counts_of(&self.name, &active).await?;
-        Ok(active.into_iter().zip(counts).collect())
+        match self.client.counts_of(&self.name, &active).await {
+            // An application may have deactivated a tenant since the listing.
+            Err(error) if session::is_permanent_refusal(&error) => {
+                let live = self.collection_handle(definition);
+                let states =
+                    presence::TenantStateTracker::new(&live, &active, &BTreeSet::new(), false);
+                erased(states.active_tenant_object_counts(&active)).await
+            }
+            counts => Ok(active.into_iter().zip(counts?).collect()),
+        }
     }
 
     /// Checks that the gRPC address reaches the same server as the REST address, by comparing both in an active tenant

@@ -1,0 +1,369 @@
+//! A live migration keeps the writes and the states of tenants that wake and sleep while it runs.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use elysiactl::sandbox::Activity::{Cold, Frozen, Hot};
+use elysiactl::sandbox::{Object, RequestInfo, Settings, Store, sample_definition, sample_id};
+use jiff::Timestamp;
+use serde_json::json;
+use support::program::{Ended, Moment, World};
+
+type Request = (&'static str, &'static str);
+
+const SWITCH: Request = ("PUT", "/v1/aliases/");
+const BLOCK: Request = ("PUT", "/v1/schema/Article/shards/");
+const LOOK: Request = ("GET", "/v1/schema/Article/tenants");
+const COPY: &str = "col copy Article Copy --activate-tenants --resume";
+const MOVE: &str = "--block-writes --switch-alias Live --drain 1ms";
+const LEAVE: &str = "--block-writes --leave-blocked";
+
+/// `Article` behind the alias `Live`, with inactive tenants from `t00` on, the active tenants `x` and `y`, and two
+/// objects in each.
+fn with_inactive(count: usize) -> World {
+    let (store, mut definition) = (Store::new(), sample_definition("Article"));
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    store.create(&definition).unwrap();
+    for number in 0..count {
+        store.add_tenant("Article", &format!("t{number:02}"), Cold);
+    }
+    store.add_tenant("Article", "x", Hot);
+    store.add_tenant("Article", "y", Hot);
+    store.fill("Article", 2 * (count + 2), 4, 1);
+    store.add_alias("Live", "Article");
+    World::over(Settings::default(), store)
+}
+
+fn copy(world: &World, flags: &str) -> Ended {
+    world.run(&format!("{COPY} {flags}"))
+}
+
+/// Adds an object to a tenant. For an inactive one, that looks like a visit between two requests of the job.
+fn write(store: &Store, collection: &str, tenant: &str) {
+    let model = &store.dump("Article")[0];
+    let mut object = Object::clone(&store.object("Article", &model.tenant, model.id).unwrap());
+    // The next millisecond, so that the write is later than all that the job has done.
+    std::thread::sleep(Duration::from_millis(2));
+    object.created = Timestamp::now().as_millisecond();
+    object.updated = object.created;
+    store.put(
+        collection,
+        tenant,
+        sample_id(collection, 9, 0),
+        Some(object),
+    );
+}
+
+fn wake_and_write(store: &Store, collection: &str, tenant: &str) {
+    store.set_activity(collection, tenant, Hot);
+    write(store, collection, tenant);
+}
+
+/// Acts once, when the first request arrives for which `is_due` is true.
+fn when(
+    world: &World,
+    is_due: impl FnMut(&Store, &RequestInfo) -> bool + Send + 'static,
+    act: impl FnOnce(&Store) + Send + 'static,
+) {
+    let (store, pending) = (world.store().clone(), Mutex::new(Some((is_due, act))));
+    world.sandbox.on_request(move |request| {
+        let mut pending = pending.lock().unwrap();
+        if let Some((_, act)) =
+            pending.take_if(|it| request.status.is_none() && it.0(&store, request))
+        {
+            act(&store);
+        }
+    });
+}
+
+fn at(world: &World, (method, path): Request, act: impl FnOnce(&Store) + Send + 'static) {
+    when(world, move |_, request| request.matches(method, path), act);
+}
+
+fn after_objects_pass(world: &World, act: impl FnOnce(&Store) + Send + 'static) {
+    let is_due = |store: &Store, request: &RequestInfo| {
+        request.matches("GET", "/v1/schema/Copy/tenants")
+            && store.count("Copy") == store.count("Article")
+    };
+    when(world, is_due, act);
+}
+
+fn is_listing(request: &RequestInfo, collection: &str, tenant: &str) -> bool {
+    request.matches("GET", &format!("/v1/objects?class={collection}"))
+        && request.path.contains(&format!("tenant={tenant}"))
+}
+
+/// Requires exit code 0, and equal objects and states.
+#[track_caller]
+fn assert_migrates(world: &World, flags: &str) {
+    let (ended, store) = (copy(world, flags).with(0), world.store());
+    assert!(
+        store.dump("Article") == store.dump("Copy"),
+        "{flags}: {ended:#?}"
+    );
+    assert_eq!(
+        store.tenants("Article"),
+        store.tenants("Copy"),
+        "{flags}: {ended:#?}"
+    );
+    assert_eq!(
+        store.aliases()["Live"] == "Copy",
+        flags.contains("--switch-alias")
+    );
+}
+
+#[track_caller]
+fn assert_says(ended: &Ended, words: &str) {
+    assert!(ended.stderr.contains(words), "no `{words}`: {ended:#?}");
+}
+
+#[test]
+fn a_migration_copies_the_write_to_a_tenant_that_sleeps_again() {
+    let world = with_inactive(3);
+    after_objects_pass(&world, |store| write(store, "Article", "t02"));
+    assert_migrates(&world, MOVE);
+    assert_eq!(world.store().count("Copy"), 11);
+}
+
+#[test]
+fn a_switch_without_a_catch_up_is_refused_after_a_write_to_a_tenant_that_sleeps_again() {
+    let world = with_inactive(3);
+    after_objects_pass(&world, |store| write(store, "Article", "t02"));
+    assert_says(
+        &copy(&world, "--switch-alias Live").with(3),
+        "1 object added",
+    );
+    assert_eq!(world.store().aliases()["Live"], "Article");
+}
+
+#[test]
+fn a_tenant_that_wakes_stays_active_in_the_target() {
+    for flags in [MOVE, "--catch-up"] {
+        let world = with_inactive(3);
+        after_objects_pass(&world, |store| store.set_activity("Article", "t02", Hot));
+        assert_migrates(&world, flags);
+        assert_eq!(world.store().tenants("Copy")["t02"], Hot);
+    }
+}
+
+#[test]
+fn a_tenant_that_falls_asleep_does_not_prevent_the_switch() {
+    for flags in [MOVE, "--switch-alias Live"] {
+        let world = with_inactive(1);
+        after_objects_pass(&world, |store| store.set_activity("Article", "y", Cold));
+        assert_migrates(&world, flags);
+        assert_eq!(world.store().tenants("Copy")["y"], Cold);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn every_kind_of_migration_follows_tenants_that_wake_sleep_and_appear() {
+    for flags in [MOVE, LEAVE, "--catch-up", "--catch-up --switch-alias Live"] {
+        let world = with_inactive(10);
+        after_objects_pass(&world, |store| {
+            store.set_activity("Article", "t05", Hot);
+            store.set_activity("Article", "y", Cold);
+            store.add_tenant("Article", "z", Cold);
+            for tenant in ["t05", "t07", "y", "z"] {
+                write(store, "Article", tenant);
+            }
+        });
+        assert_migrates(&world, &format!("{flags} --verify"));
+        assert_eq!(world.store().count("Copy"), 28);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_cannot_be_read_prevents_the_switch_and_is_named() {
+    for (flag, tenant, state) in [
+        ("--skip-inactive", "y", Cold),
+        ("--activate-tenants", "t02", Frozen),
+    ] {
+        let world = with_inactive(3);
+        at(&world, BLOCK, move |store| {
+            store.set_activity("Article", tenant, state)
+        });
+        let ended = world.run(&format!("col copy Article Copy {MOVE} {flag}"));
+        assert_says(
+            &ended.with(3),
+            &format!("could not be compared with the source: {tenant}"),
+        );
+        assert_eq!(world.store().aliases()["Live"], "Article");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_is_visited_while_others_are_compared_is_compared_again() {
+    let world = with_inactive(10).over_rest();
+    // The job waits in its second window, so only its watch sees the visit.
+    let second_window = ("PUT", "/v1/schema/Article/tenants");
+    let plain = with_inactive(10).over_rest();
+    copy(&plain, "").with(0);
+    let number = plain.sandbox.count(second_window.0, second_window.1) as u64 + 3;
+    let running = world.start_held(&format!("{COPY} {MOVE}"), number, second_window);
+    wake_and_write(world.store(), "Article", "t05");
+    let (sender, looked) = std::sync::mpsc::channel();
+    world.at_request(2, LOOK, move || sender.send(()).unwrap());
+    looked.recv_timeout(Duration::from_mins(1)).unwrap();
+    world.store().set_activity("Article", "t05", Cold);
+    world.sandbox.faults().release();
+    running.wait().with(0);
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_is_used_inside_a_window_is_compared_again() {
+    for state in [Hot, Cold] {
+        let world = with_inactive(3).over_rest();
+        // The comparison is over when the job lists the window for writes.
+        let is_due = |store: &Store, request: &RequestInfo| {
+            store.count("Copy") == 10
+                && is_listing(request, "Article", "t02")
+                && request.path.contains("limit=960")
+        };
+        when(&world, is_due, move |store| {
+            write(store, "Article", "t02");
+            store.set_activity("Article", "t02", state);
+        });
+        assert_migrates(&world, MOVE);
+        assert_eq!(
+            (
+                world.store().count("Copy"),
+                world.store().tenants("Copy")["t02"]
+            ),
+            (11, state)
+        );
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_wakes_under_the_block_is_blocked_and_compared_alone() {
+    let listings = [false, true].map(|wakes| {
+        let world = with_inactive(3).over_rest();
+        let is_due = move |store: &Store, request: &RequestInfo| {
+            wakes
+                && is_listing(request, "Article", "y")
+                && store.read_only_shards("Article").len() == 2
+        };
+        when(&world, is_due, |store| {
+            wake_and_write(store, "Article", "t02")
+        });
+        assert_migrates(&world, MOVE);
+        assert_eq!(world.store().count("Copy"), 10 + usize::from(wakes));
+        let requests = world.sandbox.requests().into_iter();
+        let blocked = requests.skip_while(|it| !it.matches(BLOCK.0, BLOCK.1));
+        blocked.filter(|it| is_listing(it, "Article", "y")).count()
+    });
+    assert_eq!(listings[0], listings[1]);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_small_remainder_stays_blocked_through_the_switch_and_a_large_one_prevents_it() {
+    for count in [2, 33] {
+        let world = with_inactive(count);
+        let set_all = move |store: &Store, state| {
+            (0..count).for_each(|it| store.set_activity("Article", &format!("t{it:02}"), state));
+        };
+        set_all(world.store(), Hot);
+        // The first look at the shards comes after the rounds and before the block.
+        at(&world, ("GET", "/v1/schema/Article/shards"), move |store| {
+            write(store, "Article", "t01");
+            set_all(store, Cold);
+        });
+        let (sender, blocked) = std::sync::mpsc::channel();
+        at(&world, SWITCH, move |store| {
+            sender
+                .send(store.read_only_shards("Article").len())
+                .unwrap()
+        });
+        if count == 2 {
+            assert_migrates(&world, MOVE);
+            assert_eq!(blocked.try_recv(), Ok(4));
+        } else {
+            assert_says(&copy(&world, MOVE).with(3), "(33 in all)");
+            assert_eq!(world.sandbox.count(BLOCK.0, BLOCK.1), 0);
+            assert_eq!(world.store().aliases()["Live"], "Article");
+        }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_wakes_or_sleeps_at_the_switch_is_a_fault_only_after_a_write() {
+    for (tenant, state) in [("t02", Hot), ("y", Cold)] {
+        for is_written in [false, true] {
+            let world = with_inactive(3);
+            at(&world, SWITCH, move |store| {
+                store.set_activity("Article", tenant, state);
+                if is_written {
+                    write(store, "Article", tenant);
+                }
+            });
+            let ended = copy(&world, MOVE).with(if is_written { 3 } else { 0 });
+            assert_eq!(
+                ended.stderr.contains(&format!("tenant `{tenant}` of")),
+                is_written,
+                "{ended:#?}"
+            );
+            assert_eq!(world.store().tenants("Copy")[tenant], Hot);
+            assert_eq!(world.store().tenants("Article")[tenant], state);
+            assert!(world.store().read_only_shards("Article").is_empty());
+        }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_applications_use_in_the_target_after_the_switch_stays_active() {
+    let flags = format!("{MOVE} --verify");
+    for ending in ["run", "resume", "cancel"] {
+        let world = with_inactive(10);
+        // The job still keeps `t00` active, because that tenant identifies the target.
+        at(&world, SWITCH, |store| {
+            wake_and_write(store, "Copy", "t00");
+            store.set_activity("Copy", "t07", Hot);
+            store.set_activity("Copy", "y", Cold);
+        });
+        if ending != "run" {
+            world.run_killed(&format!("{COPY} {flags}"), 1, SWITCH, Moment::After);
+        }
+        match ending {
+            "cancel" => world
+                .run(&format!("jobs cancel {}", world.unfinished().unwrap()))
+                .with(0),
+            _ => copy(&world, &flags).with(0),
+        };
+        let mut active = world.store().tenants("Copy");
+        active.retain(|_, state| *state == Hot);
+        assert_eq!(
+            Vec::from_iter(active.keys()),
+            ["t00", "t07", "x"],
+            "{ending}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn verify_tells_a_write_that_was_never_copied_from_a_deletion_in_the_target() {
+    let flags = format!("{MOVE} --verify");
+    let world = with_inactive(3);
+    at(&world, BLOCK, |store| write(store, "Article", "t02"));
+    assert_says(
+        &copy(&world, &flags).with(13),
+        "never copied, and are only in `Article`: t02",
+    );
+
+    let world = with_inactive(3);
+    at(&world, SWITCH, |store| {
+        store.put("Copy", "t02", sample_id("Article", 1, 2), None)
+    });
+    assert_says(&copy(&world, &flags).with(0), "changed since the cut-over");
+    assert_eq!(world.store().count("Copy"), 9);
+}
