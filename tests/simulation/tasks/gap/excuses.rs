@@ -1,20 +1,137 @@
-//! The only changes that a job may miss. `docs/explanation/guarantees.md` lists them for users.
-//!
-//! 1. A change after this attempt's last check of that thing began. The requests show when that was. The last check
-//!    of an inactive tenant in the target of a copy may be the receipt of a batch.
-//! 2. An edit behind a comparison that the attempt has continued.
-//! 3. A change after the job has handed its result over, as a copy does with its cut-over.
-//! 4. A change in an inactive tenant that an earlier attempt has checked, if no alias is switched.
-//! 5. A write into a collection that the job has created, and a tenant that the source of a copy has deleted. A new
-//!    collection with tenants that is re-created before the job knows any of its objects counts as such a write.
+//! The only changes that a job may miss. Each [`Excuse`] quotes the sentence of `docs/explanation/guarantees.md` that
+//! permits it, and a run prints how many of its gaps have needed each.
 
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::draw::{Edit, Event};
 use super::history::{History, Place};
 use super::requests::{Kind, Request};
+use crate::tasks::draw::Verb;
 use crate::tasks::model::Model;
 use crate::tasks::server::id;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Excuse {
+    AfterLastCheck,
+    BetweenTwoLooks,
+    NotReadBack,
+    ReadOnlyOnce,
+    ComparedBeforeResume,
+    InactiveAtResume,
+    HandedOver,
+    AfterCutOver,
+    TenantDeletedInSource,
+    OwnCollection,
+    NotVerified,
+    OnlyInTarget,
+    AfterStartOfSync,
+}
+
+const SENTENCES: [(Excuse, &str); 13] = [
+    (
+        Excuse::AfterLastCheck,
+        "A job can miss a change after its last check.",
+    ),
+    (
+        Excuse::BetweenTwoLooks,
+        "A tenant that wakes and sleeps between two looks stays unseen.",
+    ),
+    (
+        Excuse::NotReadBack,
+        "A plain copy does not read back the inactive tenants that it has just written.",
+    ),
+    (
+        Excuse::ReadOnlyOnce,
+        "It does not look for later changes to them in the source either.",
+    ),
+    (
+        Excuse::ComparedBeforeResume,
+        "A resumed `--verify` does not compare an object twice.",
+    ),
+    (
+        Excuse::InactiveAtResume,
+        "A resumed job does not check an inactive tenant again, unless it switches an alias or catches up.",
+    ),
+    (
+        Excuse::HandedOver,
+        "A job does not check a target again that applications may already use.",
+    ),
+    (
+        Excuse::AfterCutOver,
+        "A live migration does not judge changes after it has handed over.",
+    ),
+    (
+        Excuse::TenantDeletedInSource,
+        "A plain copy keeps a tenant that the source deletes meanwhile.",
+    ),
+    (
+        Excuse::OwnCollection,
+        "A resumed job can overwrite writes to a collection that it has created.",
+    ),
+    (
+        Excuse::NotVerified,
+        "Without `--verify`, edits in the target go unnoticed",
+    ),
+    (
+        Excuse::OnlyInTarget,
+        "Objects that only the target has can stay.",
+    ),
+    (
+        Excuse::AfterStartOfSync,
+        "A sync promises only the writes from before its start.",
+    ),
+];
+
+thread_local! {
+    /// The excuses for the gap that this thread judges.
+    static GRANTED: RefCell<BTreeSet<Excuse>> = RefCell::default();
+}
+
+impl Excuse {
+    /// Returns `applies`, and notes the use of this excuse if it is true.
+    pub fn grant_if(self, applies: bool) -> bool {
+        GRANTED.with_borrow_mut(|all| all.extend(applies.then_some(self)));
+        applies
+    }
+}
+
+/// The number of gaps that have needed each excuse.
+#[derive(Default)]
+pub struct ExcuseCounts(BTreeMap<Excuse, usize>);
+
+impl ExcuseCounts {
+    /// Counts the excuses of the gap that this thread has just judged.
+    pub fn add_last_gap(&mut self) {
+        for excuse in GRANTED.take() {
+            *self.0.entry(excuse).or_default() += 1;
+        }
+    }
+}
+
+/// Prints the counts, also after a run that has failed.
+impl Drop for ExcuseCounts {
+    fn drop(&mut self) {
+        println!("gaps that have needed each excuse:");
+        for (excuse, sentence) in SENTENCES {
+            let count = self.0.get(&excuse).unwrap_or(&0);
+            println!("{count:5} {excuse:?}: {sentence}");
+        }
+    }
+}
+
+#[test]
+fn the_manual_has_the_sentence_of_each_excuse() {
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/docs/explanation/guarantees.md"
+    );
+    let page = std::fs::read_to_string(path).unwrap();
+    for (excuse, sentence) in SENTENCES {
+        assert!(page.contains(sentence), "{excuse:?}: {sentence}");
+    }
+}
 
 /// The least that a check must do to notice a change.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,46 +150,90 @@ impl History<'_> {
             it.concerns(place.collection, place.tenant)
                 && (it.begins_listing() || it.kind == Kind::Count && check == Check::Count)
         };
-        let decision = self.switch().unwrap_or(self.requests.len());
-        let is_earlier_enough =
-            !self.task.verb.switches_alias() && !self.is_in_first_attempt(decision);
         let is_behind = |it: &Request| {
             it.concerns(place.collection, place.tenant)
                 && matches!(it.kind, Kind::Page { after } if after < id(place.rank))
         };
-        // A copy reads an inactive tenant again for its references. That is no check, unless it lists the target too.
         let lists_target =
             |it: &Request| it.begins_listing() && it.concerns("DocNext", place.tenant);
-        let is_earlier_read_enough = self.task.verb.is_copy()
-            && !self.task.verb.switches_alias()
-            && place.collection == "Doc"
-            && !self.has(self.gap..decision, lists_target);
         let is_inactive = |model: &Model| place.tenant(model).is_some_and(|it| !it.is_active);
-        self.is_after_last_check(place, decision, begins_check)
-            || is_earlier_enough && check == Check::Comparison && self.has(0..self.gap, is_behind)
-            || self.is_handed_over()
-            || (is_earlier_enough || self.is_in_first_attempt(decision))
-                && [&self.stop, &self.end]
-                    .iter()
-                    .any(|it| is_inactive(&it.server))
-                && self.has_only_receipt(place, decision)
-            || self.is_in_first_attempt(decision)
-                && is_earlier_read_enough
-                && is_inactive(&self.start.server)
-                && self.may_have_begun(begins_check)
-            || self.is_after_block(place.collection == "Doc" && is_inactive(&self.stop.server))
-            || is_earlier_enough
-                && place.tenant(&self.changed.server).is_some()
-                && (is_inactive(&self.changed.server) || is_inactive(&self.end.server))
-                && self.may_have_begun(begins_check)
-            || self.task.verb.is_copy()
-                && place.collection == "Doc"
-                && self.event == Some(Event::Application("Doc", Edit::DeleteTenant))
+        let (verb, flags) = (self.task.verb, &self.task.flags);
+        let decision = self
+            .switch()
+            .or(self.end_of_block())
+            .unwrap_or(self.requests.len());
+        let is_resumed = !self.is_in_first_attempt(decision);
+        let is_plain =
+            !verb.switches_alias() && !flags.has("--catch-up") && !flags.has("--block-writes");
+        let is_in_source = verb.is_copy() && place.collection == "Doc";
+        let is_watched = is_in_source
+            && !is_plain
+            && is_inactive(&self.stop.server)
+            && is_inactive(&self.changed.server);
+        let is_late = self.is_after_last_check(place, decision, begins_check);
+        let was_checked = self.may_have_begun(begins_check);
+        let excuses = [
+            (Excuse::HandedOver, self.is_handed_over()),
+            (
+                Excuse::AfterCutOver,
+                self.end_of_block().is_some_and(|at| at < self.gap),
+            ),
+            (Excuse::AfterLastCheck, is_late && !is_watched),
+            // The read that copies a tenant is no comparison, because it does not list the target.
+            (
+                Excuse::BetweenTwoLooks,
+                is_late && is_watched && self.has(0..self.gap, lists_target),
+            ),
+            (
+                Excuse::ComparedBeforeResume,
+                is_resumed
+                    && !verb.switches_alias()
+                    && check == Check::Comparison
+                    && self.has(0..self.gap, is_behind),
+            ),
+            (
+                Excuse::NotReadBack,
+                is_plain
+                    && (is_inactive(&self.stop.server) || is_inactive(&self.end.server))
+                    && self.has_only_receipt(place, decision),
+            ),
+            // A copy reads an inactive tenant again for its references, which is no check.
+            (
+                Excuse::ReadOnlyOnce,
+                is_plain
+                    && is_in_source
+                    && !is_resumed
+                    && was_checked
+                    && is_inactive(&self.start.server)
+                    && !self.has(self.gap..decision, lists_target),
+            ),
+            (
+                Excuse::InactiveAtResume,
+                is_plain
+                    && is_resumed
+                    && was_checked
+                    && place.tenant(&self.changed.server).is_some()
+                    && (is_inactive(&self.changed.server) || is_inactive(&self.end.server)),
+            ),
+            (
+                Excuse::TenantDeletedInSource,
+                is_plain
+                    && is_in_source
+                    && self.event == Some(Event::Application("Doc", Edit::DeleteTenant)),
+            ),
+        ];
+        excuses
+            .into_iter()
+            .any(|(excuse, applies)| excuse.grant_if(applies))
     }
 
-    /// True if a copy had written this object before the change, and has not listed its tenant since. A copy does not list
-    /// an inactive tenant that it has just written, so the receipt is its check. A list of tenants shows one that is gone.
+    /// True if a copy had written this object before the change, or never writes it, and has not listed its tenant since.
+    /// A list of tenants shows one that is gone.
     fn has_only_receipt(&self, place: Place<'_>, decision: usize) -> bool {
+        let in_source = Place {
+            collection: "Doc",
+            ..place
+        };
         let is_gone = place.tenant(&self.changed.server).is_none();
         let notices = |it: &Request| {
             it.begins_listing() && it.concerns(place.collection, place.tenant)
@@ -80,19 +241,28 @@ impl History<'_> {
         };
         self.task.verb.is_copy()
             && place.collection == "DocNext"
-            && place.object(&self.stop.server).is_some()
+            && (place.object(&self.stop.server).is_some()
+                || in_source.object(&self.start.server).is_none())
             && !self.has(self.gap..decision, notices)
     }
 
-    /// True if the process had begun its cut-over, after which applications may use either end. Before a switch, that holds
-    /// only once the block has ended, or for a place that `cannot_be_blocked`, as in an inactive tenant of the source.
-    fn is_after_block(&self, cannot_be_blocked: bool) -> bool {
-        let start_counts = cannot_be_blocked || !self.task.verb.switches_alias();
-        let counts = |it: &Request| {
-            it.concerns_collection("Doc")
-                && (it.sets_shard("READY") || start_counts && it.sets_shard("READONLY"))
-        };
-        self.is_held && self.exit_codes.len() == 1 && self.has(0..self.gap, counts)
+    /// The request with which a copy without an alias has ended its block, if a single process has run the job. With no
+    /// active tenant, that is its last look at the shards.
+    fn end_of_block(&self) -> Option<usize> {
+        let unblocks = |it: &Request| it.concerns_collection("Doc") && it.sets_shard("READY");
+        let last_look = self
+            .requests
+            .iter()
+            .rposition(|it| it.title.contains("/Doc/shards"));
+        let applies = self.task.flags.has("--block-writes")
+            && self.task.verb == Verb::Copy
+            && self.is_held
+            && self.exit_codes.len() == 1;
+        self.requests
+            .iter()
+            .position(unblocks)
+            .or(last_look)
+            .filter(|_| applies)
     }
 
     /// True if the job could not yet tell its new collection from another one with the same name. Only objects identify a
@@ -107,8 +277,9 @@ impl History<'_> {
     pub fn may_miss_hole(&self, place: Place<'_>) -> bool {
         let decision = self.switch().unwrap_or(self.requests.len());
         let searches = |it: &Request| it.is_search && it.concerns(place.collection, place.tenant);
-        self.is_in_first_attempt(decision) && self.has(0..self.gap, searches)
-            || self.is_handed_over()
+        Excuse::HandedOver.grant_if(self.is_handed_over())
+            || Excuse::AfterLastCheck
+                .grant_if(self.is_in_first_attempt(decision) && self.has(0..self.gap, searches))
     }
 
     /// True if the job could not know of an application's write when it deleted or overwrote the object.
@@ -126,14 +297,17 @@ impl History<'_> {
                     || it.kind == Kind::Look && it.names(id))
         };
         self.is_touched(place)
-            && destruction.is_some_and(|at| self.is_after_last_check(place, at, begins_check))
+            && Excuse::AfterLastCheck.grant_if(
+                destruction.is_some_and(|at| self.is_after_last_check(place, at, begins_check)),
+            )
     }
 
     /// No request shows when a job reads an archive. So the check of a held job counts as begun once the archive is finished.
     pub fn may_miss_harm_to_archive(&self) -> bool {
         self.is_held
             && self.exit_codes.len() == 1
-            && self.harmed_archive().is_some_and(|it| it.is_finished)
+            && Excuse::AfterLastCheck
+                .grant_if(self.harmed_archive().is_some_and(|it| it.is_finished))
     }
 
     /// True if only the process that had checked its safety archive before the change has deleted or overwritten objects.
@@ -141,7 +315,8 @@ impl History<'_> {
         let destroys = |it: &Request| matches!(it.kind, Kind::Write | Kind::Drop);
         self.is_held
             && self.harmed_archive().is_some_and(|it| it.is_finished)
-            && !self.has(self.first_attempt..self.requests.len(), destroys)
+            && Excuse::AfterLastCheck
+                .grant_if(!self.has(self.first_attempt..self.requests.len(), destroys))
     }
 
     /// True if the job had switched its alias before the change, or had finished `Doc` or called it complete.

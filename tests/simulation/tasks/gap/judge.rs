@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use super::archives::Archive;
 use super::draw::Event;
-use super::excuses::Check;
+use super::excuses::{Check, Excuse};
 use super::history::{History, Place};
 use crate::tasks::draw::{Inactive, Verb};
 use crate::tasks::expected;
@@ -121,6 +121,7 @@ impl Judge<'_> {
                     } else if !start.collections.contains_key(name) {
                         (!history.is_replaced(name) || history.is_before_identity())
                             && !history.is_handed_over()
+                            && (!is_written || Excuse::OwnCollection.grant_if(true))
                     } else if is_written {
                         self.verb != Verb::Sync && !stays(&self.ideal)
                     } else {
@@ -309,7 +310,9 @@ impl Judge<'_> {
             && self.verb.policy().is_some()
             && history.is_touched(in_source)
             && in_source.object(&history.changed.server).is_none();
-        if is_orphan && found == place.object(&history.changed.server) {
+        if Excuse::OnlyInTarget
+            .grant_if(is_orphan && found == place.object(&history.changed.server))
+        {
             return true;
         }
         // The references of an object cannot be copied once the source has lost it.
@@ -326,18 +329,21 @@ impl Judge<'_> {
         if !self.verb.is_copy() || !history.is_touched(in_source) || is_skipped {
             return true;
         }
-        // A sync promises the writes from before its start, and a merge deletes nothing.
-        self.verb == Verb::Sync && history.is_held && history.exit_codes.len() == 1
-            || self.verb.policy().is_some() && in_source.object(&history.changed.server).is_none()
+        Excuse::AfterStartOfSync
+            .grant_if(self.verb == Verb::Sync && history.is_held && history.exit_codes.len() == 1)
+            || Excuse::OnlyInTarget.grant_if(is_orphan)
             || history.may_miss(in_source, Check::Listing)
     }
 
     /// True if the result may show what an application has done to this object of the target.
     fn may_keep_change(&self, place: Place<'_>) -> bool {
         let (history, task) = (self.history, self.history.task);
-        // No command promises to delete what an application adds.
         if place.object(&self.ideal).is_none() {
-            return true;
+            // A copy into its own collection must notice an additional object in the tenants that it copies.
+            let must_notice = matches!(self.verb, Verb::Copy | Verb::CopyAndSwitch)
+                && place.tenant(&self.ideal).is_some();
+            return Excuse::OnlyInTarget.grant_if(!must_notice)
+                || history.may_miss(place, Check::Listing);
         }
         let is_missing = place.object(&history.end.server).is_none();
         let written =
@@ -359,7 +365,8 @@ impl Judge<'_> {
         } else if is_missing && is_short {
             history.may_miss(place, Check::Count)
         } else {
-            !task.flags.has("--verify") || history.may_miss(place, Check::Comparison)
+            Excuse::NotVerified.grant_if(!task.flags.has("--verify"))
+                || history.may_miss(place, Check::Comparison)
         }
     }
 

@@ -71,6 +71,7 @@ fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
     let cases = seeds
         .filter(|seed| is_wanted(draw::verb(*seed)))
         .filter_map(case);
+    let excuses = Mutex::new(excuses::ExcuseCounts::default());
     assert_all_pass(cases, |(gap, task)| {
         let setting = operator::Setting {
             task,
@@ -84,6 +85,8 @@ fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
             .or_default()
             .clone();
         let requests = rehearsal.get_or_init(|| setting.rehearse()).clone()?;
-        setting.carry_out(gap, requests)
+        let ending = setting.carry_out(gap, requests);
+        excuses.lock().unwrap().add_last_gap();
+        ending
     });
 }
