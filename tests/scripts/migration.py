@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Moves a collection while an application writes to it, kills the copy five times, and checks every acknowledged write.
 
+Then it moves 200 tenants that an application wakes and puts to sleep; see `sleeping_tenants.py`.
 Needs Weaviate 1.32 or newer. Creates and deletes only names that begin with `ElysiactlLiveMove`.
 """
 
@@ -13,6 +14,7 @@ import threading
 import time
 import uuid
 
+import sleeping_tenants
 from server import Server, arguments
 
 OLD, NEW, ALIAS = (f"ElysiactlLiveMove{name}" for name in ["Old", "New", ""])
@@ -80,11 +82,7 @@ def copy(command):
     subprocess.run(command, check=True)
 
 
-def main():
-    parser = arguments(__doc__)
-    parser.add_argument("--objects", type=int, default=100_000)
-    parser.add_argument("--rate", type=int, default=200, help="writes per second")
-    args = parser.parse_args()
+def move_objects(args):
     server, stop = Server(args.url), threading.Event()
     remove(server)
     keys = load(server, args.objects)
@@ -106,6 +104,23 @@ def main():
     assert server.call("GET", f"aliases/{ALIAS}")["class"] == NEW
     print(f"all {len(found)} objects equal the last acknowledged write")
     remove(server)
+
+
+def main():
+    parser = arguments(__doc__)
+    parser.add_argument("--only", choices=["objects", "tenants"])
+    parser.add_argument("--objects", type=int, default=100_000)
+    parser.add_argument("--rate", type=int, default=200, help="writes per second")
+    parser.add_argument("--tenants", type=int, default=200)
+    parser.add_argument("--replicas", type=int, default=1, help="of each tenant")
+    parser.add_argument("--runs", type=int, default=2, help="with tenants; a run with an odd seed has kills")
+    parser.add_argument("--seed", type=int, default=0, help="of the first run")
+    args = parser.parse_args()
+    if args.only != "tenants":
+        move_objects(args)
+    if args.only != "objects":
+        failed = [seed for seed in range(args.seed, args.seed + args.runs) if not sleeping_tenants.move(args, seed)]
+        assert not failed, f"the runs with these seeds have failed: {failed}"
 
 
 main()
