@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 use support::program::{Ended, Moment, World, start};
 use support::sample;
 
+use crate::seeds::seeds;
+
 const NAMES: [&str; 4] = ["Big", "Small", "V1", "V2"];
 
 const USERS: &str = "Users";
@@ -365,10 +367,7 @@ impl Site {
 #[test]
 #[ignore = "thorough"]
 fn status_predicts_the_restore_of_everything() {
-    let seed = std::env::var("ELYSIACTL_TEST_SEED")
-        .ok()
-        .map(|it| it.parse::<u64>().unwrap());
-    for seed in seed.map_or(0..sample::size(6, 60), |it| it..it + 1) {
+    for seed in seeds(sample::size(6, 60)) {
         let mut site = Site::new(seed);
         (1..site.dice.u64(4..12)).for_each(|day| site.day(day));
         site.recover();
@@ -414,7 +413,7 @@ fn status_predicts_the_restore_of_everything() {
 fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
     const RUNBOOK: &str = "col restore --all --verify --resume --batch-size 2 --workers 1";
     let (mut refused, mut completed) = (0, 0);
-    for seed in 0..sample::size(6, 60) {
+    for seed in seeds(sample::size(6, 60)) {
         let mut site = Site::new(seed);
         for day in 1..site.dice.u64(3..7) {
             site.use_tenants(day);

@@ -24,18 +24,19 @@ mod plan;
 mod races;
 mod rollbacks;
 mod run;
+mod seeds;
 mod sites;
 mod surprises;
 mod tasks;
 mod writers;
 
 use std::collections::BTreeSet;
-use std::time::Instant;
 
 use support::sample;
 
 use crate::faults::Fault;
 use crate::plan::Plan;
+use crate::seeds::seeds;
 
 #[test]
 #[ignore = "thorough"]
@@ -55,27 +56,18 @@ fn every_rollback_keeps_the_promises() {
     assert_no_finding(rollbacks::plan, sample::size(2, 32));
 }
 
-/// `ELYSIACTL_TEST_SEED` runs that seed alone. `ELYSIACTL_TEST_DURATION` runs one seed after the other for so long.
 /// `ELYSIACTL_TEST_COMMAND` leaves out the steps with other commands.
 fn assert_no_finding(plan_of: fn(u64) -> Plan, usual_seeds: u64) {
-    let variable = |name| std::env::var(name).ok();
-    let seed: Option<u64> = variable("ELYSIACTL_TEST_SEED").map(|it| it.parse().unwrap());
-    let duration = variable("ELYSIACTL_TEST_DURATION");
-    let end = duration.map(|it| Instant::now() + humantime::parse_duration(&it).unwrap());
-    let seeds = match (seed, end) {
-        (None, None) => 0..usual_seeds,
-        (Some(seed), None) => seed..seed + 1,
-        (seed, Some(_)) => seed.unwrap_or(0)..u64::MAX,
-    };
-    let seeds = seeds.take_while(|_| end.is_none_or(|end| Instant::now() < end));
-    let verb = variable("ELYSIACTL_TEST_COMMAND");
+    let seeds = seeds(usual_seeds);
+    let are_usual = seeds.are_usual(usual_seeds);
+    let verb = std::env::var("ELYSIACTL_TEST_COMMAND").ok();
     let plan = |seed| match &verb {
         Some(verb) => plan_of(seed).only(verb),
         None => plan_of(seed),
     };
     let mut figures = campaign::run(seeds.map(plan));
     println!("{figures}");
-    if seed.is_none() && end.is_none() && !figures.has_harm {
+    if are_usual && !figures.has_harm {
         // A refusal that a busy machine has caused does not come again.
         figures = campaign::run(figures.findings.into_values().flatten().map(plan));
     }
@@ -87,12 +79,10 @@ fn assert_no_finding(plan_of: fn(u64) -> Plan, usual_seeds: u64) {
 fn writes_of_applications_survive_every_command_that_writes() {
     // In this order, the first half of the cases has every command twice, and every fault.
     let shuffled = |at: u64| at - at % writers::CASES + at * 11 % writers::CASES;
-    let usual = (0..sample::size(writers::CASES / 2, 10 * writers::CASES)).map(shuffled);
-    let seeds = match std::env::var("ELYSIACTL_TEST_SEED") {
-        Ok(seed) => vec![seed.parse().unwrap()],
-        Err(_) => Vec::from_iter(usual),
-    };
-    let findings = Vec::from_iter(seeds.into_iter().filter_map(|it| writers::run(it).err()));
+    let seeds = seeds(sample::size(writers::CASES / 2, 10 * writers::CASES));
+    let is_single = seeds.is_single();
+    let seeds = seeds.map(|it| if is_single { it } else { shuffled(it) });
+    let findings = Vec::from_iter(seeds.filter_map(|it| writers::run(it).err()));
     assert!(findings.is_empty(), "{}", findings.join("\n\n"));
 }
 

@@ -24,7 +24,7 @@ use std::sync::Mutex;
 use elysiactl::weaviate::Connection;
 use support::sample;
 
-use crate::tasks::seeds;
+use crate::seeds::seeds;
 use month::{Failure, play};
 
 /// The number of months that run at the same time on sandboxes.

@@ -22,7 +22,6 @@ mod server;
 mod shell;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
@@ -31,6 +30,7 @@ use elysiactl::weaviate::Connection;
 use support::program::World;
 use support::sample;
 
+use crate::seeds::{Seeds, seeds};
 use draw::{Draw, VERBS, Verb};
 use server::Server;
 use shell::Judged;
@@ -61,18 +61,6 @@ fn every_verb_meets_references_to_an_inactive_tenant_and_a_signal() {
     assert_eq!(met, BTreeSet::from(VERBS));
 }
 
-/// `ELYSIACTL_TEST_SEED` is the first seed, and the only one unless `ELYSIACTL_TEST_COUNT` gives their number.
-pub fn seeds(usual_count: u64) -> Range<u64> {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|it| it.parse::<u64>().unwrap())
-    };
-    let first = number("ELYSIACTL_TEST_SEED");
-    let count = number("ELYSIACTL_TEST_COUNT").or(first.map(|_| 1));
-    first.unwrap_or(0)..first.unwrap_or(0) + count.unwrap_or(usual_count)
-}
-
 /// `ELYSIACTL_TEST_COMMAND` keeps the verbs whose names begin with it, such as `copyandswitch`.
 fn is_wanted(verb: Verb) -> bool {
     let only = std::env::var("ELYSIACTL_TEST_COMMAND").unwrap_or_default();
@@ -83,12 +71,11 @@ fn has_aliases(real: Option<&Connection>) -> bool {
     real.is_none_or(|it| Server::new(&Draw::new(0), &it.url).has_aliases())
 }
 
-fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
+fn assert_no_failure(seeds: Seeds, real: Option<&Connection>) {
     let has_aliases = has_aliases(real);
     let possible = |seed| Draw::new(seed).for_server(has_aliases);
-    let count = seeds.clone().count();
-    let draws = (seeds.start..).filter_map(possible).take(count);
-    let draws = draws.filter(|it| is_wanted(it.verb));
+    let draws = (seeds.first()..).filter_map(possible).zip(seeds);
+    let draws = draws.map(|it| it.0).filter(|it| is_wanted(it.verb));
     assert_all_pass(draws.map(|it| (it.seed, it)), |draw| {
         let world = World::new(Settings::default());
         let ending = operator::carry_out(draw, &world, real);

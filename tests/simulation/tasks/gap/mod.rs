@@ -17,7 +17,6 @@ mod signals;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use elysiactl::weaviate::Connection;
@@ -25,7 +24,8 @@ use support::sample;
 
 use super::draw::Draw;
 use super::shell::Judged;
-use super::{assert_all_pass, has_aliases, is_wanted, seeds};
+use super::{assert_all_pass, has_aliases, is_wanted};
+use crate::seeds::{Seeds, seeds};
 use draw::{Gap, SEEDS_OF_TASK, Stop, VERBS};
 
 #[test]
@@ -60,8 +60,8 @@ fn is_chosen(gap: &Gap, task: &Draw) -> bool {
     texts.split(',').all(|it| draws.contains(it))
 }
 
-fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
-    let (has_aliases, is_alone) = (has_aliases(real), seeds.clone().count() == 1);
+fn assert_no_failure(seeds: Seeds, real: Option<&Connection>) {
+    let (has_aliases, is_alone) = (has_aliases(real), seeds.is_single());
     let rehearsals = Mutex::new(BTreeMap::<u64, Arc<OnceLock<Judged<usize>>>>::new());
     let case = |seed| {
         let task = draw::task(seed).for_server(has_aliases)?;
