@@ -1,4 +1,4 @@
-# Each run takes another seed, so the sampled sweeps reach new cases over time.
+# What takes too long for each change: whole sweeps, new seeds, and checks of the dependencies and the toolchain.
 name: Weekly
 
 on:
@@ -12,19 +12,50 @@ on:
 permissions:
   contents: read
 
+env:
+  ELYSIACTL_TEST_SEED: ${{ inputs.seed || format('{0}00000', github.run_number) }}
+
 jobs:
-  test:
+  sweeps:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2, 3, 4, 5, 6]
     env:
-      ELYSIACTL_TEST_SEED: ${{ inputs.seed || format('{0}000', github.run_number) }}
+      ELYSIACTL_TEST_WHOLE: 1
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - run: .ci/thorough --partition hash:${{ matrix.part }}/6
+
+  simulations:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: rustup toolchain install
       - run: echo "ELYSIACTL_TEST_SEED=$ELYSIACTL_TEST_SEED" | tee -a "$GITHUB_STEP_SUMMARY"
-      - run: .ci/run
+      - run: cargo test --locked
       # A seed alone gives each simulation one history. With a duration, the next seeds follow.
-      - run: ELYSIACTL_TEST_DURATION=15m .ci/thorough keeps_the_promises no_night_has_a_false_alarm
+      - run: ELYSIACTL_TEST_DURATION=30m .ci/thorough --test simulation
+        if: ${{ !cancelled() }}
+
+  checks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - run: cargo install --locked cargo-deny && cargo deny check
+      - run: rustup toolchain install 1.92 --profile minimal && cargo +1.92 check --locked
+        if: ${{ !cancelled() }}
+      - run: RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps --lib
         if: ${{ !cancelled() }}
