@@ -18,6 +18,12 @@ pub(in crate::cli) struct NarrowTable<'a> {
     pub wanted_name: usize,
 }
 
+/// Those of the `columns` that have the same cell in all rows, so that no row needs them to be told apart.
+pub(in crate::cli) fn uniform_columns(rows: &[Vec<String>], columns: &[usize]) -> Vec<usize> {
+    let is_uniform = |at: &usize| rows.iter().all(|row| row[*at] == rows[0][*at]);
+    columns.iter().copied().filter(is_uniform).collect()
+}
+
 impl NarrowTable<'_> {
     /// The table in at most `width` characters a line, as far as the roles of its columns allow.
     pub fn render(&self, heading: &[&str], mut rows: Vec<Vec<String>>, width: usize) -> String {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::catalog::RunMember;
 use crate::cli::numbers::format_to_minute;
-use crate::cli::render::render_table;
+use crate::cli::render::narrow_table::{NarrowTable, uniform_columns};
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, ArchiveFate, ListedRun, Scope, run_on_blocking_thread};
 use crate::count::{grouped, some_of};
@@ -32,11 +32,17 @@ pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done>
                 .data_of("backup_run", String::new, run_as_json(listed))?;
         }
     } else {
-        run.screen.table(&render_table(
-            &run.screen.with_zone(&HEADING),
-            all.iter().map(run_row_cells),
-            &[3, 4],
-        ))?;
+        let rows = Vec::from_iter(all.iter().map(run_row_cells));
+        let optional = uniform_columns(&rows, &[6]);
+        let table = NarrowTable {
+            numbers: &[3, 4],
+            names: 2,
+            optional: &optional,
+            wanted_name: usize::MAX,
+        };
+        let width = run.screen.table_width().unwrap_or(usize::MAX);
+        run.screen
+            .table(&table.render(&run.screen.with_zone(&HEADING), rows, width))?;
     }
     Ok(Done::default())
 }

@@ -128,15 +128,25 @@ fn every_reader_takes_the_path_that_a_backup_has_printed() {
 
 #[test]
 #[ignore = "thorough"]
-fn jobs_and_drills_take_one_line_each_at_80_columns() {
+fn tables_take_one_line_a_row_at_80_columns() {
     let world = World::with(0);
     world.store().fill("SupportTicketsOfLastYear", 50, 4, 1);
-    world.run("col backup SupportTicketsOfLastYear").with(0);
+    world.run("col backup Support*").with(0);
     kill(&world, "col restore latest --name-suffix Copy", WRITES);
     for (words, rows, piped) in [
         (
+            "backups check",
+            1,
+            "collection last complete archive age status cluster",
+        ),
+        (
+            "backups ls --runs",
+            1,
+            "run started selection archives objects status cluster lacks",
+        ),
+        (
             "jobs ls",
-            2,
+            3,
             "job kind collection status objects exit started took",
         ),
         (
@@ -148,11 +158,13 @@ fn jobs_and_drills_take_one_line_each_at_80_columns() {
         let terminal = Pty::open();
         let mut command = in_shell(&world, &format!("stty cols 80 && elysiactl {words}"));
         command.stdin(terminal.end()).stdout(terminal.end());
-        start(command).wait().with(0);
+        assert!(command.output().unwrap().status.success(), "{words}");
+        // The command keeps an end of the terminal open, too.
+        drop(command);
         let shown = terminal.shows();
         assert_eq!(shown.lines().count(), 1 + rows, "{shown}");
         assert!(shown.lines().all(|it| it.chars().count() <= 80), "{shown}");
-        assert!(shown.contains("SupportTick"), "{shown}");
+        assert!(shown.contains("Support"), "{shown}");
         let table = world.run(words).with(0).stdout;
         let heading = table.lines().next().unwrap().split_whitespace();
         assert_eq!(Vec::from_iter(heading).join(" "), piped);

@@ -7,7 +7,7 @@ use super::scope;
 use crate::cli::flags::backups::{BackupsCheckArgs, destination};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
-use crate::cli::render::render_table;
+use crate::cli::render::narrow_table::{NarrowTable, uniform_columns};
 use crate::cli::run::drill::RequiredDrills;
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, CheckedCollection, CheckedScope, run_on_blocking_thread};
@@ -52,7 +52,16 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
             "cluster",
         ];
         let heading = [&heading, drills.heading()].concat();
-        run.screen.table(&render_table(&heading, rows, &[]))?;
+        let rows = Vec::from_iter(rows);
+        let optional = uniform_columns(&rows, &[4]);
+        let table = NarrowTable {
+            numbers: &[],
+            names: 1,
+            optional: &optional,
+            wanted_name: usize::MAX,
+        };
+        let width = run.screen.table_width().unwrap_or(usize::MAX);
+        run.screen.table(&table.render(&heading, rows, width))?;
     }
     if let Some(archive) = found.iter().find_map(|it| it.freshness.last.as_ref()) {
         let verify = PrintedCommand::of(Verb::Verify, &archive.entry.id)
