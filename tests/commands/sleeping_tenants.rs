@@ -367,3 +367,19 @@ fn verify_tells_a_write_that_was_never_copied_from_a_deletion_in_the_target() {
     assert_says(&copy(&world, &flags).with(0), "changed since the cut-over");
     assert_eq!(world.store().count("Copy"), 9);
 }
+
+#[test]
+#[ignore = "thorough"]
+fn inactive_tenants_identify_a_source_whose_active_ones_have_only_new_objects() {
+    let world = with_inactive(10);
+    after_objects_pass(&world, |store| {
+        for object in store.dump("Article") {
+            if !object.tenant.starts_with('t') {
+                store.put("Article", &object.tenant, object.id, None);
+            }
+        }
+        write(store, "Article", "x");
+    });
+    assert_migrates(&world, MOVE);
+    assert_eq!(world.store().count("Copy"), 21);
+}

@@ -66,7 +66,7 @@ fn open_collection_copy<'a>(
     )?;
     let unread = planned.seen.chosen.iter();
     let unread = unread.filter(|_| target.is_resumed);
-    Ok(CollectionCopy {
+    let member = CollectionCopy {
         unread: Mutex::new(unread.cloned().collect()),
         watch: TenantWatch::default(),
         number: target.member,
@@ -86,5 +86,13 @@ fn open_collection_copy<'a>(
         is_standby: planned.is_standby,
         began,
         target,
-    })
+    };
+    if member.seen.presence.may_activate && member.is_live_migration()? {
+        let (source, target) = (member.seen.live.clone(), &member.target);
+        member.source_guard.allow_witness_replacement(source);
+        target
+            .guard
+            .allow_witness_replacement(target.collection_handle(&target.definition));
+    }
+    Ok(member)
 }

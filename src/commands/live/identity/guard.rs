@@ -6,7 +6,7 @@
 //! at once.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, MutexGuard};
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
@@ -14,8 +14,10 @@ use tokio::sync::RwLock;
 
 use super::{
     IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Witness, WitnessRenewalRule,
-    identify_collection_activating_tenants, identify_without_retries,
+    find_changed_witnesses, identify_collection_activating_tenants, identify_without_retries,
+    read_witnesses_across_tenants,
 };
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::JobKind;
@@ -51,6 +53,8 @@ pub(crate) struct IdentityGuard {
     presence: Option<Arc<TenantStateTracker>>,
     /// Whether the job may accept new creation times after applications have rewritten all its witnesses.
     renewal: WitnessRenewalRule,
+    /// The collection, if witnesses in its inactive tenants may vouch for new ones in the active tenants.
+    replaces_witnesses_in: OnceLock<CollectionHandle>,
 }
 
 /// The part of an [`IdentityGuard`] that changes while the job runs: what identifies the collection, and when that was
@@ -113,6 +117,7 @@ impl IdentityGuard {
             early_check: tokio::sync::Mutex::default(),
             presence: None,
             renewal: WitnessRenewalRule::Never,
+            replaces_witnesses_in: OnceLock::new(),
         }
     }
 
@@ -130,6 +135,38 @@ impl IdentityGuard {
     /// renewal.
     pub fn with_witness_renewal(self, renewal: WitnessRenewalRule) -> Self {
         IdentityGuard { renewal, ..self }
+    }
+
+    /// Lets the guard activate tenants of `live` for a proof once all witnesses in the active tenants are gone, and then
+    /// replace those. This suits a job that runs while applications delete objects, and that checks often.
+    pub fn allow_witness_replacement(&self, live: CollectionHandle) {
+        self.replaces_witnesses_in.get_or_init(|| live);
+    }
+
+    /// Identifies the collection by the witnesses in its inactive tenants. After a proof, it replaces the lost witnesses,
+    /// so that the next check needs no activation.
+    async fn identify_and_replace_witnesses(
+        &self,
+        live: &CollectionHandle,
+        marks: &IdentityMarks,
+    ) -> Result<IsSameCollection> {
+        let (client, name) = (&self.client, &self.name);
+        // These objects are read before the proof, so that they cannot belong to a later collection.
+        let active = live.fetch_active_tenants().await?;
+        let new = read_witnesses_across_tenants(live, &active).await?;
+        let same =
+            identify_collection_activating_tenants(&live.policy, client, name, marks, &self.folder)
+                .await?;
+        if same.is_proven() && !new.is_empty() {
+            let lost = find_changed_witnesses(client, name, marks).await?;
+            self.update_and_save_marks(|marks| {
+                marks
+                    .witnesses
+                    .retain(|it| lost.iter().all(|lost| lost.key != it.key));
+                marks.add_witnesses(new);
+            })?;
+        }
+        Ok(same)
     }
 
     /// How often the job, in all its attempts, has accepted new creation times because applications had rewritten all
@@ -205,7 +242,10 @@ impl IdentityGuard {
                 )
                 .await?
             }
-            None => identify_without_retries(client, name, marks).await?,
+            None => match self.replaces_witnesses_in.get() {
+                Some(live) => erased(self.identify_and_replace_witnesses(live, marks)).await?,
+                None => identify_without_retries(client, name, marks).await?,
+            },
         };
         if matches!(same, IsSameCollection::Unknown(IdentityDoubt::NotFound(..))) {
             let renewed = self
@@ -244,7 +284,14 @@ impl IdentityGuard {
     /// identified.
     pub async fn require_same_collection(&self) -> Result<()> {
         erased(async move {
-            let same = self.ask_if_same_collection().await?;
+            let may_sleep = self.replaces_witnesses_in.get().is_some();
+            let same = match self.ask_if_same_collection().await {
+                // An application may have deactivated the tenant of a witness during the check.
+                Err(error) if may_sleep && error.kind() == self.client.role().refused() => {
+                    self.ask_if_same_collection().await?
+                }
+                same => same?,
+            };
             self.accept_identity_or_fail(same)
         })
         .await

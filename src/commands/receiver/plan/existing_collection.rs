@@ -20,7 +20,7 @@ use crate::commands::receiver::target_setup::created_collection::{
     has_only_active_tenants, hint_for_replaced_collection, verify_job_target_identity,
 };
 use crate::commands::receiver::{CreatedCollection, TargetPlan};
-use crate::commands::session::notes::LOCAL_START_TIME;
+use crate::commands::session::notes::{CATCH_UP, LOCAL_START_TIME};
 use crate::commands::session::shares::PLANNED;
 use crate::commands::session::{Session, advise_cancelling_first};
 use crate::count::counted;
@@ -228,7 +228,9 @@ impl TargetPlan {
         let policy = session.context().policy;
         let client = &self.client;
         let name = &self.name;
-        if !self.rules.merge || session.is_dry_run {
+        // A catch-up may have deleted all witnesses in the active tenants.
+        let may_activate = self.rules.merge || CATCH_UP.is_in(&folder.state()?);
+        if !may_activate || session.is_dry_run {
             return identify_collection(&policy, client, name, marks).await;
         }
         let same =
@@ -240,7 +242,7 @@ impl TargetPlan {
         };
         // The merge was interrupted before it could record an object, or while it overwrote those that it had recorded.
         // Earlier releases have not recorded their start exactly enough to compare it with the age of an object.
-        if !LOCAL_START_TIME.is_in(&folder.state()?) {
+        if !self.rules.merge || !LOCAL_START_TIME.is_in(&folder.state()?) {
             return Ok(same);
         }
         let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
