@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::entry::Entry;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{Storage, Swapped};
 
@@ -33,17 +33,9 @@ struct CacheFile {
 /// Reads the archive entries from the cache file of a destination. The list is empty if there is no file, or none that
 /// this release can read.
 pub fn cached(storage: &dyn Storage) -> Result<Vec<Entry>> {
-    Ok(parse_cached_entries(
-        &read_cache_bytes(storage)?.unwrap_or_default(),
-    ))
-}
-
-/// Reads the bytes of the cache file, or `None` if it does not exist. A file that cannot be read, for example in cold
-/// storage, counts as empty. Fails only if the retries are used up or the read is interrupted.
-fn read_cache_bytes(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
     match read_bytes(storage, FILE, MAX_FILE_BYTES) {
-        Err(error) if !error.is_inconclusive() => Ok(Some(Vec::new())),
-        bytes => bytes,
+        Err(error) if !error.is_inconclusive() => Ok(Vec::new()),
+        bytes => Ok(parse_cached_entries(&bytes?.unwrap_or_default())),
     }
 }
 
@@ -83,7 +75,14 @@ fn is_foreign(bytes: &[u8]) -> bool {
 /// writes, the last writer wins.
 pub fn remember(storage: &dyn Storage, change: impl Fn(&mut Vec<Entry>)) -> Result<()> {
     for _ in 0..MAX_UPDATE_TRIES {
-        let present = read_cache_bytes(storage)?;
+        let present = match read_bytes(storage, FILE, MAX_FILE_BYTES) {
+            Ok(bytes) => bytes,
+            Err(error) if error.is_inconclusive() => return Err(error),
+            // The system keeps us from reading the file, which may be another program's.
+            Err(error) if error.kind() == Kind::Failed => return Ok(()),
+            // A store refuses to return it, for example from cold storage.
+            Err(_) => Some(Vec::new()),
+        };
         let mut archives = parse_cached_entries(present.as_deref().unwrap_or_default());
         if archives.is_empty() && present.as_deref().is_some_and(is_foreign) {
             return Ok(());
@@ -144,6 +143,16 @@ mod tests {
             damaged[at] ^= 0x20;
             assert!(!is_foreign(&damaged) && !is_foreign(&ours[..at]), "{at}");
         }
+    }
+
+    #[test]
+    fn a_catalogue_that_the_system_cannot_open_stays() {
+        let folder = tempfile::tempdir().unwrap();
+        let (storage, path) = (Local::at(folder.path()), folder.path().join(FILE));
+        std::os::unix::fs::symlink(FILE, &path).unwrap();
+        remember(&storage, |entries| entries.push(entry("A", "x", 1))).unwrap();
+        assert!(path.is_symlink());
+        assert_eq!(cached(&storage).unwrap(), []);
     }
 
     #[test]
