@@ -383,3 +383,23 @@ fn inactive_tenants_identify_a_source_whose_active_ones_have_only_new_objects() 
     assert_migrates(&world, MOVE);
     assert_eq!(world.store().count("Copy"), 21);
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_sleeps_for_a_moment_fails_no_pass() {
+    let world = with_inactive(1).over_rest();
+    let is_last_pass = |store: &Store, request: &RequestInfo| {
+        is_listing(request, "Article", "y") && !store.read_only_shards("Article").is_empty()
+    };
+    when(&world, is_last_pass, |store| {
+        store.set_activity("Article", "y", Cold)
+    });
+    let store = world.store().clone();
+    world.sandbox.on_request(move |request| {
+        if is_listing(request, "Article", "y") && request.status.is_some_and(|it| it != 200) {
+            wake_and_write(&store, "Article", "y");
+        }
+    });
+    assert_migrates(&world, MOVE);
+    assert_eq!(world.store().count("Copy"), 7);
+}

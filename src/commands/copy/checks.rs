@@ -195,6 +195,7 @@ impl CollectionCopy<'_> {
             erased(self.compare_inactive_tenants(facts)).await?;
             let mut tenants = self.compare_and_activate_tenants(facts, &followed).await?;
             let now = self.read_both_schemas().await?;
+            let mut repeats = 0;
             let mut changes = loop {
                 let error = match self
                     .copy_missed_then_count_differences(facts, &now, &tenants.active)
@@ -205,12 +206,10 @@ impl CollectionCopy<'_> {
                 };
                 let compared = tenants.active;
                 tenants = self.compare_and_activate_tenants(facts, &followed).await?;
-                if compared
-                    .iter()
-                    .all(|it| tenants.active.binary_search(it).is_ok())
-                {
+                if !tenants.may_explain(&error, &compared, repeats) {
                     return Err(error);
                 }
+                repeats += 1;
             };
             changes.add_object_counts(self.watch.differences_in(&tenants.inactive));
             if !self.is_live_migration()? {

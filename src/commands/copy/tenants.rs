@@ -17,6 +17,9 @@ use crate::weaviate::{TenantState, TenantStatus};
 /// The note that names some tenants of the source which the last comparison of a live migration has not covered.
 pub(super) const UNCOMPARED: Note<String> = Note::named("uncompared tenants");
 
+/// How often a refused read is repeated although all its tenants are active, because one may have slept for a moment.
+const MAX_UNEXPLAINED_REPEATS: u64 = 2;
+
 /// The current tenants of the source, compared with those of the target.
 #[derive(Default, PartialEq)]
 pub(super) struct SourceTenants {
@@ -34,6 +37,15 @@ pub(super) struct SourceTenants {
 }
 
 impl SourceTenants {
+    /// True if a read of the tenants `read` may have failed with `error` because one of them was deactivated or deleted.
+    /// The read has had this many `repeats`.
+    pub fn may_explain(&self, error: &Error, read: &[Tenant], repeats: u64) -> bool {
+        read.iter().any(|it| self.active.binary_search(it).is_err())
+            || read != [Tenant::NONE]
+                && error.kind() == Kind::SourceRefused
+                && repeats < MAX_UNEXPLAINED_REPEATS
+    }
+
     /// Sets in `changes` the numbers of new, deactivated and deleted tenants, whose objects cannot be compared.
     pub fn store_changed_tenant_counts(&self, changes: &mut Changes) {
         changes.new_tenants = self.new.len() as u64;

@@ -27,6 +27,8 @@ const INDEXING: &str = "INDEXING";
 const AT_ONCE: usize = 8;
 /// A list of shards that takes longer may be waiting for inactive tenants.
 const SLOW_LISTING_THRESHOLD: Duration = Duration::from_secs(2);
+/// The most active tenants whose shards are asked for one by one before the list of all shards has proved slow.
+const MAX_ASKED_SINGLY: usize = 500;
 
 /// True if servers of this version report every object of a batch that a read-only shard refuses. Older ones report only
 /// the first one as failed, and the others as stored although they are not (1.27, 1.32).
@@ -189,13 +191,24 @@ impl Client {
         Ok(nodes.is_some_and(|all| all.iter().all(indexes_at_once)))
     }
 
+    /// Tells the client that a collection has inactive tenants beside this many `active` ones. It then avoids the list of
+    /// all shards, during which the server activates and deactivates no tenant of that collection (1.39).
+    pub(crate) fn expect_inactive_shards(&self, active: usize) {
+        self.lists_shards_late
+            .fetch_or(active <= MAX_ASKED_SINGLY, Ordering::Relaxed);
+    }
+
     /// A node asks the others for the shard of each inactive tenant, and gives up after 7 seconds for each of them (1.40).
     /// So if the list is late, only the active tenants are asked for, one by one.
     /// With 1.39 the list then fails, and those requests wait for it.
     async fn listed_shards(&self, name: &CollectionName) -> Result<Vec<ListedShard>> {
         let of_tenants = || {
             Box::pin(async move {
-                let listed = self.shards_of_tenants(name).await.ok()??;
+                let listed = match self.shards_of_tenants(name).await {
+                    Ok(listed) => listed?,
+                    // A tenant may have been deactivated between the two requests.
+                    Err(_) => self.shards_of_tenants(name).await.ok()??,
+                };
                 self.lists_shards_late.store(true, Ordering::Relaxed);
                 Some(listed)
             })

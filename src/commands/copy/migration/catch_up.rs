@@ -170,7 +170,7 @@ impl<'a> CatchUp<'a> {
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);
         while let Err(error) = erased(self.try_pass_once()).await {
-            if restarts == MAX_RESTARTS || !self.has_unavailable_compared_tenant().await? {
+            if restarts == MAX_RESTARTS || !self.is_caused_by_tenant(&error, restarts).await? {
                 return Err(error);
             }
             restarts += 1;
@@ -179,8 +179,26 @@ impl<'a> CatchUp<'a> {
         Ok(())
     }
 
-    /// Copies the rejected objects of active tenants again.
+    /// Copies the rejected objects of active tenants again. Those of a tenant that falls asleep stay rejected until its
+    /// next comparison.
     pub async fn retry_rejected(&mut self) -> Result<()> {
+        let mut repeats = 0;
+        while let Err(error) = erased(self.retry_rejected_once()).await {
+            let now = self
+                .member
+                .compare_tenants(self.facts, &self.done.tenants)
+                .await?;
+            if !now.may_explain(&error, &self.compared, repeats) {
+                return Err(error);
+            }
+            self.compared
+                .retain(|it| now.active.binary_search(it).is_ok());
+            repeats += 1;
+        }
+        Ok(())
+    }
+
+    async fn retry_rejected_once(&mut self) -> Result<()> {
         self.is_stuck = false;
         let deleted = &self.done.tenants.deleted;
         self.rejected
@@ -223,17 +241,10 @@ impl<'a> CatchUp<'a> {
         self.compared.binary_search(tenant).is_ok()
     }
 
-    /// True if a tenant that the last pass compared is gone or inactive.
-    async fn has_unavailable_compared_tenant(&self) -> Result<bool> {
-        if self.compared == [Tenant::NONE] {
-            return Ok(false);
-        }
-        let now = self
-            .member
-            .compare_and_activate_tenants(self.facts, &self.done.tenants);
-        let now = now.await?;
-        let is_lost = |tenant: &Tenant| now.active.binary_search(tenant).is_err();
-        Ok(self.compared.iter().any(is_lost))
+    /// True if a tenant of the last pass may have caused `error`, because it was deleted or deactivated.
+    async fn is_caused_by_tenant(&self, error: &Error, repeats: u64) -> Result<bool> {
+        let now = self.member.compare_tenants(self.facts, &self.done.tenants);
+        Ok(now.await?.may_explain(error, &self.compared, repeats))
     }
 
     /// Makes one try at a pass: updates the target's tenants, and applies the source's changes to its objects.

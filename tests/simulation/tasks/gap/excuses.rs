@@ -246,23 +246,14 @@ impl History<'_> {
             && !self.has(self.gap..decision, notices)
     }
 
-    /// The request with which a copy without an alias has ended its block, if a single process has run the job. With no
-    /// active tenant, that is its last look at the shards.
+    /// The request with which a copy without an alias has ended its block, if a single process has run the job.
     fn end_of_block(&self) -> Option<usize> {
         let unblocks = |it: &Request| it.concerns_collection("Doc") && it.sets_shard("READY");
-        let last_look = self
-            .requests
-            .iter()
-            .rposition(|it| it.title.contains("/Doc/shards"));
         let applies = self.task.flags.has("--block-writes")
             && self.task.verb == Verb::Copy
             && self.is_held
             && self.exit_codes.len() == 1;
-        self.requests
-            .iter()
-            .position(unblocks)
-            .or(last_look)
-            .filter(|_| applies)
+        self.requests.iter().position(unblocks).filter(|_| applies)
     }
 
     /// True if the job could not yet tell its new collection from another one with the same name. Only objects identify a

@@ -31,7 +31,11 @@ impl CatchUp<'_> {
     /// Lists the source's tenants, and compares them with those that the passes have given the target.
     pub(super) async fn look_at_tenants(&self, policy: &Policy) -> Result<SourceTenants> {
         let look = || self.member.compare_tenants(self.facts, &self.done.tenants);
-        policy.run("list tenants", look).await
+        let now = policy.run("list tenants", look).await?;
+        if !now.inactive.is_empty() {
+            self.member.source.expect_inactive_shards(now.active.len());
+        }
+        Ok(now)
     }
 
     /// Copies the changes in the inactive tenants that are due, and returns the number of those tenants.
