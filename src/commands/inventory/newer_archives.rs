@@ -5,11 +5,13 @@
 //! is taken.
 
 use jiff::Timestamp;
+use serde_json::Value;
 
-use crate::catalog::{self, Choice, CollectionChoice, Condition, Entry, Holdings};
+use crate::catalog::{self, Choice, CollectionChoice, Condition, Entry, Holdings, REPORT};
 use crate::commands::inventory::archived::{archive_name_timestamp, timestamp_in_archive_name};
 use crate::commands::inventory::stock::DestinationContents;
 use crate::error::{Error, Result};
+use crate::storage::small_file;
 
 /// An older copy that a restore takes unasked, because the last one is damaged or missing.
 #[derive(Clone, Debug, PartialEq)]
@@ -127,16 +129,31 @@ impl DestinationContents {
             catalog::leftovers(names).iter().any(|it| it == file)
         };
         let own = timestamp_in_archive_name(&entry.file, &entry.collection)?;
-        let (stamp, file) = self
+        let (_, file) = self
             .report_only_archives(&entry.collection)
             .filter_map(|it| Some((timestamp_in_archive_name(it, &entry.collection)?, it)))
             .filter(|it| {
                 end.as_deref()
                     .is_none_or(|end| it.0 < end && !is_pruned(it.1))
             })
+            .filter(|it| it.0 > own && self.is_report_of_same_server(it.1, entry))
             .max()?;
-        // A report does not show its server, so it counts only if the destination has archives of a single one.
-        (stamp > own && self.holdings.servers().len() == 1).then_some(file)
+        Some(file)
+    }
+
+    /// True if the report of the missing archive `file` is from the server of `entry`. A report that does not show its
+    /// address, such as an encrypted one, counts unless another server also saves that collection here.
+    fn is_report_of_same_server(&self, file: &str, entry: &Entry) -> bool {
+        let address = |file: &str| {
+            let report = small_file::read::<Value>(&*self.storage, &REPORT.name(file)).ok()??;
+            Some(report.get("address")?.as_str()?.to_owned())
+        };
+        let mut entries = self.holdings.archives.iter().map(|it| &it.entry);
+        let is_shared =
+            entries.any(|it| it.collection == entry.collection && it.cluster != entry.cluster);
+        !is_shared
+            || self.holdings.servers().len() == 1
+            || address(file).is_some_and(|it| Some(it) == address(&entry.file))
     }
 
     /// Fails if using the archive at index `taken` would pass over a newer archive that may be intact, because only

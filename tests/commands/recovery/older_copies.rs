@@ -96,3 +96,33 @@ fn no_form_of_replace_passes_over_a_lost_archive() {
         assert_eq!(counts(&world), "A=40 B=10");
     }
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_replace_misses_only_the_archives_of_its_own_server_in_a_shared_folder() {
+    for (saved_by_other, is_own_lost) in [("B", true), ("A", true), ("A", false)] {
+        let (world, backup) = (plain(&["A"]), "col backup A -o out --cluster-label own");
+        world.run(backup).with(0);
+        let other = new_machine(&world);
+        other.store().fill(saved_by_other, 10, 4, 1);
+        let other_backup = format!("col backup {saved_by_other} -o out --cluster-label other");
+        other.run(&other_backup).with(0);
+        world.store().fill("A", 30, 4, 2);
+        let lost = if is_own_lost {
+            world.run(backup)
+        } else {
+            other.run(&other_backup)
+        };
+        let lost = lost.with(0);
+        std::fs::remove_file(world.path().join(lost.stdout.trim())).unwrap();
+        let (code, left) = if is_own_lost {
+            (14, "A=40")
+        } else {
+            (0, "A=10")
+        };
+        world
+            .run("col restore --from out --cluster-label own --latest A --replace --force")
+            .with(code);
+        assert_eq!(counts(&world), left);
+    }
+}
