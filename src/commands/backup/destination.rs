@@ -49,7 +49,12 @@ pub(crate) fn check_destination_not_vanished(state: &StateDir, destination: &Pat
     Err(Error::new(Kind::NotFound, message)
         .with_nothing_written()
         .with_hint(format!(
-            "mount it again; or, to start over without these archives, run `{}` once",
+            "mount it again; or, to start over without these archives, {}run `{}` once",
+            if destination.exists() {
+                ""
+            } else {
+                "create the folder and "
+            },
             PrintedCommand::new(Verb::Backup).with([Flag::Output(place)])
         )))
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::catalog::{self, Reading};
+use crate::commands::backup::destination::is_destination_gone;
 use crate::commands::backup::job_settings::{
     backup_job_identity, has_append_only_destination, is_backup_to_pipe, open_job_destination,
 };
@@ -60,12 +61,15 @@ pub(super) fn discard_backup_and_notify(
     folder: JobFolder,
     state: &State,
 ) -> Result<()> {
+    let is_gone =
+        !is_backup_to_pipe(state) && is_destination_gone(state.spec.identity.target.as_ref());
     discard_unfinished_backup(folder, state)?;
     let what = match ARCHIVE.is_in(state) {
         true if has_published_archive(state) => " is deleted; its finished archive is kept",
         true if has_append_only_destination(&state.spec.identity) => {
             " is deleted; `backups prune` deletes its unfinished archive"
         }
+        true if is_gone => " is deleted; its unfinished archive is not, because its folder is gone",
         true => " and its unfinished archive are deleted",
         false => " is removed",
     };

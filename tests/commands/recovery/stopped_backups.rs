@@ -269,3 +269,17 @@ fn a_run_does_not_create_a_destination_again_that_goes_away_under_it() {
     world.run("col backup").with(0);
     assert_recovers(&world);
 }
+
+#[test]
+fn the_advice_and_the_cancellation_are_true_while_the_destination_is_gone() {
+    let world = spoilt();
+    let job = stop(&world, "col backup A", "A");
+    fs::rename(world.at("out"), world.at("away")).unwrap();
+    assert_says(
+        &world.run("col backup").with(10),
+        "create the folder and run",
+    );
+    let cancelled = world.run(&format!("jobs cancel {job} --force")).with(0);
+    assert_says(&cancelled, "its unfinished archive is not");
+    assert!(!world.path().join("out").exists());
+}
