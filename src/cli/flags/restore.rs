@@ -238,6 +238,11 @@ impl RestoreArgs {
                     &printed::shell_words(&self.files),
                 ));
             }
+            if are_files {
+                return error.with_further_hint(
+                    "of several backups of one collection, name one, or use --latest <NAME>",
+                );
+            }
             error
         })
     }

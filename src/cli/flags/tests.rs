@@ -227,6 +227,8 @@ fn a_restore_renames_one_or_several() {
     let args = restore("col restore a.json b.json --name A=X --name B=Y --merge");
     assert_eq!(renames(&args.names).len(), 2);
     assert!(args.write.merge);
+    let said = error_of(typed("col restore A_full_1.json A_full_2.json --name New"));
+    assert!(said.contains("--latest"), "{said}");
     let said = error_of(typed("col restore a.json b.json --name New"));
     for words in [
         "one new name cannot",

@@ -149,7 +149,9 @@ fn hint_without_tables(at: &Location, found: &Entries) -> String {
         let pattern = printed::quoted(&at.path().display().to_string()) + "/*.json";
         let pass = format!("pass `{pattern}` in the place of the folder");
         if found.others.iter().filter(|it| is_document(it)).count() == 1 {
-            return format!("to restore the document in it, {pass}");
+            return format!(
+                "to restore the document in it, {pass}; name a backup in a subfolder by its own path"
+            );
         }
         let join = printed::hint_to_join_files(&pattern);
         return format!(
