@@ -49,7 +49,7 @@ fn every_verb_is_stopped_in_every_way_both_early_and_late() {
         let gap = Gap::new(seed, &task);
         (draw::verb(seed), gap.stop, gap.share < 0.5)
     };
-    let met: BTreeSet<(_, Stop, _)> = (0..4_000).map(case).collect();
+    let met: BTreeSet<(_, Stop, _)> = (0..10_000).map(case).collect();
     assert_eq!(met.len(), BTreeSet::from(VERBS).len() * 6 * 2);
 }
 
