@@ -403,3 +403,18 @@ fn a_tenant_that_sleeps_for_a_moment_fails_no_pass() {
     assert_migrates(&world, MOVE);
     assert_eq!(world.store().count("Copy"), 7);
 }
+
+#[test]
+fn a_cancelled_migration_deactivates_its_tenants_and_advises_a_merge_that_works() {
+    let (world, batch) = (with_inactive(3), ("POST", "/v1/batch/objects"));
+    world.run_killed(
+        &format!("{COPY} {MOVE} --batch-size 2"),
+        4,
+        batch,
+        Moment::Before,
+    );
+    let ended = world.run(&format!("jobs cancel {}", world.unfinished().unwrap()));
+    assert_says(&ended.with(0), "without --catch-up, --block-writes");
+    assert_eq!(world.store().tenants("Copy")["t00"], Cold);
+    assert_migrates(&world, "--merge --on-conflict skip --force");
+}

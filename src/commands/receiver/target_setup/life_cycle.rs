@@ -373,9 +373,9 @@ async fn describe_created_collections(
     all: &[CreatedCollection],
     missing: &[CollectionName],
 ) -> Vec<String> {
-    let (done, verb) = match state.spec.identity.kind {
-        JobKind::Copy => ("copied", "copy"),
-        _ => ("restored", "restore"),
+    let (done, verb, flags) = match state.spec.identity.kind {
+        JobKind::Copy => ("copied", "copy", "--catch-up, --block-writes and flags"),
+        _ => ("restored", "restore", "flags"),
     };
     let (mut notes, mut kept) = (Vec::new(), Vec::new());
     for CreatedCollection { name, .. } in all {
@@ -393,7 +393,7 @@ async fn describe_created_collections(
     if !kept.is_empty() {
         notes.push(format!(
             "kept, and perhaps only partly {done}: {}; to add the missing objects, repeat the \
-             {verb} with --merge --on-conflict skip, and without flags that switch an alias",
+             {verb} with --merge --on-conflict skip, and without {flags} that switch an alias",
             some_of(&kept)
         ));
     }

@@ -30,8 +30,10 @@ impl Target<'_> {
         let unused = inactive
             .filter(|it| !self.was_tenant_already_active(made, it))
             .collect();
+        // The target of a live migration is meant for applications, also after a cancellation.
+        let is_in_use = self.rules.merge || session::notes::CATCH_UP.is_in(&self.folder.state()?);
         self.inactive
-            .record_tenants_to_create(unused, self.rules.merge)
+            .record_tenants_to_create(unused, is_in_use)
             .await?;
         tenants.retain(|it| !self.inactive.manages_tenant(&Tenant::named(&it.name)));
         self.create_active_tenants(tenants).await
