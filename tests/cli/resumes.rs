@@ -472,6 +472,8 @@ fn a_deleted_folder_is_not_blamed_on_another_run() {
     let world = World::with(200);
     let ended = interrupted(&world, "Article", world.command(BACKUP));
     std::fs::remove_dir_all(world.path().join("out")).unwrap();
+    paste(&world, &ended, "elysiactl jobs resume").with(10);
+    std::fs::create_dir(world.path().join("out")).unwrap();
     let ended = paste(&world, &ended, "elysiactl jobs resume").with(0);
     assert!(
         ended.stderr.contains("was deleted; the backup starts over"),
