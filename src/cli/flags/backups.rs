@@ -180,7 +180,7 @@ pub(crate) struct BackupsRmArgs {
     pub deletion: DeletionFlags,
 }
 
-/// Try out the last archives: restore, compare, search and delete them
+/// Try out the last archives in scratch collections
 ///
 /// The last complete archive of each collection is restored into a scratch collection, and every object is compared.
 /// Sampled vector searches are compared with the exact neighbours. The drill prints how long the restore took and the
