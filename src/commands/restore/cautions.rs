@@ -49,11 +49,10 @@ impl ArchivePlan {
                 .new_timestamps_warning(target)?
                 .filter(|_| !is_scratch_collection(&self.target.name)),
         );
-        // The job reports an archive that cannot be read, and continues with the others.
         if !is_scratch_collection(&self.target.name)
             && needs_given_vectors(target)?
             && !request.skip_vectors
-            && precheck.lacks_all_vectors().await.unwrap_or(false)
+            && precheck.lacks_all_vectors()
         {
             let text = format!(
                 "no object has a vector in the archive, and the schema of `{}` names no vectorizer, \

@@ -24,6 +24,8 @@ pub(crate) struct ColumnPlan {
     pub unstored_keys: Option<String>,
     /// A member of the first object without `properties`.
     pub first_flat: Option<String>,
+    /// True if any object has a vector.
+    pub has_vectors: bool,
     pub advice: Advice,
 }
 
@@ -268,6 +270,14 @@ impl Columns {
 
     pub fn has_ids(&self, mapping: &Mapping) -> bool {
         self.targets(mapping).iter().any(|it| it.2 == Target::Id)
+    }
+
+    /// True if a column has values for a vector. The first pass may not have known the names of the vectors.
+    pub fn has_vectors(&self, mapping: &Mapping) -> bool {
+        self.targets(mapping).iter().any(|(_, column, target)| {
+            matches!(target, Target::Vector | Target::NamedVector(_))
+                && column.dimensions.is_some_and(|it| it > 0)
+        })
     }
 
     pub fn advice(&self, mapping: &Mapping) -> Advice {

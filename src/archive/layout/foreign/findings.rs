@@ -11,7 +11,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::Lines;
 use crate::format::values::cells::has_words_for_missing;
-use crate::format::values::json::{MAX_COLUMNS, beginning};
+use crate::format::values::json::{MAX_COLUMNS, beginning, members_of, named};
 
 /// Names of members beyond this number are not kept.
 const MAX_NAMES: usize = 100;
@@ -20,6 +20,17 @@ const MAX_NAMES_IN_MESSAGE: usize = 5;
 
 /// The maximum size of an object that is kept as a sample, in bytes.
 const MAX_SAMPLE: usize = 1 << 20;
+
+/// True if the converted `line` of an object has a vector that is not empty.
+fn has_vector(line: &str) -> bool {
+    let is_filled = |value: &str| !matches!(value, "null" | "[]" | "\"\"");
+    let members = members_of(line).unwrap_or_default();
+    members.iter().any(|(name, value)| match &**name {
+        "vector" => is_filled(value),
+        "vectors" => named(value).is_ok_and(|all| all.iter().any(|it| is_filled(it.1))),
+        _ => false,
+    })
+}
 
 /// Counts of objects.
 #[derive(Clone, Default)]
@@ -41,6 +52,8 @@ pub(super) struct Findings {
     first_invented: Option<String>,
     /// True if an id is derived from a key that is no UUID.
     pub has_derived_ids: bool,
+    /// True if an object has a vector.
+    pub has_vectors: bool,
     /// Members without a meaning, with the number of objects that have them.
     unknown: BTreeMap<String, u64>,
     /// The words for missing values in each property, or in vectors: their number, and the first with its place.
@@ -74,6 +87,7 @@ impl Findings {
         let converted = converter.convert(row, Some(&mut self.columns))?;
         Lines::default().push(&converted.line)?;
         self.named_collections.add(&converted.line)?;
+        self.has_vectors = self.has_vectors || has_vector(&converted.line);
         self.first_lacks_id |= self.objects == 0 && converted.lacks_id;
         self.recognised += u64::from(converted.is_recognised);
         self.flat += u64::from(converted.flat.is_some());
@@ -112,6 +126,7 @@ impl Findings {
         self.refused += other.refused;
         self.first_refusal = self.first_refusal.take().or(other.first_refusal);
         self.has_derived_ids |= other.has_derived_ids;
+        self.has_vectors |= other.has_vectors;
         self.invented += other.invented;
         self.first_invented = self.first_invented.take().or(other.first_invented);
         self.failure = self.failure.take().or(other.failure);

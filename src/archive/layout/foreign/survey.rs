@@ -253,6 +253,7 @@ impl Survey {
             &mut foreign.notes,
             &mut doubts,
         );
+        columns.has_vectors = findings.has_vectors || findings.columns.has_vectors(&mapping);
         findings.check(&columns.advice)?;
         foreign.notes.extend(findings.invented_ids(&mapping));
         if !foreign.lacks_definition && findings.flat == 0 && file_options.columns.is_plain() {

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Trailer;
-use crate::commands::listing::archive_scan::ArchiveScan;
 use crate::commands::receiver::{
     VectorModelChange, possible_source_vector_names, vector_names, vectors_missing_in_source,
 };
@@ -12,7 +11,6 @@ use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::summary::vector_counts_from_trailer;
 use crate::error::Result;
 use crate::model::Definition;
-use crate::weaviate::Points;
 
 /// The methods that tell which vectors the server computes or the archive lacks. In all of them, `there` is the schema
 /// of the existing collection to merge into.
@@ -45,30 +43,16 @@ impl Precheck<'_> {
         Ok(vector_counts_from_trailer(self.archive, &selection))
     }
 
-    /// True if no object of the archive has a vector. A file of another program is read up to its first vector.
-    pub async fn lacks_all_vectors(&self) -> Result<bool> {
-        if let Some(trailer) = self.archive.trailer() {
-            let entries = trailer.integrity.tenants.iter();
-            let without = entries.filter(|it| it.vectors.as_ref().is_some_and(Vec::is_empty));
-            return Ok(!self.archive.header().options.vectors
-                || without.map(|it| it.count).fold(0, u64::saturating_add)
-                    == self.archive.object_count());
-        }
-        let source = self.archive.source();
-        let mut scan =
-            ArchiveScan::without_recording_progress(&self.session.context().policy, &source)?;
-        while let Some(page) = scan.next().await? {
-            self.session.stop.check()?;
-            // An object that cannot be read may have a vector.
-            if !page.unreadable.is_empty()
-                || Points::of(&*page.objects, &[])?
-                    .iter()
-                    .any(|it| !it.values.is_empty())
-            {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+    /// True if no object of the archive has a vector. Reads nothing.
+    pub fn lacks_all_vectors(&self) -> bool {
+        let Some(trailer) = self.archive.trailer() else {
+            return self.archive.columns().is_some_and(|it| !it.has_vectors);
+        };
+        let entries = trailer.integrity.tenants.iter();
+        let without = entries.filter(|it| it.vectors.as_ref().is_some_and(Vec::is_empty));
+        !self.archive.header().options.vectors
+            || without.map(|it| it.count).fold(0, u64::saturating_add)
+                == self.archive.object_count()
     }
 
     /// The names of the vectors that the server computes again with its new model; none without `--revectorize`.
