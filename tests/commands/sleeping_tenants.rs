@@ -418,3 +418,24 @@ fn a_cancelled_migration_deactivates_its_tenants_and_advises_a_merge_that_works(
     assert_eq!(world.store().tenants("Copy")["t00"], Cold);
     assert_migrates(&world, "--merge --on-conflict skip --force");
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_pass_ends_although_each_visit_is_shorter_than_it() {
+    let world = with_inactive(2).over_rest();
+    let (store, visited) = (world.store().clone(), Mutex::new(["t00", "t01"]));
+    after_objects_pass(&world, |store| store.set_activity("Article", "t00", Hot));
+    // Until the block, the visited tenant falls asleep whenever the job lists it, and the other one wakes.
+    world.sandbox.on_request(move |request| {
+        let mut visited = visited.lock().unwrap();
+        let is_due = store.count("Copy") == 8
+            && store.read_only_shards("Article").is_empty()
+            && store.aliases()["Live"] == "Article";
+        if is_due && request.status.is_none() && is_listing(request, "Article", visited[0]) {
+            store.set_activity("Article", visited[0], Cold);
+            store.set_activity("Article", visited[1], Hot);
+            visited.reverse();
+        }
+    });
+    assert_migrates(&world, MOVE);
+}

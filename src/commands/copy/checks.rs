@@ -209,7 +209,10 @@ impl CollectionCopy<'_> {
                 if !tenants.may_explain(&error, &compared, repeats) {
                     return Err(error);
                 }
-                repeats += 1;
+                if self.is_live_migration()? {
+                    tenants.postpone_activated_since(&compared);
+                }
+                repeats += u64::from(tenants.active == compared);
             };
             changes.add_object_counts(self.watch.differences_in(&tenants.inactive));
             if !self.is_live_migration()? {

@@ -37,6 +37,12 @@ pub(super) struct SourceTenants {
 }
 
 impl SourceTenants {
+    /// Leaves the active tenants that are not among the sorted `earlier` ones to the next round. A read that starts again
+    /// would otherwise never end if it takes longer than tenants stay awake.
+    pub fn postpone_activated_since(&mut self, earlier: &[Tenant]) {
+        self.active.retain(|it| earlier.binary_search(it).is_ok());
+    }
+
     /// True if a read of the tenants `read` may have failed with `error` because one of them was deactivated or deleted.
     /// The read has had this many `repeats`.
     pub fn may_explain(&self, error: &Error, read: &[Tenant], repeats: u64) -> bool {

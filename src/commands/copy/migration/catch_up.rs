@@ -168,9 +168,17 @@ impl<'a> CatchUp<'a> {
     pub async fn run_pass_with_retries(&mut self, writes_blocked: bool) -> Result<()> {
         self.begin_writing().await?;
         self.current.writes_blocked = writes_blocked;
-        let (began, mut restarts) = (Instant::now(), 0);
-        while let Err(error) = erased(self.try_pass_once()).await {
-            if restarts == MAX_RESTARTS || !self.is_caused_by_tenant(&error, restarts).await? {
+        let (began, mut restarts, mut repeats) = (Instant::now(), 0, 0);
+        let mut before = usize::MAX;
+        while let Err(error) = erased(self.try_pass_once(restarts > 0)).await {
+            // Only a try with the same tenants as the one before is a repeat.
+            repeats = if self.compared.len() < before {
+                0
+            } else {
+                repeats + 1
+            };
+            before = self.compared.len();
+            if restarts == MAX_RESTARTS || !self.is_caused_by_tenant(&error, repeats).await? {
                 return Err(error);
             }
             restarts += 1;
@@ -248,13 +256,16 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Makes one try at a pass: updates the target's tenants, and applies the source's changes to its objects.
-    async fn try_pass_once(&mut self) -> Result<()> {
+    async fn try_pass_once(&mut self, is_restart: bool) -> Result<()> {
         let session = self.member.session;
         session.stop.check()?;
         let doing = "copy what was changed in the source";
         session.reporter.event(&Event::Stage { doing });
         self.note_start_of_read().await?;
         let mut tenants = self.mirror_source_tenants().await?;
+        if is_restart {
+            tenants.postpone_activated_since(&self.tenants.active);
+        }
         let due = self.due_tenants(&tenants);
         tenants.closed.extend(due.iter().map(Tenant::to_string));
         self.left = self.member.watch.differences_in(&tenants.inactive);
