@@ -59,10 +59,11 @@ impl CollectionRestore<'_> {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }
-        // A resumed job takes what an interrupted batch has written for equal objects.
+        // A resumed job takes what an interrupted batch has written for equal objects. A replace goes back to its
+        // archive even if it writes nothing.
         let has_changed_nothing = self.request.merge
             && tally.accepted <= conflicts.equal + conflicts.kept
-            && facts.deleted.gone == 0
+            && !self.request.replace
             && (tally.accepted > 0 || facts.result_of_create_stage()?.before > 0)
             && !RESUME_COUNT.is_in(&self.target.folder.state()?);
         notes.extend(self.informational_notes(has_changed_nothing)?);
