@@ -82,7 +82,7 @@ pub(crate) struct BackupArgs {
     /// Leave out these collections: a comma list, a glob, or @FILE
     #[arg(long, value_name = "NAME")]
     pub exclude: Vec<String>,
-    /// Also back up the collections that they refer to
+    /// Also back up the collections that the named ones refer to
     #[arg(long)]
     pub with_references: bool,
     #[command(flatten)]
@@ -94,7 +94,7 @@ pub(crate) struct BackupArgs {
     /// Activate inactive tenants, a few at a time, and deactivate them afterwards
     #[arg(long, help_heading = "Inactive tenants")]
     pub activate_tenants: bool,
-    /// Activate only the inactive tenants that may have changed, and each one at least this often; leave out offloaded ones
+    /// Activate and save an inactive tenant only if it may have changed or was last saved this long ago; skip offloaded tenants
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration, conflicts_with = "block_writes", help_heading = "Inactive tenants")]
     pub activate_every: Option<Duration>,
     /// Leave out inactive and offloaded tenants, or with --activate-tenants only offloaded ones; the archive names them
@@ -151,7 +151,7 @@ pub(crate) struct ArchiveFlags {
     /// Tag the archives, to select them with `backups ls` and `backups prune`: a comma list, repeatable
     #[arg(long = "tag", value_name = "TAG")]
     pub tags: Vec<String>,
-    /// Keep this text in the archives
+    /// Store this note in the archives
     #[arg(long, value_name = "TEXT")]
     pub note: Option<String>,
     /// Name of the cluster in the archives, if its address may change [default: the address]
@@ -160,10 +160,10 @@ pub(crate) struct ArchiveFlags {
     /// Size of the files in a folder archive; each worker holds one in memory
     #[arg(long, value_name = "SIZE", default_value = "3MB", value_parser = values::size)]
     pub part_size: u64,
-    /// Let the group of the files read the archive: modes 0640 and 0750 instead of 0600 and 0700
+    /// Let the files' Unix group read the archive: modes 0640 and 0750 instead of 0600 and 0700
     #[arg(long)]
     pub group_readable: bool,
-    /// Never replace or delete anything at the backup's destination; for Object Lock, and for keys that cannot delete
+    /// Never replace or delete anything at the backup's destination; for Object Lock, and for credentials that cannot delete
     #[arg(long)]
     pub append_only: bool,
 }
@@ -172,7 +172,7 @@ pub(crate) struct ArchiveFlags {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Differential archives")]
 pub(crate) struct DifferentialFlags {
-    /// Store only what differs from the last base; without a base, write one
+    /// Store only the changes since the last base (a full backup made with this flag); without a base, write one
     #[arg(long, conflicts_with = "schema_only")]
     pub differential: bool,
     /// Write a new base if the last one is this old [default: 7d]

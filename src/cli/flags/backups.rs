@@ -93,7 +93,7 @@ pub struct BackupsShowArgs {
 
 /// Check that the last complete backup of each collection is not too old
 ///
-/// Without COLLECTION, every collection is checked that has an archive or that the last run was to save. The exit code is 13
+/// Without COLLECTION, it checks every collection that has an archive or was part of the last backup run. The exit code is 13
 /// if a backup is too old or missing, or if the last run has not saved a collection. Archives that hold only a part of their collection do not
 /// count. The server is not contacted, and the objects in the archives are not read.
 #[derive(Args, Clone, Debug)]
@@ -129,22 +129,22 @@ pub(crate) struct BackupsPruneArgs {
     /// Keep the last N archives [default: 5, if there is no other --keep flag]
     #[arg(long, value_name = "N", value_parser = values::at_least_one)]
     pub keep_last: Option<NonZeroU32>,
-    /// Keep the last archive of each of the last N days that have one (UTC); with fewer days, also the oldest
+    /// Keep the last archive of each of the last N days that have one (UTC); with fewer such days, also the oldest archive
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub keep_daily: u32,
-    /// The same for weeks, which begin on Monday
+    /// Like --keep-daily, for weeks, which begin on Monday
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub keep_weekly: u32,
-    /// The same for months
+    /// Like --keep-daily, for months
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub keep_monthly: u32,
-    /// The same for years
+    /// Like --keep-daily, for years
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub keep_yearly: u32,
     /// Keep all archives that are at most this much older than the newest one; the units are min, h, d, w, months and y
     #[arg(long, value_name = "TIME", value_parser = retention_time::parse)]
     pub keep_within: Option<Duration>,
-    /// Keep all archives with one of these tags, and with those of the profile
+    /// Keep all archives with one of these tags or of the profile's keep_tags
     #[arg(long = "keep-tag", value_name = "TAG")]
     pub keep_tags: Vec<String>,
     #[command(flatten)]
@@ -154,16 +154,16 @@ pub(crate) struct BackupsPruneArgs {
         "keep_last", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "keep_within", "keep_tags",
     ])]
     pub retire: bool,
-    /// Confirm that objects were deleted on purpose after this archive, so that later prunes may delete it; the id of a
-    /// run confirms the same for its roles and users
+    /// Confirm that objects were deleted on purpose after this archive, so that later prunes may delete it; for deleted
+    /// roles and users, pass the id of the run that saved them
     #[arg(long, value_name = "ID", conflicts_with = "retire")]
     pub accept_loss: Vec<String>,
 }
 
 /// Delete one archive, after confirmation
 ///
-/// An archive that no prune would delete is refused: the last complete and the last verified one of a collection, a base
-/// that a differential needs, and one that is in use, locked, renamed, or from before a loss of objects.
+/// The command refuses a collection's last complete and last verified archive, and a full backup that a differential needs.
+/// Like a prune, it also keeps an archive that is in use, locked, renamed, or from before a loss of objects.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  elysiactl backups rm 7f3c9a1b --from ./backups")]
 pub(crate) struct BackupsRmArgs {
@@ -173,14 +173,14 @@ pub(crate) struct BackupsRmArgs {
     /// Folder of the archives, or an address such as s3://BUCKET/FOLDER
     #[arg(long, value_name = "DEST", default_value = "./backups")]
     pub from: String,
-    /// Refuse an archive with one of these tags
+    /// Refuse to delete an archive with one of these tags
     #[arg(long = "keep-tag", value_name = "TAG")]
     pub keep_tags: Vec<String>,
     #[command(flatten)]
     pub deletion: DeletionFlags,
 }
 
-/// Try out the last archives in scratch collections
+/// Test-restore the last archives into temporary (scratch) collections
 ///
 /// The last complete archive of each collection is restored into a scratch collection, and every object is compared.
 /// Sampled vector searches are compared with the exact neighbours. The drill prints how long the restore took and the
@@ -199,7 +199,7 @@ pub(crate) struct DrillArgs {
     /// Exit with 13 if the recall@10 of a vector index is below this share, such as 0.9
     #[arg(long, value_name = "SHARE", value_parser = parse_share)]
     pub min_recall: Option<f64>,
-    /// Allow the cluster that the archives come from; it needs the memory of the collections a second time
+    /// Allow a drill on the cluster that the archives come from; it needs memory for a second copy of the collections
     #[arg(long)]
     pub same_cluster: bool,
     /// Replication factor of the scratch collections [default: as archived]

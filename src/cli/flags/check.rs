@@ -32,7 +32,7 @@ pub(crate) struct CheckArgs {
     /// Give up after this time without progress; 0 retries forever
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = values::duration)]
     pub retry_for: Duration,
-    /// Have the server index these objects again; only their update times change
+    /// Have the server index the missed objects again; only update times change
     #[arg(long, help_heading = "Repair")]
     pub repair: bool,
     /// Activate inactive tenants, a few at a time, and deactivate them again

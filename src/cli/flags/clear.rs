@@ -55,10 +55,10 @@ pub(crate) struct ClearArgs {
     /// How to delete the objects
     #[arg(long, value_enum, value_name = "METHOD", default_value_t = ClearMethod::Auto, help_heading = "Deletion")]
     pub method: ClearMethod,
-    /// Also delete objects that applications write after the plan; a clear by id always keeps them
+    /// Also delete objects that applications write after the plan is made; --method by-id always keeps them
     #[arg(long, conflicts_with = "backup_to", help_heading = "Deletion")]
     pub with_new: bool,
-    /// Never replace or delete anything at the backup's destination; for Object Lock, and for keys that cannot delete
+    /// Never replace or delete anything at the backup's destination; for Object Lock, and for credentials that cannot delete
     #[arg(long, help_heading = "Archive")]
     pub append_only: bool,
     #[command(flatten)]

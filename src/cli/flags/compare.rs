@@ -37,7 +37,7 @@ pub(crate) struct DiffArgs {
     /// Maximum number of differences to print; all are counted
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=MOST_SHOWN))]
     pub limit: u32,
-    /// Leave inactive tenants out of the comparison; the exit code is then 3 at best
+    /// Leave inactive tenants out of the comparison; if any are left out, the exit code is 3 instead of 0
     #[arg(long)]
     pub skip_inactive: bool,
     /// Give up after this time without progress; 0 retries forever
@@ -74,10 +74,10 @@ pub(crate) struct VerifyArgs {
     /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER [default for ids and `latest`: ./backups]
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
-    /// Also compare the archive with this collection [default: the one of the archived name]
+    /// Also compare the archive with this collection [default: the collection named in the archive]
     #[arg(long, value_name = "NAME", num_args = 0..=1)]
     pub live: Option<Option<String>>,
-    /// Leave inactive tenants out of the comparison; the exit code is then 3 at best
+    /// Leave inactive tenants out of the comparison; if any are left out, the exit code is 3 instead of 0
     #[arg(long, requires = "live")]
     pub skip_inactive: bool,
     /// Give up after this time without progress; 0 retries forever [default: 15m]
@@ -86,7 +86,7 @@ pub(crate) struct VerifyArgs {
     /// Write new checksums into an archive that was edited on purpose
     #[arg(long, conflicts_with = "live")]
     pub reseal: bool,
-    /// Write what is intact of a damaged or unfinished archive into a new one in this folder
+    /// Copy the intact objects of a damaged or unfinished archive into a new archive in this folder
     #[arg(long, value_name = "DEST", conflicts_with_all = ["live", "reseal"])]
     pub salvage: Option<PathBuf>,
     #[command(flatten)]

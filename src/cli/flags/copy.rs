@@ -105,7 +105,7 @@ pub(crate) struct CopyArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "While applications write")]
 pub(crate) struct ChangeFlags {
-    /// Afterwards copy what applications have changed in the source, until little is left
+    /// Afterwards copy what applications have changed in the source, until few changes remain
     #[arg(long)]
     pub catch_up: bool,
     /// Like --catch-up, and block writes to the source while the last changes are copied
@@ -117,19 +117,19 @@ pub(crate) struct ChangeFlags {
     /// At the end, point this alias to the target; created if missing. With several collections: ALIAS=SOURCE
     #[arg(long, value_name = "ALIAS", conflicts_with = "no_wait_for_index")]
     pub switch_alias: Vec<String>,
-    /// Leave the source blocked this long after the alias is switched [default: 500ms on one node, up to 65s on a cluster or with vectorizers]
+    /// Keep writes to the source blocked this long after the alias is switched [default: 500ms on one node, up to 65s on a cluster or with vectorizers]
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration, requires = "block_writes", requires = "switch_alias")]
     pub drain: Option<Duration>,
-    /// Leave the source blocked after success
+    /// Keep writes to the source blocked after a successful copy
     #[arg(long, requires = "block_writes")]
     pub leave_blocked: bool,
     /// Keep the target as a standby: the first sync creates it, and each later one copies and deletes what has changed
     #[arg(long, conflicts_with_all = ["merge", "catch_up", "block_writes", "switch_alias", "tenant_for_all"])]
     pub sync: bool,
-    /// Refuse a sync that would delete or roll back more objects than this number or share [default: 10%, or up to 5]
+    /// Refuse a sync that would delete or roll back more objects than this number or percentage [default: 10%; up to 5 objects in a small collection]
     #[arg(long, value_name = "N|N%", requires = "sync")]
     pub max_deletes: Option<MaxDeletes>,
-    /// Use a collection that no earlier sync has created as the standby, after comparing its contents
+    /// Make an existing collection the standby although no sync has created it, after comparing its contents
     #[arg(long, requires = "sync")]
     pub adopt: bool,
 }

@@ -50,7 +50,7 @@ pub struct TuningArgs {
     /// Continue while nodes are down, as long as each shard has one replica; the exit code is then 3
     #[arg(long, help_heading = "Clusters")]
     pub allow_degraded: bool,
-    /// Write a report for people when the attempt ends, beside the archive of a backup and in the folder of the job
+    /// Write a human-readable report when the attempt ends, beside the archive of a backup and in the folder of the job
     #[arg(long, value_enum, value_name = "FORMAT", help_heading = "Monitoring")]
     pub report: Option<ReportFormat>,
     /// Who else learns about the job.
@@ -72,10 +72,10 @@ pub struct MonitoringArgs {
     /// Run this program after a complete job (exit code 0), with the summary as JSON on its standard input
     #[arg(long, value_name = "CMD")]
     pub on_success: Option<String>,
-    /// Run this program after any other end. Words are split without a shell; a script needs `sh -c '…'`
+    /// Run this program after any exit code but 0. No shell is used, so shell syntax needs `sh -c '…'`
     #[arg(long, value_name = "CMD")]
     pub on_failure: Option<String>,
-    /// Kill these programs after this time [default: 60s]
+    /// Kill the --on-success or --on-failure program after this time [default: 60s]
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
     pub hook_timeout: Option<Duration>,
     /// Call URL/start, then URL after exit code 0 or URL/fail after any other, as healthchecks.io expects

@@ -87,7 +87,7 @@ pub(crate) struct JobsResumeArgs {
     /// For a restore: the new path of an archive that has moved, or another archive for a damaged one; repeatable
     #[arg(long, value_name = "FILE")]
     pub use_archive: Vec<String>,
-    /// Do not wait until the server has indexed the objects; the result says what is queued and unchecked
+    /// Do not wait until the server has indexed the objects; the result reports the indexing queue and the skipped checks
     #[arg(long)]
     pub no_wait_for_index: bool,
     /// True if the typed command was a backup or a restore with `--resume --verify`.
@@ -114,10 +114,10 @@ pub(crate) struct JobsResumeArgs {
 #[command(
     after_help = "Example:\n  elysiactl jobs finish --run-id night-42 --checkpoint s3://backups/jobs"
 )]
-#[command(mut_arg("checkpoint", |it| it.required(true).help("The checkpoint of its tasks")))]
+#[command(mut_arg("checkpoint", |it| it.required(true).help("The --checkpoint of the tasks")))]
 #[command(mut_arg("resume_within", |it| it.help("Give up if the backup is older than this [default: as for its tasks]")))]
 pub(crate) struct FinishArgs {
-    /// The name of the job, as its tasks have it
+    /// The --run-id that the job's tasks were given
     #[arg(long, value_name = "ID", value_parser = machines::run_id)]
     pub run_id: String,
     #[command(flatten)]

@@ -26,10 +26,10 @@ pub(crate) struct CheckpointFlags {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Many machines")]
 pub(crate) struct PartitionFlags {
-    /// Do share I of N of one job, with I from 0; the task that finds all shares done finishes the job
+    /// Divide the job into N shares and do share I, counted from 0; the process (task) that ends last finishes the job
     #[arg(long, value_name = "I/N", value_parser = parse_partition, requires_all = ["run_id", "checkpoint"], conflicts_with = "restart")]
     pub partition: Option<(u32, u32)>,
-    /// The name of that job: the same for all its tasks, and new for each job
+    /// Name of the --partition job: the same for all its tasks, and new for each job
     #[arg(long, value_name = "ID", value_parser = run_id, requires = "partition")]
     pub run_id: Option<String>,
 }

@@ -43,7 +43,7 @@ pub(crate) struct WriteFlags {
     /// What to do with an existing object that differs from the original
     #[arg(long, value_enum, value_name = "POLICY", default_value_t = OnConflict::Overwrite, requires = "merge")]
     pub on_conflict: OnConflict,
-    /// Do not wait until the server has indexed the objects; the result says what is queued and unchecked
+    /// Do not wait until the server has indexed the objects; the result reports the indexing queue and the skipped checks
     #[arg(long)]
     pub no_wait_for_index: bool,
 }
@@ -52,7 +52,7 @@ pub(crate) struct WriteFlags {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Schema")]
 pub(crate) struct DefinitionFlags {
-    /// Apply this JSON merge patch (RFC 7396) to the schema; `properties` may be an object by name
+    /// Apply this JSON merge patch (RFC 7396) to the schema; `properties` may map property names to their patches
     #[arg(long, value_name = "FILE")]
     pub schema_patch: Option<PathBuf>,
     /// Replication factor of the new collection [default: as in the original]
@@ -61,7 +61,7 @@ pub(crate) struct DefinitionFlags {
     /// Shards of the new collection [default: as in the original]
     #[arg(long, value_name = "N", value_parser = values::at_least_one)]
     pub shards: Option<NonZeroU32>,
-    /// Create the collection without vectorizer modules; vectors come from the original alone
+    /// Create the collection without vectorizer modules; objects get only the vectors that they already have
     #[arg(long, value_name = "none", conflicts_with = "merge", value_parser = ["none"])]
     pub vectorizer: Option<String>,
     /// Let the target's vectorizer compute missing vectors; this may cost money

@@ -77,7 +77,7 @@ pub(crate) struct RestoreArgs {
     /// With --replace: back up the collection into this folder first
     #[arg(long, value_name = "DEST")]
     pub backup_to: Option<String>,
-    /// Never replace or delete anything at --backup-to; for Object Lock, and for keys that cannot delete
+    /// Never replace or delete anything at --backup-to; for Object Lock, and for credentials that cannot delete
     #[arg(long)]
     pub append_only: bool,
     /// Point this alias to the new collection once it is searchable. With several collections: ALIAS=OLD, repeatable
@@ -89,7 +89,7 @@ pub(crate) struct RestoreArgs {
     /// Append this to the name of every collection
     #[arg(long, value_name = "S", conflicts_with = "names")]
     pub name_suffix: Option<String>,
-    /// Only send the rejected objects of this finished restore again, from its archive to its collection
+    /// Retry only the objects that were rejected in this finished restore, with the same archive and collection
     #[arg(long, value_name = "JOB", conflicts_with_all = NOT_WITH_RETRIES.split(' '))]
     pub retry_rejects: Option<String>,
     #[command(flatten)]
@@ -127,7 +127,7 @@ pub(crate) struct ChoiceFlags {
     pub from: Option<String>,
     /// Restore the last saved state of a whole server
     ///
-    /// That is every collection that was not deleted, with its aliases. A collection that exists and is empty is filled.
+    /// This includes aliases, but no collection that a later backup found deleted. An existing empty collection is filled.
     #[arg(long, conflicts_with_all = ["files", "latest", "run"])]
     pub all: bool,
     /// Restore the last complete archive of each collection
@@ -136,10 +136,10 @@ pub(crate) struct ChoiceFlags {
     /// Take exactly the archives of this run: an id from `backups ls --runs`, or `latest`
     #[arg(long, value_name = "ID", conflicts_with_all = ["latest", "at"])]
     pub run: Option<String>,
-    /// Use the last backup run before this time, or with --all the last archive of each collection, such as "2026-02-01 10:30" (UTC), or 3d for three days ago
+    /// Use the last backup run before this time: "2026-02-01 10:30" (UTC), or 3d for three days ago. With --all, use each collection's last archive before it
     #[arg(long, value_name = "TIME", value_parser = values::time, conflicts_with = "latest")]
     pub at: Option<Timestamp>,
-    /// Take this archive instead of the chosen one of its collection: a path or an id; repeatable
+    /// Restore this archive's collection from it, overriding the automatic choice: a path or an id; repeatable
     #[arg(long, value_name = "FILE")]
     pub use_archive: Vec<String>,
     /// Leave out these collections: names, a comma list, a glob, or @FILE
@@ -167,7 +167,7 @@ pub struct ForeignArgs {
     /// Turn ids that are not UUIDs into UUIDs, as the clients of Weaviate do
     #[arg(long)]
     pub derive_ids: bool,
-    /// Put objects that have no tenant into this one; with a single --tenant, give that tenant this name
+    /// Put objects without a tenant into this tenant; with a single --tenant, restore the selected tenant under this name
     #[arg(long, value_name = "TENANT", help_heading = "Target")]
     pub tenant_for_all: Option<String>,
     /// Add the missing time or zone to dates: 2024-01-01 becomes 2024-01-01T00:00:00Z

@@ -22,7 +22,7 @@ pub(crate) enum ConsistencyLevel {
     One,
     /// Compare the replicas; warn if nothing proves that every object was read
     Quorum,
-    /// Like quorum, but exit with 3 without a proof
+    /// Like quorum, but exit with 3 instead of warning
     All,
 }
 
@@ -30,7 +30,7 @@ pub(crate) enum ConsistencyLevel {
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Server of B")]
 pub struct TargetArgs {
-    /// Address of B's server [default: that of B's profile, else as for any command]
+    /// Address of B's server [default: that of B's profile, else the same as --url]
     #[arg(long, value_name = "URL", group = "target_server")]
     pub target_url: Option<String>,
     /// gRPC address of the target server [default: derived from --target-url]

@@ -33,7 +33,7 @@ pub(crate) struct InitArgs {
     /// Name of the cluster in the archives, if its address may change [default: the address]
     #[arg(long, value_name = "LABEL")]
     pub cluster_label: Option<String>,
-    /// Never replace or delete anything at the destination; for Object Lock, and for keys that cannot delete
+    /// Never replace or delete anything at the destination; for Object Lock, and for credentials that cannot delete
     #[arg(long)]
     pub append_only: bool,
     /// Replace the backup settings of an existing profile; its other settings stay
@@ -46,7 +46,8 @@ pub(crate) struct InitArgs {
 /// Show whether the data is safe, problems first
 ///
 /// The command looks at the server, the archives, the drills, and the jobs and standbys of this machine. Each problem comes
-/// with the command that solves it; -v lists all. The exit code is 13 if there is a problem. Nothing is changed.
+/// with the command that solves it. Long lists of findings are shortened unless you pass -v. The exit code is 13 if there
+/// is a problem. Nothing is changed.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  elysiactl status --from ./backups --max-drill-age 8d")]
 pub(crate) struct StatusArgs {
