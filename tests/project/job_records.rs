@@ -68,9 +68,9 @@ fn declarations() -> Vec<Declaration> {
     all
 }
 
-fn source(wanted: &str) -> String {
-    let found = product().into_iter().find(|(path, _)| path == wanted);
-    found.expect(wanted).1
+fn source(path: &str) -> String {
+    let file = format!("{}/src/{path}", env!("CARGO_MANIFEST_DIR"));
+    std::fs::read_to_string(file).expect(path)
 }
 
 #[test]

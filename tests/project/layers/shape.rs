@@ -28,34 +28,32 @@ const COMMANDS: [&str; 20] = [
     "demo",
 ];
 
-fn imports(files: &[(String, String)]) -> Imports {
-    let sources: Vec<Source> = files
+fn sources(files: &[(String, String)]) -> Vec<Source> {
+    files
         .iter()
         .map(|(path, text)| Source::read(path, text))
-        .collect();
-    Imports::of(&sources)
+        .collect()
 }
 
-fn circles(files: &[(String, String)]) -> Vec<String> {
-    let circles = imports(files).circles().into_iter();
+fn circles(imports: &Imports) -> Vec<String> {
+    let circles = imports.circles().into_iter();
     circles.map(|(_, circle)| circle.join(" -> ")).collect()
 }
 
 /// `use super::*` outside of tests hides the dependencies of a file.
-fn imports_of_everything(files: &[(String, String)]) -> Vec<String> {
-    let imports_all = |(path, text): &&(String, String)| {
-        let names = Source::read(path, text).names();
-        names.iter().any(|name| name.alias == "*")
-    };
+fn imports_of_everything(files: &[Source]) -> Vec<String> {
+    let imports_all = |file: &&Source| file.names().iter().any(|name| name.alias == "*");
     let found = files.iter().filter(imports_all);
-    found.map(|(path, _)| path.clone()).collect()
+    found
+        .map(|file| format!("src/{}", file.module().join("/")))
+        .collect()
 }
 
 /// The imports inside `commands` that do not go down.
-fn climbing_commands(files: &[(String, String)]) -> Vec<String> {
+fn climbing_commands(imports: &Imports) -> Vec<String> {
     let layer = |part: &str| COMMANDS.iter().position(|it| *it == part);
     let mut found = Vec::new();
-    for (here, there) in imports(files).pairs() {
+    for (here, there) in imports.pairs() {
         if let ([top, from, ..], [other, to, ..]) = (here, there)
             && [top, other] == ["commands"; 2]
             && layer(from)
@@ -71,10 +69,11 @@ fn climbing_commands(files: &[(String, String)]) -> Vec<String> {
 #[test]
 #[ignore = "thorough"]
 fn there_are_no_cycles_hidden_imports_or_climbing_commands() {
-    let files = product();
-    assert_eq!(circles(&files), [""; 0], "import circles");
+    let files = sources(&product());
+    let imports = Imports::of(&files);
+    assert_eq!(circles(&imports), [""; 0], "import circles");
     assert_eq!(imports_of_everything(&files), [""; 0], "imports of `*`");
-    assert_eq!(climbing_commands(&files), [""; 0], "imports that go up");
+    assert_eq!(climbing_commands(&imports), [""; 0], "imports that go up");
 }
 
 /// The imports by which the transport of `weaviate` depends on the calls that are built on it.
@@ -83,7 +82,7 @@ fn climbing_transport(files: &[(String, String)]) -> Vec<String> {
         [top, part, ..] => top == "weaviate" && parts.contains(&part.as_str()),
         _ => false,
     };
-    imports(files)
+    Imports::of(&sources(files))
         .pairs()
         .filter(|(here, there)| is_in(here, ["http", "grpc"]) && is_in(there, ["api", "checks"]))
         .map(|(here, there)| format!("{} -> {}", here.join("/"), there.join("/")))
@@ -92,7 +91,10 @@ fn climbing_transport(files: &[(String, String)]) -> Vec<String> {
 
 #[test]
 fn the_transport_imports_neither_calls_nor_checks() {
-    assert_eq!(climbing_transport(&product()), [""; 0]);
+    let mut files = product();
+    files.retain(|(path, _)| path.starts_with("weaviate/"));
+    assert!(!files.is_empty());
+    assert_eq!(climbing_transport(&files), [""; 0]);
     let climbing = [
         ("weaviate/grpc.rs", "use super::checks::mode::Item;"),
         (
@@ -110,7 +112,7 @@ fn the_transport_imports_neither_calls_nor_checks() {
 #[test]
 fn each_rule_finds_its_violations() {
     let file = |path: &str, text: &str| vec![(path.to_owned(), text.to_owned())];
-    let hidden = |text: &str| imports_of_everything(&file("engine/mod.rs", text)).len();
+    let hidden = |text: &str| imports_of_everything(&[Source::read("engine/mod.rs", text)]).len();
     assert_eq!(hidden("use super::*;"), 1);
     assert_eq!(hidden("use super::{a, b::*};"), 1);
     assert_eq!(hidden("#[cfg(test)] mod tests { use super::*; }"), 0);
@@ -120,7 +122,8 @@ fn each_rule_finds_its_violations() {
             &format!("commands/{from}.rs"),
             &format!("use super::{to}::Item;"),
         );
-        climbing_commands(&[user, file(&format!("commands/{to}.rs"), "")].concat()).len()
+        let files = [user, file(&format!("commands/{to}.rs"), "")].concat();
+        climbing_commands(&Imports::of(&sources(&files))).len()
     };
     assert_eq!(climbs("driver", "live"), 0);
     assert_eq!(climbs("live", "driver"), 1);

@@ -238,7 +238,10 @@ impl Source {
 /// The files and folders of test-only modules, as path prefixes.
 pub fn test_modules(files: &[(String, String)]) -> Vec<String> {
     let mut found = Vec::new();
-    for (path, text) in files.iter().filter(|(_, text)| text.contains("mod ")) {
+    for (path, text) in files
+        .iter()
+        .filter(|(_, text)| has_conditional_module(text))
+    {
         let tokens = tokens(text);
         let marks = (0..tokens.len()).filter_map(|at| Some(at + test_mark(&tokens[at..])?));
         for module in marks.filter_map(|at| declared_module(&tokens[at..])) {
@@ -248,6 +251,14 @@ pub fn test_modules(files: &[(String, String)]) -> Vec<String> {
         }
     }
     found
+}
+
+/// True if `mod x;` follows a `#[cfg(..)]`. This search costs much less than the tokens of the file.
+fn has_conditional_module(text: &str) -> bool {
+    text.split("#[cfg(").skip(1).any(|rest| {
+        let item = rest.split_inclusive([';', '{']).next().unwrap_or_default();
+        item.ends_with(';') && item.contains("mod ")
+    })
 }
 
 /// `x` in `mod x;`, with any visibility.
@@ -271,6 +282,9 @@ fn folder_of_modules(path: &str) -> String {
 
 /// The length of `#[cfg(test)]` or `#[cfg(all(test, ..))]` at the start of the tokens.
 fn test_mark(tokens: &[Token]) -> Option<usize> {
+    if tokens.first()?.text != "#" {
+        return None;
+    }
     let begins = |mark: &[&str]| {
         let begin = tokens
             .iter()
@@ -315,6 +329,10 @@ fn tokens(text: &str) -> Vec<Token> {
     let letters: Vec<char> = text.chars().collect();
     let (mut tokens, mut at, mut line) = (Vec::new(), 0, 1);
     while at < letters.len() {
+        if letters[at] == ' ' {
+            at += 1;
+            continue;
+        }
         let rest = &letters[at..];
         let length = match rest {
             ['/', '/', ..] => line_comment(rest),
@@ -334,10 +352,10 @@ fn tokens(text: &str) -> Vec<Token> {
             || piece == "::"
             || length == 1 && !rest[0].is_whitespace();
         if is_code {
-            let text = piece.clone();
-            tokens.push(Token { text, line });
+            tokens.push(Token { text: piece, line });
+        } else {
+            line += piece.matches('\n').count();
         }
-        line += piece.matches('\n').count();
         at += length;
     }
     tokens

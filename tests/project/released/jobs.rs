@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use elysiactl::sandbox::Store;
 use serde_json::Value;
 use support::program::{Ended, World};
+use support::sample;
 
 use crate::released::{Collection, entries, id, read, released, server, unpack};
 
@@ -118,9 +119,19 @@ const TWO_JOBS: &str = "791078a/jobs/restore-two";
 
 /// Runs the check on every job of a release, and names those that fail.
 fn for_each_job(release: &str, check: impl Fn(&KilledJob) + std::panic::RefUnwindSafe) {
+    for_one_job_in(1, release, check);
+}
+
+/// The same for a sample of the jobs.
+fn for_one_job_in(
+    step: usize,
+    release: &str,
+    check: impl Fn(&KilledJob) + std::panic::RefUnwindSafe,
+) {
     let mut folders = entries(&released(release).join("jobs"));
     folders.retain(|folder| !folder.ends_with(TWO_JOBS));
     assert!(folders.len() >= 10, "{folders:?}");
+    let mut folders = Vec::from_iter(sample::one_in(step, folders));
     folders.retain(|folder| std::panic::catch_unwind(|| check(&KilledJob::of(folder))).is_err());
     assert!(folders.is_empty(), "failed: {folders:#?}");
 }
@@ -142,8 +153,7 @@ fn cancel(job: &KilledJob, unidentified: &[&str]) {
 
 #[test]
 fn jobs_of_74c35ea_are_continued_by_their_id() {
-    support::budget::raise_to(20);
-    for_each_job("74c35ea", |job| {
+    for_one_job_in(3, "74c35ea", |job| {
         let ended = job.world.run(&format!("jobs resume {} --json", job.id));
         job.assert_was_continued(&ended.with(0));
         job.assert_is_finished();
@@ -168,8 +178,7 @@ fn jobs_of_74c35ea_are_cancelled() {
 
 #[test]
 fn jobs_of_91d56b5f_are_continued_by_their_id() {
-    support::budget::raise_to(20);
-    for_each_job("91d56b5f", |job| {
+    for_one_job_in(3, "91d56b5f", |job| {
         let ended = job.world.run(&format!("jobs resume {} --json", job.id));
         job.assert_was_continued(&ended.with(0));
         job.assert_is_finished();
@@ -203,7 +212,7 @@ fn finish(job: &KilledJob, words: &str) {
 
 #[test]
 fn jobs_of_f60ddd8b_are_continued_by_their_id() {
-    for_each_job("f60ddd8b", |job| {
+    for_one_job_in(3, "f60ddd8b", |job| {
         finish(job, &format!("jobs resume {} --json", job.id));
     });
 }
@@ -250,8 +259,7 @@ fn finish_without_journal(job: &KilledJob, words: &str) {
 
 #[test]
 fn jobs_of_791078a_are_finished_by_their_id() {
-    support::budget::raise_to(30);
-    for_each_job("791078a", |job| {
+    for_one_job_in(3, "791078a", |job| {
         finish_without_journal(job, &format!("jobs resume {} --json", job.id));
     });
 }

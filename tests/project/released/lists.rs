@@ -306,24 +306,29 @@ fn members(value: &Value, path: &str, lines: &mut BTreeSet<String>) {
 #[ignore = "thorough"]
 fn commands_print_the_json_members_and_exit_codes_of_every_release() {
     // The later releases added none to the output of these commands.
-    for release in &RELEASES[..7] {
+    let outputs = RELEASES[..7]
+        .iter()
+        .map(|release| (release, sections(&format!("{release}/output.txt"))));
+    let outputs = Vec::from_iter(outputs);
+    let heads = |commands: &[Section]| Vec::from_iter(commands.iter().map(|it| it.head.clone()));
+    // Releases that have recorded the same commands are compared with one run of them.
+    for alike in outputs.chunk_by(|one, next| heads(&one.1) == heads(&next.1)) {
         let world = world();
-        for command in sections(&format!("{release}/output.txt")) {
-            let (code, words) = command.head.split_once(' ').unwrap();
+        for (at, head) in heads(&alike[0].1).iter().enumerate() {
+            let (code, words) = head.split_once(' ').unwrap();
             let ended = world.run(&format!("{words} --json"));
             let mut today = BTreeSet::new();
             for line in ended.with(code.parse().unwrap()).json() {
                 members(&line, line["type"].as_str().unwrap(), &mut today);
             }
-            let missing: Vec<_> = command
-                .items
-                .iter()
-                .filter(|it| !today.contains(*it))
-                .collect();
-            assert!(
-                missing.is_empty(),
-                "`{words}` of {release} had {missing:#?}"
-            );
+            for (release, commands) in alike {
+                let items = commands[at].items.iter();
+                let missing: Vec<_> = items.filter(|it| !today.contains(*it)).collect();
+                assert!(
+                    missing.is_empty(),
+                    "`{words}` of {release} had {missing:#?}"
+                );
+            }
         }
     }
 }

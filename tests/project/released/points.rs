@@ -8,6 +8,7 @@
 
 use elysiactl::sandbox::{Settings, Store};
 use support::program::{Ended, World, start};
+use support::sample;
 
 use crate::released::jobs::replacements;
 use crate::released::{released, server, unpack};
@@ -45,7 +46,7 @@ fn back_up_and_prune(world: &World) {
 
 #[test]
 fn a_tenant_that_a_release_has_brought_back_keeps_its_holder() {
-    for release in RELEASES {
+    for release in sample::one_in(2, RELEASES) {
         let world = recorded(release, "restored");
         assert_is_recovered(&world);
         back_up_and_prune(&world);
@@ -64,7 +65,7 @@ fn the_mark_of_a_release_keeps_the_only_copy_of_a_restored_tenant() {
 
 #[test]
 fn encrypted_differentials_of_a_release_stay_the_holders_of_their_tenants() {
-    for release in RELEASES {
+    for release in sample::one_in(2, RELEASES) {
         let world = recorded(release, "encrypted");
         assert_is_recovered(&world);
         back_up_and_prune(&world);

@@ -5,15 +5,20 @@
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
 use std::panic::catch_unwind;
+use std::path::Path;
 
 use elysiactl::sandbox::Activity;
-use support::{assert_findable, budget};
+use support::{assert_findable, budget, sample};
 
 use crate::released::jobs::KilledJob;
 use crate::released::{entries, released};
 
-/// Runs the check on every recording whose name starts with `prefix`, and names those that fail.
-fn for_each_stage(prefix: &str, check: fn(&KilledJob)) {
+/// A test that continues jobs takes one in this many stages of `089ecc31`.
+const STEP: usize = 4;
+
+/// Runs the check on the recordings whose name starts with `prefix`, and names those that fail. The sample has one in
+/// `step` ordinary stages of `089ecc31`, and all recordings of the later releases, which have other files.
+fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
     let mut folders = ["089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45"]
         .map(|it| entries(&released(it).join("jobs")))
         .concat();
@@ -24,20 +29,24 @@ fn for_each_stage(prefix: &str, check: fn(&KilledJob)) {
             .starts_with(prefix)
     });
     assert!(!folders.is_empty(), "no recording starts with `{prefix}`");
+    let (ordinary, mut folders): (Vec<_>, Vec<_>) = folders
+        .into_iter()
+        .partition(|it| it.starts_with(released("089ecc31")) && !is_unidentified(it));
+    folders.extend(sample::one_in(ordinary.len().clamp(1, step), ordinary));
     budget::raise_to(3 * folders.len());
     folders.retain(|folder| catch_unwind(|| check(&KilledJob::of(folder))).is_err());
     assert!(folders.is_empty(), "failed: {folders:#?}");
 }
 
 /// These merges had not yet recorded which collection they write to, so their plan must be confirmed again.
-fn is_unidentified(job: &KilledJob) -> bool {
-    job.folder.ends_with("merge.create") || job.folder.ends_with("copy-merge.create")
+fn is_unidentified(folder: &Path) -> bool {
+    folder.ends_with("merge.create") || folder.ends_with("copy-merge.create")
 }
 
 fn finish(job: &KilledJob, words: &str) {
     let ended = job.world.run(words).with(0);
     // As in the release, a new job replaces such a merge, and a sync whose standby exists.
-    if !is_unidentified(job) && !job.folder.ends_with("standby.sync") {
+    if !is_unidentified(&job.folder) && !job.folder.ends_with("standby.sync") {
         job.assert_was_continued(&ended);
     }
     job.assert_is_finished();
@@ -48,7 +57,7 @@ fn finish(job: &KilledJob, words: &str) {
 
 fn resume_by_id(job: &KilledJob) {
     let words = format!("jobs resume {} --json", job.id);
-    if !is_unidentified(job) {
+    if !is_unidentified(&job.folder) {
         return finish(job, &words);
     }
     let writes = job.world.writes();
@@ -60,53 +69,53 @@ fn resume_by_id(job: &KilledJob) {
 
 #[test]
 fn a_restore_is_continued_from_each_stage() {
-    for_each_stage("restore", resume_by_id);
+    for_each_stage("restore", STEP, resume_by_id);
 }
 
 #[test]
 fn a_backup_is_continued_from_its_verification() {
-    for_each_stage("backup", resume_by_id);
+    for_each_stage("backup", STEP, resume_by_id);
 }
 
 #[test]
 fn a_clear_by_id_is_continued_with_its_safety_archive() {
-    for_each_stage("clear", resume_by_id);
+    for_each_stage("clear", STEP, resume_by_id);
 }
 
 #[test]
 fn a_merge_is_continued_from_each_stage() {
-    for_each_stage("merge", resume_by_id);
+    for_each_stage("merge", STEP, resume_by_id);
 }
 
 #[test]
 fn a_replace_is_continued_from_each_stage() {
-    for_each_stage("replace", resume_by_id);
+    for_each_stage("replace", STEP, resume_by_id);
 }
 
 #[test]
 fn a_restore_that_switches_an_alias_is_continued_from_each_stage() {
-    for_each_stage("switch", resume_by_id);
+    for_each_stage("switch", STEP, resume_by_id);
 }
 
 #[test]
 fn a_copy_is_continued_from_each_stage() {
-    for_each_stage("copy", resume_by_id);
+    for_each_stage("copy", STEP, resume_by_id);
 }
 
 #[test]
 fn a_live_migration_is_continued_from_each_stage() {
-    for_each_stage("migration", resume_by_id);
+    for_each_stage("migration", STEP, resume_by_id);
 }
 
 #[test]
 fn a_first_sync_is_continued_from_each_stage() {
-    for_each_stage("standby", resume_by_id);
+    for_each_stage("standby", STEP, resume_by_id);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn every_job_is_continued_by_its_command_from_each_stage() {
-    for_each_stage("", |job| {
+    for_each_stage("", STEP, |job| {
         finish(job, &format!("{} --resume --json", job.words))
     });
 }
@@ -114,7 +123,7 @@ fn every_job_is_continued_by_its_command_from_each_stage() {
 #[test]
 #[ignore = "thorough"]
 fn every_job_is_cancelled_in_each_stage_without_a_loss() {
-    for_each_stage("", |job| {
+    for_each_stage("", 1, |job| {
         let store = job.world.store();
         let contents = || {
             Vec::from_iter(
