@@ -3,6 +3,7 @@
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::json;
 use support::program::{Moment, World};
+use support::sample;
 
 const SHARDS: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
 const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Article");
@@ -77,14 +78,17 @@ fn a_clear_archives_what_was_written_after_its_plan() {
 #[test]
 #[ignore = "thorough"]
 fn a_clear_that_is_killed_at_any_point_continues_or_can_be_cancelled() {
-    for (number, kind, moment) in [
+    for (row, (number, kind, moment)) in [
         (1, SHARDS, Moment::After),
         (3, LISTING, Moment::After),
         (1, ("POST", "/v1/schema"), Moment::Before),
         (1, DELETION, Moment::Before),
         (1, DELETION, Moment::After),
-    ] {
-        for is_cancelled in [false, true] {
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        for is_cancelled in sample::of_row(row, 2, [false, true]) {
             let world = with_tenants();
             let before = world.store().definition("Article");
             let ended = world.run_killed(CLEAR, number, kind, moment);

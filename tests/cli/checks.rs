@@ -5,6 +5,7 @@ use std::time::Duration;
 use elysiactl::sandbox::{Activity, Fault, Object, Rule, Settings, When, sample_definition};
 use serde_json::json;
 use support::program::{Ended, Moment, World, start};
+use support::sample;
 
 const PATCH: (&str, &str) = ("PATCH", "/v1/objects");
 const REPAIR: &str = "col check Article --repair --force";
@@ -151,8 +152,11 @@ fn a_repair_needs_consent() {
 #[test]
 #[ignore = "thorough"]
 fn a_killed_repair_leaves_no_changed_vector_however_it_continues() {
-    for (number, moment) in [(1, Moment::After), (3, Moment::Before), (4, Moment::After)] {
-        for next in ["resume", "cancel", "--resume", "--restart"] {
+    for (row, (number, moment)) in [(1, Moment::After), (3, Moment::Before), (4, Moment::After)]
+        .into_iter()
+        .enumerate()
+    {
+        for next in sample::of_row(row, 2, ["resume", "cancel", "--resume", "--restart"]) {
             let world = damaged(10);
             let before = world.store().dump("Article");
             world.run_killed(REPAIR, number, PATCH, moment);

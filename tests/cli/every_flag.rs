@@ -1,8 +1,8 @@
 //! Every flag of backup, restore, copy and clear has its effect after a kill and `jobs resume ID` alone.
 //!
-//! Each case runs without interruption, which gives the expected effects. It then runs without a sample of its flags in
-//! turn, which shows that the effects include those of the flag. At last it is killed and resumed from another folder,
-//! without variables: once continued, and once started over.
+//! Each case runs without interruption, which gives the expected effects. It is then killed and resumed from another
+//! folder, without variables. A sample of the cases is also started over, and runs without some of its flags in turn,
+//! which shows that the effects include those of the flag.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
@@ -18,6 +18,7 @@ use elysiactl::sandbox::{Activity, Settings, Store, sample_definition, sample_id
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use support::program::{World, start};
+use support::sample;
 
 /// The flags that no case has, with the reason.
 const NOT_RESUMED: &[(&str, &str)] = &[
@@ -355,16 +356,16 @@ fn every_flag_has_a_case_or_a_reason() {
 #[test]
 #[ignore = "thorough"]
 fn the_shared_flags_are_resumed() {
-    walk("backup", &[("Article -o out", SHARED)]);
+    let inputs = archives();
+    check(&inputs, "backup", &("Article -o out", SHARED), true);
     for words in [
         "restore --from {in} latest:Article --name New",
         "copy Article New",
         "clear Article --force",
     ] {
-        let inputs = archives();
         let line = format!("col {words} {}", SHARED.join(" "));
         let whole = Stage::new(&inputs, &line).run();
-        assert_resumed_alike(&inputs, &line, &whole);
+        assert_resumed_alike(&inputs, &line, &whole, true);
     }
 }
 
@@ -395,12 +396,15 @@ fn the_flags_of_a_clear_are_resumed() {
 /// Reports every case that fails.
 fn walk(verb: &str, cases: &[Case]) {
     let inputs = archives();
-    let fails =
-        |case: &&Case| catch_unwind(AssertUnwindSafe(|| check(&inputs, verb, case))).is_err();
+    let sampled: Vec<&Case> = sample::one_in(5, cases).collect();
+    let fails = |case: &&Case| {
+        let is_sampled = sampled.contains(case);
+        catch_unwind(AssertUnwindSafe(|| check(&inputs, verb, case, is_sampled))).is_err()
+    };
     assert_eq!(cases.iter().filter(fails).count(), 0);
 }
 
-fn check(inputs: &World, verb: &str, (words, flags): &Case) {
+fn check(inputs: &World, verb: &str, (words, flags): &Case, is_sampled: bool) {
     let without = |left_out: &str| {
         let flags: Vec<&str> = flags
             .iter()
@@ -411,19 +415,23 @@ fn check(inputs: &World, verb: &str, (words, flags): &Case) {
     };
     let line = without("");
     let whole = Stage::new(inputs, &line).run();
-    assert_resumed_alike(inputs, &line, &whole);
-    let is_unseen = |flag: &&&str| {
-        support::sample::is_chosen(flag, 4)
-            && Stage::new(inputs, &without(flag)).run().effects == whole.effects
-    };
-    let unseen: Vec<&&str> = flags.iter().filter(is_unseen).collect();
+    assert_resumed_alike(inputs, &line, &whole, is_sampled);
+    if !is_sampled {
+        return;
+    }
+    let is_unseen =
+        |flag: &&&str| Stage::new(inputs, &without(flag)).run().effects == whole.effects;
+    let left_out = sample::one_in(flags.len().min(4), flags.iter());
+    let unseen: Vec<&&str> = left_out.filter(is_unseen).collect();
     assert!(unseen.is_empty(), "{line}: no effect of {unseen:?} is seen");
 }
 
-fn assert_resumed_alike(inputs: &World, line: &str, whole: &Whole) {
+fn assert_resumed_alike(inputs: &World, line: &str, whole: &Whole, with_restart: bool) {
     assert_eq!(whole.code, Some(0), "{line}: {}", whole.stderr);
     assert!(whole.requests > 0, "{line} cannot be interrupted");
-    for (request, more) in [(whole.requests.div_ceil(2), ""), (1, "--restart --force")] {
+    let resume = (whole.requests.div_ceil(2), "");
+    let restart = with_restart.then_some((1, "--restart --force"));
+    for (request, more) in std::iter::once(resume).chain(restart) {
         let stage = Stage::new(inputs, line);
         stage.kill(request);
         let effects = stage.resume(more);

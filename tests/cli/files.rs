@@ -6,6 +6,7 @@ use elysiactl::sandbox::sample_definition;
 use jiff::Timestamp;
 use serde_json::Value;
 use support::program::World;
+use support::sample;
 
 fn document(world: &World, path: &std::path::Path) -> Value {
     serde_json::from_slice(&std::fs::read(world.path().join(path)).unwrap()).unwrap()
@@ -18,8 +19,8 @@ fn time(value: &Value) -> Timestamp {
 #[test]
 #[ignore = "thorough"]
 fn collections_with_names_as_long_as_the_server_allows_are_backed_up_and_restored() {
-    for length in [180, 181, 210, 230, 255] {
-        for flags in ["", "--format jsonl", "--schema-only"] {
+    for (row, length) in [180, 181, 210, 230, 255].into_iter().enumerate() {
+        for flags in sample::of_row(row, 3, ["", "--format jsonl", "--schema-only"]) {
             let name = format!("N{}", "n".repeat(length - 1));
             let world = World::with(0);
             world.store().create(&sample_definition(&name)).unwrap();

@@ -58,6 +58,8 @@ impl Application {
                     _ => drop(known.insert(id, number)),
                 }
                 counter.fetch_add(1, Ordering::Relaxed);
+                // Without a pause, the application and its server would take a whole core.
+                std::thread::sleep(Duration::from_millis(2));
             }
             known
         });

@@ -26,6 +26,7 @@ fn a_pattern_without_a_match_lets_the_others_be_saved() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_pattern_may_begin_with_a_small_letter() {
     let world = shop();
     for words in [

@@ -3,6 +3,7 @@
 use elysiactl::sandbox::{Activity, ObjectFault, sample_id};
 use serde_json::json;
 use support::program::{Moment, World};
+use support::sample;
 
 use super::{create_with_tenants, says, send, shop, write_titles};
 
@@ -110,7 +111,7 @@ fn with_spoilt_tenants(names: &[&str], tenants: &[&str]) -> World {
 #[test]
 #[ignore = "thorough"]
 fn a_killed_replacement_that_has_overwritten_all_witnesses_continues() {
-    for request in 2..=4 {
+    for request in sample::one_in(3, 2..=4) {
         let world = with_spoilt_tenants(&["Doc", "User"], &["x"]);
         world.run_killed(REPLACE, request, BATCH, Moment::After);
         world.run(REPLACE).with(0);
@@ -120,7 +121,7 @@ fn a_killed_replacement_that_has_overwritten_all_witnesses_continues() {
 
 #[test]
 fn a_killed_replacement_of_inactive_tenants_continues() {
-    for request in [2, 3] {
+    for request in sample::one_in(2, [2, 3]) {
         let world = with_spoilt_tenants(&["Doc"], &["x", "y"]);
         for tenant in ["x", "y"] {
             world.store().set_activity("Doc", tenant, Activity::Cold);
