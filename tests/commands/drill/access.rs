@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use elysiactl::sandbox::{Fault, Rule, Settings, Store, When};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
+use support::sample;
 
 use crate::drill::fixture::{assert_says, lines};
 
@@ -142,8 +143,8 @@ fn no_key_is_lost_with_a_kill_or_a_reply() {
     let source = source();
     let restore = format!("{} --new-keys-to keys.json", restore(&source));
     for (path, requests) in [("/v1/users/db/", 3), ("/v1/authz/roles", 2)] {
-        for number in 1..=requests {
-            for moment in [Moment::Before, Moment::After] {
+        for (row, number) in (1..=requests).enumerate() {
+            for moment in sample::of_row(row, 2, [Moment::Before, Moment::After]) {
                 let target = with_roles();
                 target.run_killed(&restore, number, ("POST", path), moment);
                 let job = target.unfinished().unwrap();

@@ -8,7 +8,8 @@ use crate::drill::fixture::{assert_clean, assert_says, back_up, library, lines, 
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 
-/// Every stage begins with a request of another kind than the one before it. `ELYSIACTL_TEST_WHOLE` takes every request.
+/// Every stage begins with a request of another kind than the one before it. The sample has half of these requests,
+/// and `ELYSIACTL_TEST_WHOLE` takes every request.
 #[test]
 #[ignore = "thorough"]
 fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel() {
@@ -31,7 +32,7 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
                 continue;
             }
             seen.push(step);
-            for verb in support::sample::of_row(seen.len(), 2, ["resume", "cancel"]) {
+            for verb in support::sample::of_row(seen.len(), 4, ["resume", "cancel"]) {
                 let (world, _) = spare(&source);
                 world.run_killed(&drill, number, ("", "/v1"), Moment::After);
                 with_scratch += usize::from(!world.store().collections().is_empty());
@@ -43,7 +44,7 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
             }
         }
         assert!(
-            with_scratch >= support::sample::size(10, 20),
+            with_scratch >= support::sample::size(4, 20),
             "{with_scratch} kills of {name}"
         );
     }

@@ -11,9 +11,6 @@ use cell::Cell;
 use futures_util::StreamExt;
 use world::{Kind, Situation, Verb, Way};
 
-/// Guards against a table that lost most of its cells.
-const LEAST_CELLS: usize = 250;
-
 /// The number of cells that run in parallel. Each has its own servers and folders.
 const AT_ONCE: usize = 6;
 
@@ -23,7 +20,7 @@ async fn no_verb_continues_with_another_collection() {
     let (mut wrong, mut count) = (Vec::new(), 0);
     let expected = |cell: &Cell| {
         cell.expected()
-            .filter(|_| support::sample::is_chosen(format!("{cell:?}"), 3))
+            .filter(|_| support::sample::is_chosen(format!("{cell:?}"), 8))
     };
     let all = rows()
         .flat_map(cells)
@@ -60,7 +57,8 @@ async fn no_verb_continues_with_another_collection() {
     println!("situations: {}", names.join(" | "));
     println!("{} of {count} cells", count - wrong.len());
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(count >= LEAST_CELLS, "{count}");
+    // Guards against a table that lost most of its cells.
+    assert!(count >= support::sample::size(80, 750), "{count}");
 }
 
 type Row = (Verb, Way, Kind);

@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use support::Fixture;
 use support::program::World;
+use support::sample;
 
 use super::{back_up, world_with};
 
@@ -63,9 +64,9 @@ fn killed_in_the_check(is_copy: bool, hole: usize) -> (World, String) {
 #[test]
 #[ignore = "thorough"]
 fn the_check_continues_after_a_kill() {
-    for is_copy in [false, true] {
+    for (row, is_copy) in [false, true].into_iter().enumerate() {
         // The first step has 4,000 objects, and is not repeated.
-        for (hole, left) in [(3_999, 1), (4_000, 0)] {
+        for (hole, left) in sample::of_row(row, 2, [(3_999, 1), (4_000, 0)]) {
             let (world, words) = killed_in_the_check(is_copy, hole);
             world.run(&words).with(0);
             let missed = world.store().unfindable("Copy");

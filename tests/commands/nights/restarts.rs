@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_definition};
 use support::program::World;
+use support::sample;
 
 const NIGHTLY: &str =
     "col backup --all -o backups --resume --verify --keep-last 7 --retry-for 1ms -q";
 const HEALTHY: [&str; 2] = ["Article", "Zoo"];
 /// It is backed up between the healthy ones.
 const FAILING: &str = "Broken";
-const BAD_NIGHTS: std::ops::RangeInclusive<usize> = 11..=15;
 
 /// The nights of the archives of each collection. In night N, every collection has N objects.
 fn nights(world: &World) -> BTreeMap<String, Vec<usize>> {
@@ -34,12 +34,13 @@ fn nights(world: &World) -> BTreeMap<String, Vec<usize>> {
 #[ignore = "thorough"]
 fn thirty_nights_keep_every_night_of_the_healthy_collections() {
     let world = World::new(Settings::default());
+    let bad_nights = 11..=sample::size(12_usize, 15);
     let mut of_failing = Vec::new();
     for night in 1..=30 {
         for name in HEALTHY.into_iter().chain([FAILING]) {
             world.store().fill(name, night, 2, 1);
         }
-        if BAD_NIGHTS.contains(&night) {
+        if bad_nights.contains(&night) {
             let listing = format!("/v1/objects?class={FAILING}");
             world.sandbox.faults().add(Rule::new(
                 "GET",

@@ -3,6 +3,7 @@
 use elysiactl::sandbox::{Activity, Dumped, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::json;
 use support::program::{Ended, Moment, World};
+use support::sample;
 
 const NAME: &str = "Article";
 const NIGHT: &str = "col backup --all -o b --format jsonl --activate-tenants --resume --verify --keep-last 1 --batch-size 7 --workers 1";
@@ -87,12 +88,9 @@ fn assert_good_night(world: &World, ended: Ended) {
 fn tenants_may_change_at_any_request() {
     let quiet = world_with(&["c", "e"], false);
     quiet.run(NIGHT).with(0);
-    let step = if std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some() {
-        1
-    } else {
-        11
-    };
-    for number in (1..quiet.sandbox.requests().len() as u64).step_by(step) {
+    let requests = quiet.sandbox.requests().len();
+    assert!(requests > 23, "{requests}");
+    for number in sample::one_in(23, 1..requests as u64) {
         let world = world_with(&["c", "e"], false);
         at(&world, number, ("", ""), busy_moment);
         assert_good_night(&world, world.run(NIGHT));

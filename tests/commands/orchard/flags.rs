@@ -35,6 +35,7 @@ fn a_property_of_a_patch_must_fit_one_collection() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_word_of_tenant_must_fit_one_collection() {
     let world = orchard("crates growers ladders");
     world.run(NIGHT).with(0);

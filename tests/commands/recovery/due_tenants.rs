@@ -204,6 +204,7 @@ fn tenant_taken_back(keys: &str) -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_tenant_that_a_restore_has_changed_is_read_once_and_its_mark_goes() {
     let world = tenant_taken_back(EVERY_WEEK);
     assert_eq!(hidden_with_suffix(&world, ".restored"), 1);

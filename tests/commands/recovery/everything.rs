@@ -83,6 +83,7 @@ fn a_deleted_collection_is_named_with_its_command_and_gets_no_alias() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn the_command_for_a_deleted_collection_gives_it_the_shape_of_the_others() {
     let old = plain(&["A", "B", "Gone"]);
     old.run(NIGHT).with(0);

@@ -19,6 +19,7 @@ fn site(tenants: &[&str], keys: &str) -> World {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_restore_from_a_copied_archive_without_a_profile_says_which_backup_to_make() {
     for (flag, warns) in [
         ("--skip-inactive", true),

@@ -376,8 +376,8 @@ fn the_shares_of_a_partitioned_restore_cover_the_whole_point() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_deleted_tenant_that_was_restored_keeps_its_holder() {
-    budget::raise_to(14);
     let world = site(&["a", "b", "c", "d"], "keep_last = 2");
     ["a", "ab", "a"].iter().for_each(|it| night(&world, it));
     let (before, yesterday) = (world.store().dump("Doc"), newest(&world, "Doc"));

@@ -2,7 +2,6 @@
 
 use elysiactl::sandbox::Activity::Cold;
 use serde_json::Value;
-use support::budget;
 use support::program::{Moment, World};
 
 use super::shop::{
@@ -12,6 +11,7 @@ use super::shop::{
 const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
 
 #[test]
+#[ignore = "thorough"]
 fn a_merge_after_a_lost_job_is_incomplete_while_references_are_missing() {
     let world = saved(shop(), "activate_tenants = true");
     let new = new_machine(&world);
@@ -33,13 +33,13 @@ fn a_merge_after_a_lost_job_is_incomplete_while_references_are_missing() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_new_job_starts_if_the_target_of_the_killed_one_is_gone() {
     for (command, sees_new_objects) in [
         ("col restore --latest A --name Copy", true),
         ("col copy A Copy", true),
         ("col restore ARCHIVE --name Copy", false),
     ] {
-        budget::raise_to(18);
         let world = saved(plain(&["A"]), "");
         let command = command.replace("ARCHIVE", &archives(&world, "A")[0]);
         let command = format!("{command} --resume --batch-size 2 --workers 1");

@@ -3,6 +3,7 @@
 use elysiactl::sandbox::{Activity, Dumped};
 use serde_json::json;
 use support::program::{Moment, World};
+use support::sample;
 
 use super::{WRITE, assert_says, back_up, import, with_tenants};
 
@@ -59,8 +60,12 @@ fn inactive_tenants_are_counted_saved_and_put_back() {
 #[test]
 #[ignore = "thorough"]
 fn after_a_kill_every_way_on_deactivates_the_tenant() {
-    for request in [SET_TENANTS, WRITE] {
-        for way in ["jobs resume ID", "jobs cancel ID --force", "SAME --restart"] {
+    for (row, request) in [SET_TENANTS, WRITE].into_iter().enumerate() {
+        for way in sample::of_row(
+            row,
+            2,
+            ["jobs resume ID", "jobs cancel ID --force", "SAME --restart"],
+        ) {
             let world = with_tenants();
             let (restore, expected) = spoil(&world, &["a"]);
             let (restore, states) = (

@@ -6,6 +6,7 @@ use elysiactl::sandbox::{Fault, Object, Rule, Settings, When, sample_id};
 use serde_json::{Value, json};
 use support::post;
 use support::program::{Moment, World};
+use support::sample;
 
 use crate::sync::sites::assert_says;
 
@@ -86,7 +87,7 @@ fn centroids_are_copied_and_indexed_after_a_lost_reply() {
 #[test]
 #[ignore = "thorough"]
 fn centroids_are_restored_after_two_kills() {
-    for second in 1..=4 {
+    for second in sample::one_in(2, 1..=4) {
         let world = garden();
         let words = restore(&world);
         for number in [1, second] {
@@ -140,13 +141,17 @@ fn verify_fails_if_the_target_stores_something_else() {
 #[test]
 #[ignore = "thorough"]
 fn verify_accepts_a_computed_vector_only_where_the_original_has_none() {
-    for (vector, code) in [(None, 0), (Some([9.0; 4]), 13)] {
-        for words in [
-            None,
-            Some("col copy Bed Copy --verify"),
-            Some(MOVE),
-            Some(SYNC),
-        ] {
+    for (row, (vector, code)) in [(None, 0), (Some([9.0; 4]), 13)].into_iter().enumerate() {
+        for words in sample::of_row(
+            row,
+            2,
+            [
+                None,
+                Some("col copy Bed Copy --verify"),
+                Some(MOVE),
+                Some(SYNC),
+            ],
+        ) {
             let world = garden();
             set_vector(&world, vector);
             let words = words.map_or_else(|| restore(&world) + " --verify", str::to_owned);

@@ -9,12 +9,13 @@ use std::path::Path;
 use elysiactl::sandbox::Activity;
 use serde_json::json;
 use support::program::Moment;
+use support::sample;
 
 use crate::sync::sites::{Sites, add_property, delete, update};
 
 const FLAGS: &str = "--activate-tenants --max-deletes 100% --batch-size 4 --workers 1";
 /// Without `ELYSIACTL_TEST_WHOLE`, one of this many crash points is tried, and the one after each batch.
-const EVERY: u64 = 11;
+const EVERY: usize = 29;
 
 fn copy_folder(from: &Path, to: &Path) {
     let _ = std::fs::remove_dir_all(to);
@@ -45,12 +46,10 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
         .zip(&log)
         .filter(|(_, it)| it.method == "POST" && it.path.starts_with("/v1/batch/objects"));
     let points = (1..=requests).flat_map(|it| [(it, Moment::Before), (it, Moment::After)]);
-    let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
-    let points: Vec<_> = points
-        .step_by(if is_whole { 1 } else { EVERY as usize })
+    let points: Vec<_> = sample::one_in(EVERY, points)
         .chain(
             batches
-                .filter(|_| !is_whole)
+                .filter(|_| !sample::is_whole())
                 .map(|(number, _)| (number, Moment::After)),
         )
         .collect();

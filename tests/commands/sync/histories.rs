@@ -3,6 +3,7 @@
 use elysiactl::sandbox::{Activity, Dumped};
 use serde_json::json;
 use support::program::Moment;
+use support::sample;
 
 use crate::sync::sites::{PASSED, Sites, add_property, create, delete, drop_collection, update};
 
@@ -128,6 +129,5 @@ impl History {
 #[test]
 #[ignore = "thorough"]
 fn every_sync_of_a_random_history_leaves_an_equal_standby() {
-    let is_whole = std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some();
-    (0..if is_whole { 40 } else { 4 }).for_each(History::run);
+    (0..sample::size(2, 40)).for_each(History::run);
 }

@@ -3,6 +3,7 @@
 use elysiactl::sandbox::{Activity, ObjectFault, Settings, Store, sample_definition, sample_id};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
+use support::sample;
 
 use crate::sync::sites::{
     Sites, add_property, assert_says, create, delete, drop_collection, update,
@@ -92,7 +93,7 @@ fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
         ),
         (|it| it.store().remove_tenant("Article", "b"), "was deleted"),
     ];
-    for (write, words) in writes {
+    for (row, (write, words)) in writes.into_iter().enumerate() {
         let sites = Sites::synced(30, &["a", "b"]);
         add_property(&sites.source, "rank");
         sites
@@ -101,12 +102,16 @@ fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
             .add_tenant("Article", "c", Activity::Hot);
         sites.source.store().fill("Article", 9, 4, 2);
         write(&sites.standby);
-        for flags in [
-            "--dry-run",
-            "",
-            "--force --moved --max-deletes 100%",
-            "--restart",
-        ] {
+        for flags in sample::of_row(
+            row,
+            2,
+            [
+                "--dry-run",
+                "",
+                "--force --moved --max-deletes 100%",
+                "--restart",
+            ],
+        ) {
             sites.sync_without_writes(flags, 8, words);
         }
     }
