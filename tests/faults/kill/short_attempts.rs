@@ -1,5 +1,6 @@
 //! Jobs that are killed again and again. Each attempt may make a tenth of the requests of an undisturbed run, and the
-//! job must end with at most twice as many in all.
+//! job must end with at most twice as many in all. The sample has half the data and attempts of the same length, so
+//! each of them may make a fifth of the requests.
 //!
 //! Copies are tried only with inactive tenants: the comparison of the active objects' ids needs one whole attempt.
 
@@ -8,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::{Value, json};
 use support::program::{Ended, Moment, World};
+use support::sample;
 
 const ANY_REQUEST: (&str, &str) = ("", "");
 const BACKUP: &str = "col backup Article -o out --activate-tenants --verify";
@@ -24,6 +26,11 @@ const TENANTS: usize = 800;
 const OBJECTS: usize = 12_000;
 const SHORT_PAGE: usize = 10;
 
+/// The part of a number of tenants, objects or attempts that this run takes.
+fn scaled(whole: usize) -> usize {
+    sample::size(whole / 2, whole)
+}
+
 /// The collection `Article` on a server.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Data {
@@ -33,7 +40,7 @@ enum Data {
     /// Four times as many, for a backup, which needs the fewest requests for each tenant.
     MostTenants,
     NoTenants,
-    /// No tenants, and enough objects for a job that starts cheaply and has few stages.
+    /// No tenants, and enough objects for a job that starts cheaply and has few stages. The sample has them all.
     FewerObjects,
     /// No tenants, on three nodes.
     Replicas,
@@ -44,9 +51,9 @@ impl Data {
     fn world(self, prepare: &[&str]) -> World {
         let (mut store, mut definition) = (Store::new(), sample_definition("Article"));
         let tenants = match self {
-            Data::InactiveTenants => TENANTS,
-            Data::MoreTenants => 2 * TENANTS,
-            Data::MostTenants => 4 * TENANTS,
+            Data::InactiveTenants => scaled(TENANTS),
+            Data::MoreTenants => scaled(2 * TENANTS),
+            Data::MostTenants => scaled(4 * TENANTS),
             Data::NoTenants | Data::FewerObjects | Data::Replicas => 0,
         };
         definition["multiTenancyConfig"] = json!({"enabled": tenants > 0});
@@ -65,7 +72,7 @@ impl Data {
         let objects = match self {
             Data::InactiveTenants | Data::MoreTenants | Data::MostTenants => 2 * tenants,
             Data::FewerObjects => OBJECTS / 2,
-            Data::NoTenants | Data::Replicas => OBJECTS,
+            Data::NoTenants | Data::Replicas => scaled(OBJECTS),
         };
         store.fill("Article", objects, 2, 1);
         store.advance_clock(std::time::Duration::from_hours(1));
@@ -94,9 +101,9 @@ struct Attempts {
     expected: Value,
 }
 
-/// Runs `words` in attempts that are each killed after a tenth of the requests of an undisturbed run. `before_attempt`
+/// Runs `words` in attempts that are each killed after a share of the requests of an undisturbed run. `before_attempt`
 /// gets the number of each. Fails once all attempts together exceed `most` times these requests.
-fn run_in_tenths(
+fn run_in_attempts(
     data: Data,
     prepare: &[&str],
     words: &str,
@@ -114,8 +121,8 @@ fn run_in_tenths(
     for number in 1.. {
         before_attempt(&world, number);
         data.shorten_pages(&world);
-        let tenth = undisturbed as u64 / 10;
-        let last = world.run_killed(&words, tenth + 1, ANY_REQUEST, Moment::Before);
+        let share = (undisturbed / scaled(10)) as u64;
+        let last = world.run_killed(&words, share + 1, ANY_REQUEST, Moment::Before);
         said += &last.stderr;
         let made = requests(&world) - before;
         assert!(
@@ -134,9 +141,10 @@ fn run_in_tenths(
     unreachable!()
 }
 
-/// Requires that the job succeeds in tenths with the same counts and digests, and leaves the source's tenants alone.
-fn succeeds_in_tenths(data: Data, prepare: &[&str], words: &str) -> World {
-    let ended = run_in_tenths(data, prepare, words, 2, |_, _| {});
+/// Requires that the job succeeds in short attempts with the same counts and digests, and leaves the source's tenants
+/// alone.
+fn succeeds_in_attempts(data: Data, prepare: &[&str], words: &str) -> World {
+    let ended = run_in_attempts(data, prepare, words, 2, |_, _| {});
     ended.last.with(0);
     let world = ended.world;
     assert_eq!(verification(&world), ended.expected);
@@ -172,26 +180,26 @@ fn spoil_first_object(world: &World, name: &'static str) {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_backup_of_inactive_tenants_ends() {
-    succeeds_in_tenths(Data::MostTenants, &[], BACKUP);
+    succeeds_in_attempts(Data::MostTenants, &[], BACKUP);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_verified_backup_without_tenants_ends() {
-    succeeds_in_tenths(Data::NoTenants, &[], BACKUP);
+    succeeds_in_attempts(Data::NoTenants, &[], BACKUP);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_verified_backup_of_replicas_ends() {
-    succeeds_in_tenths(Data::Replicas, &[], BACKUP);
+    succeeds_in_attempts(Data::Replicas, &[], BACKUP);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn an_encrypted_backup_ends() {
     let words = format!("{BACKUP} --encrypt-to {RECIPIENT}");
-    succeeds_in_tenths(Data::NoTenants, &[], &words);
+    succeeds_in_attempts(Data::NoTenants, &[], &words);
 }
 
 #[test]
@@ -200,31 +208,32 @@ fn a_differential_backup_ends_and_keeps_what_it_has_found() {
     let words = format!("{BACKUP} --differential");
     let first = Data::NoTenants.world(&[]).store().dump("Article")[0].id;
     let delete = format!("col clear Article --ids {first} --force");
-    let ended = run_in_tenths(Data::NoTenants, &[&words, &delete], &words, 2, |_, _| {});
+    let ended = run_in_attempts(Data::NoTenants, &[&words, &delete], &words, 2, |_, _| {});
     let last = ended.last.with(0);
-    let sentence = "0 objects stored, 1 deleted, 11,999 unchanged";
-    assert!(last.stderr.contains(sentence), "{last:#?}");
+    let unchanged = sample::size("5,999", "11,999");
+    let sentence = format!("0 objects stored, 1 deleted, {unchanged} unchanged");
+    assert!(last.stderr.contains(&sentence), "{last:#?}");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_verified_restore_of_inactive_tenants_ends() {
-    succeeds_in_tenths(Data::InactiveTenants, &[SAVE], RESTORE).assert_equal("Article", "Copy");
+    succeeds_in_attempts(Data::InactiveTenants, &[SAVE], RESTORE).assert_equal("Article", "Copy");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_verified_restore_without_tenants_ends() {
     // The batches are short like the pages. Otherwise one step of the search check, which takes 400 short pages in place
-    // of a few full ones, would be more than a tenth of the job.
+    // of a few full ones, would be longer than an attempt.
     let words = format!("{RESTORE} --batch-size 4");
-    succeeds_in_tenths(Data::NoTenants, &[SAVE], &words).assert_equal("Article", "Copy");
+    succeeds_in_attempts(Data::NoTenants, &[SAVE], &words).assert_equal("Article", "Copy");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_verified_copy_of_inactive_tenants_ends() {
-    succeeds_in_tenths(Data::MoreTenants, &[], COPY).assert_equal("Article", "Copy");
+    succeeds_in_attempts(Data::MoreTenants, &[], COPY).assert_equal("Article", "Copy");
 }
 
 #[test]
@@ -234,7 +243,7 @@ fn a_copy_of_a_few_ids_in_inactive_tenants_ends() {
     let ids = [all[0].id, all[all.len() - 1].id];
     let [first, last] = ids;
     let words = format!("col copy Article Copy --activate-tenants --ids {first},{last}");
-    let world = succeeds_in_tenths(Data::MoreTenants, &[], &words);
+    let world = succeeds_in_attempts(Data::MoreTenants, &[], &words);
     let copied = world.store().dump("Copy");
     assert_eq!(Vec::from_iter(copied.iter().map(|it| it.id)), ids);
 }
@@ -242,7 +251,7 @@ fn a_copy_of_a_few_ids_in_inactive_tenants_ends() {
 #[test]
 #[ignore = "thorough"]
 fn a_drill_ends() {
-    let world = succeeds_in_tenths(Data::InactiveTenants, &[SAVE], DRILL);
+    let world = succeeds_in_attempts(Data::InactiveTenants, &[SAVE], DRILL);
     assert_eq!(world.store().collections(), ["Article"]);
 }
 
@@ -252,13 +261,13 @@ fn a_clear_ends() {
     for (data, objects, method) in [
         (
             Data::MoreTenants,
-            4 * TENANTS,
+            scaled(4 * TENANTS),
             "recreate --activate-tenants",
         ),
-        (Data::NoTenants, OBJECTS, "by-id --workers 1"),
+        (Data::NoTenants, scaled(OBJECTS), "by-id --workers 1"),
     ] {
         let words = format!("col clear Article --force --method {method}");
-        let world = succeeds_in_tenths(data, &[], &words);
+        let world = succeeds_in_attempts(data, &[], &words);
         assert_eq!(world.store().dump("Article"), []);
         assert_eq!(world.jobs().pop().unwrap().tally.accepted, objects as u64);
     }
@@ -324,16 +333,17 @@ fn the_listing_after_a_low_count_keeps_the_missing_objects() {
 #[test]
 #[ignore = "thorough"]
 fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
-    for (data, prepare, words) in [
+    let jobs = [
         (Data::InactiveTenants, &[SAVE][..], RESTORE),
         (Data::MoreTenants, &[], COPY),
-    ] {
+    ];
+    for (data, prepare, words) in sample::one_in(2, jobs) {
         let spoil = |world: &World, number: usize| {
             if number == 1 {
                 spoil_first_object(world, "Copy");
             }
         };
-        let ended = run_in_tenths(data, prepare, words, 2, spoil);
+        let ended = run_in_attempts(data, prepare, words, 2, spoil);
         let last = ended.last.with(13);
         assert!(last.stderr.contains(": `title`"), "{last:#?}");
         assert_eq!(verification(&ended.world)["different"], 1);
@@ -345,12 +355,12 @@ fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
 fn a_difference_in_the_archive_outlasts_the_attempt_that_has_found_it() {
     let spoil = |world: &World, number: usize| {
         // By now the archive has the first object, and the comparison has not begun.
-        if number == 5 {
+        if number == scaled(4) + 1 {
             spoil_first_object(world, "Article");
         }
     };
     // The job that finds the difference is followed by one that lists and reads everything again.
-    let ended = run_in_tenths(Data::NoTenants, &[], BACKUP, 6, spoil);
+    let ended = run_in_attempts(Data::NoTenants, &[], BACKUP, 6, spoil);
     ended.last.with(0);
     let sentence = "the archive differs from the collection";
     assert!(ended.said.contains(sentence), "{}", ended.said);
