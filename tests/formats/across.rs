@@ -19,6 +19,7 @@ async fn every_kind_of_collection_comes_to_another_server_equal_or_is_refused_by
     let bad = support::matrix::table_across(
         (&from, &to),
         &ways,
+        1,
         "ElysiactlLiveKind",
         session_for_real_server,
     )

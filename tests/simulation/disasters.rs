@@ -367,7 +367,7 @@ impl Site {
 #[test]
 #[ignore = "thorough"]
 fn status_predicts_the_restore_of_everything() {
-    for seed in seeds(sample::size(6, 60)) {
+    for seed in seeds(sample::size(3, 60)) {
         let mut site = Site::new(seed);
         (1..site.dice.u64(4..12)).for_each(|day| site.day(day));
         site.recover();

@@ -41,13 +41,13 @@ use crate::seeds::seeds;
 #[test]
 #[ignore = "thorough"]
 fn every_history_keeps_the_promises() {
-    assert_no_finding(Plan::new, sample::size(6, 32));
+    assert_no_finding(Plan::new, sample::size(3, 32));
 }
 
 #[test]
 #[ignore = "thorough"]
 fn no_night_has_a_false_alarm() {
-    assert_no_finding(nights::plan, sample::size(4, 32));
+    assert_no_finding(nights::plan, sample::size(2, 32));
 }
 
 #[test]

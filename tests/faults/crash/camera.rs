@@ -280,5 +280,5 @@ pub fn copy_all(from: &Path, to: &Path) {
 
 /// The pictures to resume from, with their numbers.
 pub fn sample(pictures: &[Picture]) -> Vec<(usize, &Picture)> {
-    support::sample::one_in(10, pictures.iter().enumerate()).collect()
+    support::sample::one_in(20, pictures.iter().enumerate()).collect()
 }

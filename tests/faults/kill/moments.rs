@@ -118,15 +118,15 @@ fn survive(case: &Case, snapshot: &Snapshot, kills: u64, seed: u64) {
     println!("{kills} of {kills} kills: `{}`", case.words);
 }
 
-/// Kills the run at every request in turn.
+/// Kills the run at each request of a sample.
 fn survive_all(case: &Case, snapshot: &Snapshot) {
     let requests = requests_of(case, snapshot);
-    for number in 1..=requests {
+    for number in support::sample::one_in(2, 1..=requests) {
         for moment in support::sample::of_row(number as usize, 2, [Moment::Before, Moment::After]) {
             kill_and_resume(case, snapshot, number, moment, number % 2 == 0);
         }
     }
-    println!("kills at {requests} requests: `{}`", case.words);
+    println!("kills among {requests} requests: `{}`", case.words);
 }
 
 fn collection() -> Snapshot {

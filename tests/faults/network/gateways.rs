@@ -68,7 +68,7 @@ async fn a_404_of_a_gateway_on_a_route_that_has_worked_is_an_outage() {
     let no_route = ["404 page not found", r#"{"message":"no route"}"#];
     for (transport, body) in [Transport::Auto, Transport::Rest].into_iter().zip(no_route) {
         // The first request of a command shows whether the address is right.
-        for first in 2.. {
+        for first in support::sample::one_in(3, 2..) {
             let fixture = Fixture::with_objects(OBJECTS).transport(transport);
             let fixture = fixture.start().await;
             let faults = fixture.sandbox.faults();

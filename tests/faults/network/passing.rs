@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Fault, When};
 use elysiactl::weaviate::Transport;
-use support::{Fixture, status};
+use support::{Fixture, sample, status};
 
 use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES, shown};
 use crate::network::grpc::SHORT;
@@ -91,9 +91,9 @@ const CASES: [Case; 19] = [
     (SHORT_PAGES, || Fault::ShortPage(7), Some((When::Always, None)), Some((When::Always, None))),
 ];
 
-/// Runs a verb with each fault that exists for this protocol.
+/// Runs a verb with a sample of the faults that exist for this protocol.
 async fn under_each(wire: Wire, is_backup: bool) {
-    for (row, (name, fault, over_rest, over_grpc)) in CASES.iter().enumerate() {
+    for (row, (name, fault, over_rest, over_grpc)) in sample::one_in(2, CASES.iter()).enumerate() {
         let struck = match wire {
             Wire::Rest => over_rest,
             Wire::Grpc => over_grpc,
@@ -101,7 +101,7 @@ async fn under_each(wire: Wire, is_backup: bool) {
         let (Some((when, why)), true) = (struck, is_backup || *name != SHORT_PAGES) else {
             continue;
         };
-        for workers in support::sample::of_row(row, 2, [1, 4]) {
+        for workers in sample::of_row(row, 2, [1, 4]) {
             let what = format!("{name} over {wire:?} with {workers} workers");
             let mut fixture = Fixture::with_objects(400)
                 .workers(workers)

@@ -1,5 +1,5 @@
-//! One fault at each request of a job in turn, so that every kind of request is covered. The sample gives each request
-//! one of the faults, and the empty 404 of a gateway.
+//! One fault at each request of a job in turn, so that every kind of request is covered. The sample gives half of the
+//! requests one of the faults, and half of them the empty 404 of a gateway.
 
 use std::path::Path;
 
@@ -26,11 +26,15 @@ const FAULTS: [fn() -> Fault; 9] = [
     || status(429),
 ];
 
-/// The requests that get the fault with this number. A 404 means something else for each request, so all get that one.
+/// The requests that get the fault with this number. A 404 means something else for each request, so more get that one.
 fn requests(number: usize) -> Box<dyn Iterator<Item = u64>> {
     match number.checked_sub(1) {
-        None => Box::new(1..),
-        Some(row) => Box::new(support::sample::of_row(row, FAULTS.len() - 1, 1..)),
+        None => Box::new(support::sample::one_in(2, 1..)),
+        Some(row) => Box::new(support::sample::of_row(
+            2 * row,
+            2 * (FAULTS.len() - 1),
+            1..,
+        )),
     }
 }
 

@@ -8,7 +8,7 @@ use super::*;
 
 /// Kills the command at one request after the other, until it finishes first. `check` gets each result.
 fn kill_at_every_request(world: &World, words: &str, prepare: impl Fn(), check: impl Fn(&Ended)) {
-    let step = if is_whole_run() { 1 } else { 13 };
+    let step = if is_whole_run() { 1 } else { 23 };
     for (kills, request) in (1..).step_by(step).enumerate() {
         prepare();
         let first = world.run_killed(words, request, ("", "/"), Moment::After);

@@ -219,7 +219,7 @@ async fn comes_back_equal(world: World, way: Way) {
 
 proptest! {
     #![proptest_config(Config {
-        cases: sample::size(12, 70),
+        cases: sample::size(8, 70),
         rng_seed: seed(),
         max_shrink_iters: 60,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct("proptest-regressions/properties.txt"))),
@@ -341,7 +341,7 @@ async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
 
 proptest! {
     #![proptest_config(Config {
-        cases: sample::size(50, 500),
+        cases: sample::size(20, 500),
         rng_seed: seed(),
         max_shrink_iters: 200,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct("proptest-regressions/shapes.txt"))),

@@ -253,7 +253,7 @@ async fn comes_back_over(
 async fn every_kind_of_collection_is_restored_equal_in_every_layout() {
     for (row, (what, kind)) in kinds().into_iter().enumerate() {
         let sandbox = sandbox_of(&kind).await;
-        for layout in support::sample::of_row(row, 3, LAYOUTS) {
+        for layout in support::sample::of_row(row, LAYOUTS.len(), LAYOUTS) {
             comes_back(what, &sandbox, layout).await;
         }
         comes_back_over(Transport::Rest, what, &sandbox, LAYOUTS[2]).await;

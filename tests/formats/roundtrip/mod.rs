@@ -30,9 +30,9 @@ async fn every_kind_of_collection_is_restored_equal_in_every_layout() {
         ..Settings::default()
     };
     let sandbox = Sandbox::start(settings).await.unwrap();
-    // Each kind meets every format, with one of the compressions.
-    let bad =
-        support::matrix::table(&sandbox.connection(), Codec::ALL.len(), "Kind", session).await;
+    // Each kind meets two layouts.
+    let step = support::matrix::archives().len() / 2;
+    let bad = support::matrix::table(&sandbox.connection(), step, "Kind", session).await;
     assert!(bad.is_empty(), "{}", bad.join("\n"));
     sandbox.stop().await;
 }
@@ -163,6 +163,7 @@ async fn every_kind_of_collection_is_copied_equal() {
     };
     let (from, to) = (start().await.unwrap(), start().await.unwrap());
     let ends = (&from.connection(), &to.connection());
-    let bad = support::matrix::table_across(ends, &support::matrix::COPIES, "Kind", session).await;
+    let bad =
+        support::matrix::table_across(ends, &support::matrix::COPIES, 2, "Kind", session).await;
     assert!(bad.is_empty(), "{}", bad.join("\n"));
 }

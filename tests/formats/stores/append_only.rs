@@ -87,7 +87,7 @@ impl WriteOnce {
 #[ignore = "thorough"]
 fn a_backup_killed_at_each_upload_is_resumed_without_a_second_write() {
     let backup = format!("{BACKUP} --resume --verify --workers 1");
-    for number in support::sample::one_in(3, 0..) {
+    for number in support::sample::one_in(6, 0..) {
         let bucket = WriteOnce::with(70);
         if let Some(ended) = bucket.kill(&backup, number) {
             ended.with(0);

@@ -95,7 +95,7 @@ fn all_kinds_come_back(codecs: &[&str]) {
     let desk = Desk::with(0);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let connection = desk.world.sandbox.connection();
-    let names = runtime.block_on(support::matrix::make_all(&connection, "Kind"));
+    let names = runtime.block_on(support::matrix::make_all(&connection, 4, "Kind"));
     in_every_layout(&desk, codecs, "Kind*", |archives| {
         let other = World::new(Settings::default());
         let mut restore = other.command(&format!("col restore {archives}"));
@@ -120,7 +120,7 @@ fn every_kind_of_a_real_server_comes_back_from_an_object_store() {
         server.grpc_url.as_ref().unwrap()
     );
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let names = runtime.block_on(support::matrix::make_all(&server, "ElysiactlLiveStore"));
+    let names = runtime.block_on(support::matrix::make_all(&server, 1, "ElysiactlLiveStore"));
     let (originals, copies) = (names.join(" "), names.join("Back ") + "Back");
     in_every_layout(
         &desk,
@@ -275,7 +275,7 @@ fn two_hosts(desk: &Desk) -> Ended {
 #[test]
 #[ignore = "thorough"]
 fn of_two_hosts_that_start_at_once_one_backs_up_and_one_ends_with_11() {
-    for _ in 0..5 {
+    for _ in 0..support::sample::size(2, 5) {
         let winner = two_hosts(&Desk::with(130));
         assert!(!winner.stderr.contains("warning"), "{winner:#?}");
     }

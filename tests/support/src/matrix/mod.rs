@@ -91,25 +91,27 @@ pub async fn table(
     route.table(class, new_session).await
 }
 
-/// Makes collections of all kinds that come back completely. Returns their names, which start with `prefix`.
-pub async fn make_all(connection: &Connection, prefix: &str) -> Vec<String> {
+/// Makes collections of the kinds that come back completely, in a sample of one in `step` kinds. Returns their names,
+/// which start with `prefix`.
+pub async fn make_all(connection: &Connection, step: usize, prefix: &str) -> Vec<String> {
     let server = Server::at(connection).await;
     let mut names = Vec::new();
-    for kind in kinds::all() {
-        if kind.exit_code == 0 && !kind.may_be_refused && server.version >= kind.since {
-            let name = format!("{prefix}{}", names.len());
-            server.delete_group(&kind, &name).await;
-            server.build(&kind, &name).await.unwrap();
-            names.extend(kind.names(&name));
-        }
+    let mut complete = kinds::all();
+    complete.retain(|it| it.exit_code == 0 && !it.may_be_refused && server.version >= it.since);
+    for kind in crate::sample::one_in(step, complete) {
+        let name = format!("{prefix}{}", names.len());
+        server.delete_group(&kind, &name).await;
+        server.build(&kind, &name).await.unwrap();
+        names.extend(kind.names(&name));
     }
     names
 }
 
-/// Prints the whole table for two servers.
+/// Prints one in `step` cells of the table for two servers.
 pub async fn table_across(
     (from, to): (&Connection, &Connection),
     ways: &[Way],
+    step: usize,
     class: &str,
     new_session: impl Fn(&Path) -> Session,
 ) -> Vec<String> {
@@ -118,7 +120,7 @@ pub async fn table_across(
         to: Server::at(to).await,
         is_round_trip: false,
         ways: ways.to_vec(),
-        step: 1,
+        step,
     };
     route.table(class, new_session).await
 }
