@@ -156,11 +156,13 @@ fn jobs_live_and_end_on(rule: &'static str) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_end_on_a_share_that_keeps_open_files() {
     jobs_live_and_end_on("nfs");
 }
 
 #[test]
+#[ignore = "thorough"]
 fn jobs_run_on_a_share_that_renames_no_folder_with_an_open_file() {
     jobs_live_and_end_on("smb");
 }

@@ -29,6 +29,7 @@ fn an_alias_whose_name_a_collection_has_taken_is_reported_without_a_retry() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_switch_to_the_name_of_a_collection_is_refused_until_that_is_deleted() {
     let world = World::with(5);
     take_the_name_of_the_alias(&world);

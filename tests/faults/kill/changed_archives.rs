@@ -227,6 +227,7 @@ fn a_replace_of_an_earlier_release_finds_its_safety_archive_or_refuses() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_encrypted_archive_that_is_damaged_during_its_verification_replaces_no_other() {
     for is_found_by_another in [true, false] {
         let world = World::with(230);
@@ -309,6 +310,7 @@ fn a_resumed_drill_fails_if_a_file_that_it_has_compared_is_damaged() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn damage_late_in_a_drill_is_marked() {
     let (world, last) = before_drill(50, 2, LISTING);
     let archive = last_archive(&world, "out", "");

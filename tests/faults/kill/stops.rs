@@ -133,6 +133,7 @@ fn a_deleted_collection_is_recreated_despite_a_signal_and_a_fault() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_refused_clear_does_not_deny_the_deletion_of_an_unfinished_one() {
     let world = World::with(30);
     let store = world.store().clone();

@@ -31,6 +31,7 @@ fn is_part(path: &str) -> bool {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn a_request_that_arrives_too_late_is_sent_again() {
     // The refusal of a HEAD has no body, so it does not tell its reason.
     for read in ["GET", "HEAD"] {
@@ -67,6 +68,7 @@ fn a_wrong_clock_is_final_only_at_the_first_contact() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_upload_waits_for_a_certificate_that_is_wrong_for_a_while() {
     let (world, store) = (World::with(3), ObjectStore::start());
     let gateway = Gateway::start();

@@ -170,6 +170,7 @@ async fn nan_and_infinity_keep_their_bits_over_grpc() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "thorough"]
 async fn an_object_with_invalid_unicode_is_rejected_and_the_others_are_restored() {
     let sandbox = sandbox_with("Article", 230).await;
     let folder = tempfile::tempdir().unwrap();

@@ -215,6 +215,7 @@ fn a_holder_in_cold_storage_is_a_problem_and_costs_only_its_tenants() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn an_archive_tier_is_noticed_although_status_keeps_one_part_out_of_it() {
     let desk = Desk::with(30);
     desk.run(&format!("{BACKUP} --batch-size 10 --part-size 1 --verify"))
@@ -234,6 +235,7 @@ fn an_archive_tier_is_noticed_although_status_keeps_one_part_out_of_it() {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn archives_that_may_be_listed_and_not_read_are_not_called_missing() {
     let desk = Desk::with(3);
     desk.world.store().fill("Other", 3, 4, 1);
