@@ -15,7 +15,8 @@ type Request = (&'static str, &'static str);
 
 const ANY: Request = ("", "");
 const SWITCH: Request = ("PUT", "/v1/aliases/");
-const BLOCK: Request = ("PUT", "/v1/schema/Article/shards/");
+/// The block of the cut-over, which is the only one for the active tenant `x`.
+const BLOCK: Request = ("PUT", "/v1/schema/Article/shards/x");
 const WRITE: Request = ("POST", "/v1/batch/objects");
 const LIST_COPY: Request = ("GET", "/v1/objects?class=Copy");
 const SET_TENANTS: Request = ("PUT", "/v1/schema/Copy/tenants");

@@ -12,7 +12,9 @@ use support::program::{Ended, Moment, World};
 type Request = (&'static str, &'static str);
 
 const SWITCH: Request = ("PUT", "/v1/aliases/");
-const BLOCK: Request = ("PUT", "/v1/schema/Article/shards/");
+/// The block of the cut-over, which is the only one for the active tenant `x`.
+const BLOCK: Request = ("PUT", "/v1/schema/Article/shards/x");
+const SET_STATES: Request = ("PUT", "/v1/schema/Article/tenants");
 const LOOK: Request = ("GET", "/v1/schema/Article/tenants");
 const COPY: &str = "col copy Article Copy --activate-tenants --resume";
 const MOVE: &str = "--block-writes --switch-alias Live --drain 1ms";
@@ -40,6 +42,10 @@ fn copy(world: &World, flags: &str) -> Ended {
 
 /// Adds an object to a tenant. For an inactive one, that looks like a visit between two requests of the job.
 fn write(store: &Store, collection: &str, tenant: &str) {
+    write_object(store, collection, tenant, 0);
+}
+
+fn write_object(store: &Store, collection: &str, tenant: &str, number: usize) {
     let model = &store.dump("Article")[0];
     let mut object = Object::clone(&store.object("Article", &model.tenant, model.id).unwrap());
     // The next millisecond, so that the write is later than all that the job has done.
@@ -49,7 +55,7 @@ fn write(store: &Store, collection: &str, tenant: &str) {
     store.put(
         collection,
         tenant,
-        sample_id(collection, 9, 0),
+        sample_id(collection, 9, number),
         Some(object),
     );
 }
@@ -199,11 +205,10 @@ fn a_tenant_that_cannot_be_read_prevents_the_switch_and_is_named() {
 fn a_tenant_that_is_visited_while_others_are_compared_is_compared_again() {
     let world = with_inactive(10).over_rest();
     // The job waits in its second window, so only its watch sees the visit.
-    let second_window = ("PUT", "/v1/schema/Article/tenants");
     let plain = with_inactive(10).over_rest();
     copy(&plain, "").with(0);
-    let number = plain.sandbox.count(second_window.0, second_window.1) as u64 + 3;
-    let running = world.start_held(&format!("{COPY} {MOVE}"), number, second_window);
+    let number = plain.sandbox.count(SET_STATES.0, SET_STATES.1) as u64 + 3;
+    let running = world.start_held(&format!("{COPY} {MOVE}"), number, SET_STATES);
     wake_and_write(world.store(), "Article", "t05");
     let (sender, looked) = std::sync::mpsc::channel();
     world.at_request(2, LOOK, move || sender.send(()).unwrap());
@@ -237,6 +242,78 @@ fn a_tenant_that_is_used_inside_a_window_is_compared_again() {
             ),
             (11, state)
         );
+    }
+}
+
+#[test]
+fn no_write_is_accepted_between_the_last_look_into_a_tenant_and_its_deactivation() {
+    let world = with_inactive(3);
+    let (store, (sender, tries)) = (world.store().clone(), std::sync::mpsc::channel());
+    world.sandbox.on_request(move |request| {
+        let deactivates =
+            request.matches(SET_STATES.0, SET_STATES.1) && store.tenants("Article")["t02"] == Hot;
+        if deactivates && request.status.is_none() {
+            let is_accepted = !store
+                .read_only_shards("Article")
+                .contains(&"t02".to_owned());
+            if is_accepted {
+                write_object(&store, "Article", "t02", store.count("Article"));
+            }
+            sender.send(is_accepted).unwrap();
+        }
+    });
+    assert_migrates(&world, MOVE);
+    assert_eq!(tries.try_iter().last(), Some(false));
+    assert!(world.store().read_only_shards("Article").is_empty());
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_job_that_is_killed_at_the_end_of_a_window_leaves_no_tenant_blocked() {
+    let block = ("PUT", "/v1/schema/Article/shards/y");
+    for (moment, is_cancelled) in [
+        (Moment::Before, true),
+        (Moment::After, true),
+        (Moment::After, false),
+    ] {
+        // No active tenant identifies this source, and `y` is alone in the second window.
+        let world = with_inactive(7);
+        let store = world.store();
+        store.set_activity("Article", "x", Cold);
+        store.set_activity("Article", "y", Cold);
+        world.run_killed(&format!("{COPY} {MOVE}"), 1, block, moment);
+        if is_cancelled {
+            let job = world.unfinished().unwrap();
+            world.run(&format!("jobs cancel {job}")).with(0);
+        } else {
+            assert_migrates(&world, MOVE);
+        }
+        assert!(store.read_only_shards("Article").is_empty());
+        assert!(store.tenants("Article").values().all(|it| *it == Cold));
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_falls_asleep_as_it_is_blocked_accepts_writes_when_it_wakes() {
+    let end_of_window = ("PUT", "/v1/schema/Article/shards/t00");
+    for (tenant, block) in [("t00", end_of_window), ("x", BLOCK)] {
+        let world = with_inactive(1);
+        at(&world, block, move |store| {
+            store.set_activity("Article", tenant, Cold)
+        });
+        // The job activates the tenant again, to compare it.
+        let (sender, woken) = std::sync::mpsc::channel();
+        let mut was_blocked = false;
+        let is_due = move |store: &Store, request: &RequestInfo| {
+            was_blocked |= request.matches(block.0, block.1);
+            was_blocked && store.tenants("Article")[tenant] == Hot
+        };
+        when(&world, is_due, move |store| {
+            sender.send(store.read_only_shards("Article")).unwrap()
+        });
+        assert_migrates(&world, MOVE);
+        assert!(!woken.try_recv().unwrap().contains(&tenant.to_owned()));
     }
 }
 

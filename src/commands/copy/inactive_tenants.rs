@@ -48,12 +48,17 @@ impl CollectionCopy<'_> {
             let compared = async {
                 let before = self.count_if_replicated(window).await?;
                 self.watch.note_differences(window, compare.await?);
-                Ok::<_, Error>(before == self.count_if_replicated(window).await?)
+                Ok::<_, Error>(before)
             };
-            let outcome = compared.await;
-            let undo =
-                || undo_activations_listing_untouched(folder, &live.client, &live.name, &names);
-            let untouched = live.policy.run("deactivate tenants", undo).await?;
+            let compared = compared.await;
+            let end = async {
+                let outcome = async { Ok(compared? == self.count_if_replicated(window).await?) };
+                let outcome: Result<bool> = outcome.await;
+                let undo =
+                    || undo_activations_listing_untouched(folder, &live.client, &live.name, &names);
+                Ok((outcome, live.policy.run("deactivate tenants", undo).await?))
+            };
+            let (outcome, untouched) = self.end_window(&names, Box::pin(end)).await?;
             // A tenant that falls asleep makes the server refuse a request. A live migration then has another round.
             let may_repeat = untouched.len() < window.len() && self.is_live_migration()?;
             let holds = match outcome {

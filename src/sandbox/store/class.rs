@@ -281,10 +281,11 @@ impl Class {
         let Some(partition) = self.partitions.get_mut(name) else {
             return;
         };
-        let is_changed = partition.activity != activity;
+        // A status that was set while the tenant was inactive outlasts its activation (1.39).
+        let is_unloaded = partition.activity != activity && activity != Activity::Hot;
         partition.activity = activity;
         if let Some(shard) = self.shards.get_mut(name) {
-            shard.read_only &= !is_changed;
+            shard.read_only &= !is_unloaded;
         }
     }
 

@@ -14,3 +14,4 @@ pub(super) mod target_in_use;
 
 pub(super) use cut_over::{DAMAGE, cut_over};
 pub(super) use rounds::{Participant, catch_up};
+mod window_end;

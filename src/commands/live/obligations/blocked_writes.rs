@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::commands::live::server::ServerHandle;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::job::JobKind;
@@ -18,9 +19,10 @@ use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Definition};
 use crate::printed;
 use crate::retry::Policy;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, erased};
 use crate::weaviate::{
-    Client, Collection, Quantizers, ShardState, ShardStatus, automation, with_automation,
+    Client, Collection, Quantizers, ShardState, ShardStatus, TenantStatus, automation,
+    with_automation,
 };
 
 /// The note in a job's state that holds, as JSON, the property names that each collection had when the job blocked its
@@ -71,10 +73,51 @@ impl WriteBlock<'_> {
         Ok(std::mem::take(&mut *writable.lock()))
     }
 
+    /// Blocks writes to these active tenants alone, and records that.
+    pub async fn block_tenants(&self, policy: &Policy, tenants: &[String]) -> Result<()> {
+        let (client, name) = (self.client, self.name);
+        let is_single = ServerHandle::new(policy, client).is_single_node().await?;
+        let was_blocked = client.is_blocked(name);
+        self.folder
+            .save_obligation(&self.obligation_for(tenants.to_vec(), Vec::new()))?;
+        let block = || erased(self.set_tenants_read_only(tenants));
+        policy.run("block writes", block).await?;
+        if !is_single {
+            tokio::time::sleep(SECOND_PHASE_WAIT).await;
+        }
+        if was_blocked {
+            client.note_blocked(name);
+        }
+        Ok(())
+    }
+
+    /// Undoes [`Self::block_tenants`] where no deactivation has done so.
+    pub async fn unblock_tenants(&self, policy: &Policy, tenants: &[String]) -> Result<()> {
+        let unblock = || erased(self.set_ready_if(tenants, TenantStatus::Hot));
+        policy.run("allow writes", unblock).await?;
+        self.folder
+            .discharge(&self.obligation_for(tenants.to_vec(), Vec::new()))
+    }
+
+    /// Makes the shards of active tenants read-only. If a tenant has just been deactivated, that request loads its shard
+    /// again, which then stays read-only through the next activation (Weaviate 1.39). So such a shard is set ready.
+    async fn set_tenants_read_only(&self, tenants: &[String]) -> Result<()> {
+        let set = self.client.set_shards(self.name, tenants, true).await;
+        set.and(self.set_ready_if(tenants, TenantStatus::Cold).await)
+    }
+
+    /// Lets the shards of those `tenants` accept writes that have this `status`.
+    async fn set_ready_if(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
+        let found = fetch_tenants_with_status(self.client, self.name, tenants, status).await?;
+        self.client.set_shards(self.name, &found, false).await
+    }
+
     /// Makes all writable shards read-only and switches off the automatic creation and activation of tenants, in rounds
     /// until no shard accepts writes. Adds those shards to `writable`. Returns true if anything had to be changed.
     async fn make_shards_read_only(&self, writable: &Mutex<BTreeSet<String>>) -> Result<bool> {
-        let mut on = match self.client.collection(self.name).await? {
+        let collection = self.client.collection(self.name).await?;
+        let has_tenants = matches!(&collection, Collection::Found(it) if it.has_tenants()?);
+        let mut on = match collection {
             Collection::Found(found) if !has_quantizer_to_train(&found)? => {
                 Some((automation(&found)?, found))
             }
@@ -96,7 +139,11 @@ impl WriteBlock<'_> {
                 let body = with_automation(&found, &flags(&on, false))?;
                 self.client.update(self.name, &body).await?;
             }
-            self.client.set_shards(self.name, &ready, true).await?;
+            if has_tenants {
+                erased(self.set_tenants_read_only(&ready)).await?;
+            } else {
+                self.client.set_shards(self.name, &ready, true).await?;
+            }
         }
         Err(Error::transient(format!(
             "some shards of `{}` still accept writes",
@@ -197,7 +244,7 @@ impl WriteBlock<'_> {
     }
 
     /// True if the job's obligations record that it has blocked writes to this collection.
-    fn is_blocked_by_job(&self) -> Result<bool> {
+    pub fn is_blocked_by_job(&self) -> Result<bool> {
         let place = Some((self.client.address(), self.name.as_str()));
         let is_it = |owed: &Obligation| is_write_block(owed) && owed.place() == place;
         Ok(self.folder.obligations()?.iter().any(is_it))
@@ -219,13 +266,18 @@ impl WriteBlock<'_> {
                 printed::jobs_cancel(&job)
             ));
         }
-        self.folder.save_obligation(&Obligation::BlockedWrites {
+        self.folder
+            .save_obligation(&self.obligation_for(shards, flags))
+    }
+
+    fn obligation_for(&self, shards: Vec<String>, flags: Vec<(String, bool)>) -> Obligation {
+        Obligation::BlockedWrites {
             url: self.client.address().to_owned(),
             collection: self.name.to_string(),
             shards,
             flags,
             stays: false,
-        })
+        }
     }
 
     /// Marks the job's blocks of writes to outlast the job, so that the collection stays read-only. Only `jobs cancel`

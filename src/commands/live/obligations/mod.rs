@@ -252,8 +252,11 @@ pub(crate) async fn identity_allows_undoing_changes(
     if same.is_proven() || user_vouches_at_job_address(session, state, client, same) {
         return Ok(true);
     }
-    let is_other_change = |owed: &Obligation| {
-        is_temporary_change(owed) && !matches!(owed, Obligation::WokenTenants { .. })
+    let is_other_change = |owed: &Obligation| match owed {
+        Obligation::WokenTenants { .. } => false,
+        // The status of a shard is undone without an identity.
+        Obligation::BlockedWrites { flags, .. } if flags.is_empty() => false,
+        _ => is_temporary_change(owed),
     };
     let has_other_changes = obligations_in_collection(folder, client, name)?
         .iter()
