@@ -136,14 +136,14 @@ impl DestinationContents {
                 end.as_deref()
                     .is_none_or(|end| it.0 < end && !is_pruned(it.1))
             })
-            .filter(|it| it.0 > own && self.is_report_of_same_server(it.1, entry))
+            .filter(|it| it.0 > own && self.may_be_of_same_server(it.1, entry))
             .max()?;
         Some(file)
     }
 
-    /// True if the report of the missing archive `file` is from the server of `entry`. A report that does not show its
-    /// address, such as an encrypted one, counts unless another server also saves that collection here.
-    fn is_report_of_same_server(&self, file: &str, entry: &Entry) -> bool {
+    /// True unless the report of the missing archive `file` shows another server than that of `entry`. An encrypted report
+    /// shows none, and a needless warning is better than a restore that passes over a lost archive.
+    fn may_be_of_same_server(&self, file: &str, entry: &Entry) -> bool {
         let address = |file: &str| {
             let report = small_file::read::<Value>(&*self.storage, &REPORT.name(file)).ok()??;
             Some(report.get("address")?.as_str()?.to_owned())
@@ -153,7 +153,9 @@ impl DestinationContents {
             entries.any(|it| it.collection == entry.collection && it.cluster != entry.cluster);
         !is_shared
             || self.holdings.servers().len() == 1
-            || address(file).is_some_and(|it| Some(it) == address(&entry.file))
+            || address(file)
+                .zip(address(&entry.file))
+                .is_none_or(|(lost, own)| lost == own)
     }
 
     /// Fails if using the archive at index `taken` would pass over a newer archive that may be intact, because only

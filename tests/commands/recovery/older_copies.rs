@@ -126,3 +126,26 @@ fn a_replace_misses_only_the_archives_of_its_own_server_in_a_shared_folder() {
         assert_eq!(counts(&world), left);
     }
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_replace_notices_a_missing_encrypted_archive_in_a_shared_folder() {
+    let world = plain(&["A"]);
+    let key = world.run("key new k").with(0).stdout;
+    let backup = format!(
+        "col backup A -o out --encrypt-to {} --cluster-label",
+        key.trim()
+    );
+    world.run(&format!("{backup} own")).with(0);
+    let other = new_machine(&world);
+    other.store().fill("A", 10, 4, 1);
+    other.run(&format!("{backup} other")).with(0);
+    world.store().fill("A", 30, 4, 2);
+    let lost = world.run(&format!("{backup} own")).with(0);
+    let lost = world.path().join(lost.stdout.trim());
+    std::fs::rename(lost, world.path().join("elsewhere")).unwrap();
+    world
+        .run("col restore --from out --cluster-label own --latest A --replace --force --decrypt-with k")
+        .with(14);
+    assert_eq!(counts(&world), "A=40");
+}
