@@ -64,7 +64,7 @@ pub(crate) struct DefinitionFlags {
     /// Create the collection without vectorizer modules; objects get only the vectors that they already have
     #[arg(long, value_name = "none", conflicts_with = "merge", value_parser = ["none"])]
     pub vectorizer: Option<String>,
-    /// Let the target's vectorizer compute missing vectors; this may cost money
+    /// Let the target's vectorizer compute the vectors that are missing or whose model changes; this may cost money
     #[arg(long)]
     pub revectorize: bool,
     /// Continue although the schema of the collection differs from the original, and add the properties that it lacks

@@ -310,7 +310,7 @@ impl Run {
     fn given_up(&self) -> Error {
         let error = Error::new(
             Kind::Interrupted,
-            "interrupted: running requests did not finish within --grace",
+            "interrupted: the job could not finish its current step within --grace",
         );
         match self.screen.job() {
             Some(job) => {

@@ -164,7 +164,7 @@ impl RestoreOperation<'_> {
             return Ok(());
         };
         let mut hint =
-            "to add the objects of that copy and delete none, use --merge with --on-conflict skip"
+            "to add the objects of that copy and delete none, use --merge with --on-conflict skip instead of --replace"
                 .to_owned();
         if let Some(choice) = choice {
             hint += &format!("; to go back to that copy all the same, choose it with `{choice}`");

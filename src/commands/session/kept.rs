@@ -29,6 +29,10 @@ pub(in crate::commands) fn describe_job_progress(
     match state.spec.identity.kind {
         _ if state.spec.identity.is_repair() => "what was repaired so far".to_owned(),
         JobKind::Backup => format!("{done} in the unfinished archive"),
+        JobKind::Restore if job.setting_value("replace").is_some() => format!(
+            "{done} in the target collection; some may still have their old contents, \
+             and the objects that the archive lacks may be partly deleted"
+        ),
         // The first pass of a merge counts the existing objects that only the second one overwrites.
         JobKind::Restore | JobKind::Copy
             if state.stage == State::MOVING_REFERENCES

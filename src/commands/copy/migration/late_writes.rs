@@ -251,8 +251,11 @@ impl CollectionCopy<'_> {
                 Finding::NotCompared => "may have",
                 Finding::NotCopied => "has",
             };
+            let condition = tenant
+                .name()
+                .map_or("", |_| " while the tenant is active in both collections");
             format!(
-                "{what} after the last pass, and {has} writes that were not copied (`elysiactl col diff` finds them)"
+                "{what} after the last pass, and {has} writes that were not copied (`elysiactl col diff` finds them{condition})"
             )
         };
         let mut sentences = Vec::from_iter(suspects.iter().take(MAX_NAMED).map(describe));

@@ -123,8 +123,8 @@ async fn describe_lost_write_block(
         if let Some(shard) = states.iter().find(is_lost) {
             return Ok(Some(format!(
                 "shard `{}` of `{name}` was not blocked at the end of --drain, for example \
-                 because the server was restarted, or because a full disk kept the job from \
-                 recording that end",
+                 because its tenant was activated or deactivated, the server was restarted, or a \
+                 full disk kept the job from recording that end",
                 shard.name
             )));
         }

@@ -374,7 +374,11 @@ async fn describe_created_collections(
     missing: &[CollectionName],
 ) -> Vec<String> {
     let (done, verb, flags) = match state.spec.identity.kind {
-        JobKind::Copy => ("copied", "copy", "--catch-up, --block-writes and flags"),
+        JobKind::Copy => (
+            "copied",
+            "copy",
+            "--catch-up, --block-writes, --block-writes-at-most, --leave-blocked, --drain and flags",
+        ),
         _ => ("restored", "restore", "flags"),
     };
     let (mut notes, mut kept) = (Vec::new(), Vec::new());
