@@ -18,6 +18,7 @@ from server import Server
 OLD, NEW, ALIAS = (f"ElysiactlLiveMoveTenants{name}" for name in ["Old", "New", ""])
 OBJECTS_OF_TENANT = 10
 VISITORS = 3
+SECONDS_BETWEEN_WRITES = 0.25
 # The second at which each tenant wakes that then stays in use. The first two are active from the start.
 WAKE_TIMES = [0, 0, 3, 8]
 # The line after which each attempt is killed, and the most seconds in between.
@@ -63,7 +64,7 @@ class Client:
 
     def __init__(self, server, ledger, stop, seed):
         self.server, self.ledger, self.stop, self.dice = server, ledger, stop, random.Random(seed)
-        self.writes, self.longest_refusal = 0, 0
+        self.writes, self.longest_wait, self.final = 0, 0, set()
 
     def set_state(self, tenant, state):
         """A request that fails is not repeated here, because the next write finds the tenant inactive."""
@@ -73,24 +74,31 @@ class Client:
     def write(self, tenant):
         """Inserts, updates or deletes one object through the alias, and repeats that until it is acknowledged."""
         versions, version = self.ledger[tenant], OBJECTS_OF_TENANT + self.writes
-        method = self.dice.choice(["POST", "PUT", "DELETE"]) if len(versions) > 1 else "POST"
-        key = str(uuid.uuid4()) if method == "POST" else self.dice.choice(list(versions))
+        # A second change of an object would hide that the first one was lost.
+        free = [it for it in versions if it not in self.final]
+        method = self.dice.choice(["POST", "POST", "PUT", "DELETE"]) if free else "POST"
+        key = str(uuid.uuid4()) if method == "POST" else self.dice.choice(free)
+        if method != "POST" or self.dice.random() < 0.3:
+            self.final.add(key)
         body = None if method == "DELETE" else json.dumps(as_object(ALIAS, tenant, key, version))
-        began, is_repeated = time.monotonic(), False
+        began, is_repeated, is_stored = time.monotonic(), False, method != "POST"
         while True:
-            path = "/v1/objects" + ("" if method == "POST" else f"/{ALIAS}/{key}?tenant={tenant}")
-            status, reply = self.server.send(method, path, body)
-            # A refused attempt may have been stored. The judge checks it like any other.
-            was_stored = b"already exists" in reply if method == "POST" else method == "DELETE" and status == 404
-            if status < 300 or (is_repeated and was_stored):
+            if is_stored:
+                status, reply = self.server.send("PUT" if body else "DELETE", f"/v1/objects/{ALIAS}/{key}?tenant={tenant}", body)
+            else:
+                status, reply = self.server.send("POST", "/v1/objects", body)
+            if status < 300 or (is_repeated and method == "DELETE" and status == 404):
                 break
-            assert time.monotonic() < began + 120, (method, tenant, key, status, reply)
-            if b"read-only" in reply:
-                self.longest_refusal = max(self.longest_refusal, time.monotonic() - began)
+            is_missing = status == 404 or b"no object with id" in reply
+            assert (method == "POST" or not is_missing) and time.monotonic() < began + 120, (method, tenant, key, status, reply)
+            if is_missing or b"already exists" in reply:
+                # A refused insert may be on one replica. Only an update that succeeds acknowledges it.
+                is_stored = not is_missing
             elif status == 422 or b"not active" in reply:
                 self.set_state(tenant, "HOT")
             is_repeated = True
             time.sleep(0.05)
+        self.longest_wait = max(self.longest_wait, time.monotonic() - began)
         self.writes += 1
         versions[key] = version
         if method == "DELETE":
@@ -99,7 +107,7 @@ class Client:
     def use(self, tenant, seconds):
         self.set_state(tenant, "HOT")
         end = time.monotonic() + seconds
-        while time.monotonic() < end and not self.stop.wait(0.25):
+        while time.monotonic() < end and not self.stop.wait(SECONDS_BETWEEN_WRITES):
             self.write(tenant)
 
     def visit(self, tenants):
@@ -163,10 +171,10 @@ def move(args, seed):
     faults = [f"the job has exited with {code}"] if code else []
     faults += [f"the application has failed: {it.exception()!r}" for it in threads if it.exception()]
     faults += judge(server, ledger, in_use)
-    writes, refusal = sum(it.writes for it in clients), max(it.longest_refusal for it in clients)
+    writes, wait = sum(it.writes for it in clients), max(it.longest_wait for it in clients)
     if faults:
         print(messages, *faults, sep="\n")
     verdict = "FAILED" if faults else "passed"
-    print(f"seed {seed} {verdict}: {kills} kills, {writes} writes, job {seconds:.1f} s, longest refusal {refusal:.1f} s", flush=True)
+    print(f"seed {seed} {verdict}: {kills} kills, {writes} writes, job {seconds:.1f} s, slowest write {wait:.1f} s", flush=True)
     remove(server)
     return not faults
