@@ -41,7 +41,7 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install
       - run: echo "ELYSIACTL_TEST_SEED=$ELYSIACTL_TEST_SEED" | tee -a "$GITHUB_STEP_SUMMARY"
-      - run: cargo test --locked
+      - run: ELYSIACTL_TEST_WHOLE=1 cargo test --locked
       # A seed alone gives each simulation one history. With a duration, the next seeds follow.
       - run: ELYSIACTL_TEST_DURATION=30m .ci/thorough --test simulation
         if: ${{ !cancelled() }}

@@ -2,6 +2,7 @@
 //!
 //! `ELYSIACTL_TEST_SEED` is the first seed. It is also the only one, unless `ELYSIACTL_TEST_COUNT` gives their number, or
 //! `ELYSIACTL_TEST_DURATION` a time to fill. Such a run has at least twice the usual number, however slow the machine is.
+//! With `ELYSIACTL_TEST_WHOLE`, the usual number of seeds runs from that seed on.
 
 use std::time::Instant;
 
@@ -29,8 +30,8 @@ impl Seeds {
         let count = match (number("COUNT"), time, number("SEED")) {
             (Some(count), ..) => count,
             (None, Some(_), _) => 2 * usual_count,
-            (None, None, Some(_)) => 1,
-            (None, None, None) => usual_count,
+            (None, None, Some(_)) if variable("WHOLE").is_none() => 1,
+            (None, None, _) => usual_count,
         };
         let next = number("SEED").unwrap_or(0);
         Seeds {
@@ -77,6 +78,7 @@ fn a_seed_runs_alone_and_a_duration_gives_more_seeds_than_usual() {
     };
     assert_eq!(chosen(&[]), [0, 1]);
     assert_eq!(chosen(&[("SEED", "7")]), [7]);
+    assert_eq!(chosen(&[("SEED", "7"), ("WHOLE", "1")]), [7, 8]);
     assert_eq!(chosen(&[("SEED", "7"), ("COUNT", "3")]), [7, 8, 9]);
     assert_eq!(chosen(&[("SEED", "7"), ("DURATION", "0s")]), [7, 8, 9, 10]);
     assert_eq!(chosen(&[("DURATION", "1h")]), [0, 1, 2, 3, 4, 5]);
