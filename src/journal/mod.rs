@@ -55,7 +55,7 @@ pub(crate) use job_record::{
 pub use lock::{Claim, Holder};
 pub(crate) use merges::MergeFolder;
 pub use note::{Flag, Note};
-pub(crate) use note::{RUN, VERIFY};
+pub(crate) use note::{LOCAL_START_TIME, RUN, VERIFY};
 pub use obligation::Obligation;
 pub(crate) use process::Process;
 #[cfg(test)]

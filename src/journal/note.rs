@@ -11,6 +11,10 @@ use super::State;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Member;
 
+/// The note that holds the start of the job by the local clock, in Unix milliseconds. The job's state otherwise has
+/// that time only to the second.
+pub(crate) const LOCAL_START_TIME: Note<i64> = Note::named("own time");
+
 /// The flag that is set once `--verify` was passed to any attempt of the job.
 pub(crate) const VERIFY: Flag = Flag::named("verify");
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::folder::{JobFolder, identity_file_name, read_obligations, read_state};
 use super::index::{Index, IndexEntry};
 use super::lock::{self, Claim, Holder, Lock, is_folder_locked, is_older_than};
-use super::note::RUN;
+use super::note::{LOCAL_START_TIME, RUN};
 use super::{Checkpoint, Hooks, Obligation, State, Store, StoreKind, durable, space};
 use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
@@ -297,9 +297,7 @@ impl StateDir {
         let unsettled = self.jobs_with_work_left()?.into_iter().filter_map(wanted);
         let ids = self.job_index.finished_ids_with_term(&identity.key())?;
         let settled = ids.iter().find_map(|id| wanted(self.job(id)?));
-        Ok(unsettled
-            .chain(settled)
-            .max_by_key(|it| (it.started.clone(), it.job.clone())))
+        Ok(unsettled.chain(settled).max_by_key(start_order))
     }
 
     /// Lists the newest finished jobs with this source and target, oldest first. The list also has all unfinished jobs
@@ -462,10 +460,16 @@ fn list_names(folder: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
+/// The key that orders jobs by their start, also within one second.
+fn start_order(job: &State) -> (Option<jiff::Timestamp>, Option<i64>, JobId) {
+    let exact = LOCAL_START_TIME.of(job).ok().flatten();
+    (job.started_at().ok(), exact, job.job.clone())
+}
+
 fn sort_oldest_first(mut jobs: Vec<Listed>) -> Vec<Listed> {
     jobs.sort_by_cached_key(|job| match &job.state {
-        Ok(state) => (false, state.started.clone(), job.id.clone()),
-        Err(_) => (true, String::new(), job.id.clone()),
+        Ok(state) => (false, start_order(state)),
+        Err(_) => (true, (None, None, job.id.clone())),
     });
     jobs
 }

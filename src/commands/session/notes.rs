@@ -8,14 +8,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::error::Result;
-pub(in crate::commands) use crate::journal::RUN;
 use crate::journal::{Flag, Note, State};
+pub(in crate::commands) use crate::journal::{LOCAL_START_TIME, RUN};
 
 /// The note that holds the start of the job by the server's clock, in Unix milliseconds.
 pub(in crate::commands) const SERVER_START_TIME: Note<i64> = Note::named("server time");
-/// The note that holds the start of the job by the local clock, in Unix milliseconds. The job's state otherwise has
-/// that time only to the second.
-pub(in crate::commands) const LOCAL_START_TIME: Note<i64> = Note::named("own time");
 /// The note that counts how often the job was resumed.
 pub(in crate::commands) const RESUME_COUNT: Note<u32> = Note::named("resumed");
 /// Set if the job has replaced an unfinished job, whose writes may be missing from the indexes.

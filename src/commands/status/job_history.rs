@@ -58,12 +58,11 @@ impl JobHistory {
         let all = state.jobs().into_iter().flatten().flat_map(|it| it.state);
         let (backups, others): (Vec<_>, Vec<_>) =
             all.partition(|job| job.spec.identity.kind == JobKind::Backup);
-        let mut jobs = Vec::from_iter(others.into_iter().filter(|job| {
+        let jobs = Vec::from_iter(others.into_iter().filter(|job| {
             matches!(job.spec.identity.kind, JobKind::Restore | JobKind::Copy)
                 && job.exit_code.is_some_and(is_verdict_exit_code)
                 && job.address.as_deref() == Some(address)
         }));
-        jobs.sort_by_cached_key(|job| (job.started_at().ok(), LOCAL_START_TIME.of(job).ok()));
         let start_of = |job: &State| Some((job.job.to_string(), LOCAL_START_TIME.of(job).ok()??));
         let mut past = JobHistory {
             backup_starts: backups.iter().filter_map(start_of).collect(),

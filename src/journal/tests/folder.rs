@@ -108,6 +108,23 @@ fn a_state_that_cannot_be_read_is_listed_with_its_reason() {
 }
 
 #[test]
+fn the_jobs_of_one_second_are_listed_in_the_order_of_their_starts() {
+    let (_temp, dir) = state_dir();
+    let mut folders = [create(&dir), create(&dir)];
+    folders.sort_by(|one, two| two.id().cmp(one.id()));
+    for (millisecond, folder) in (0..).zip(&folders) {
+        folder
+            .update_state(|state| {
+                state.started = "1970-01-01T00:00:00Z".to_owned();
+                crate::journal::LOCAL_START_TIME.set(state, &millisecond);
+            })
+            .unwrap();
+    }
+    let listed = Vec::from_iter(dir.jobs().unwrap().into_iter().map(|it| it.id));
+    assert_eq!(listed, folders.map(|it| it.id().clone()));
+}
+
+#[test]
 fn the_state_of_another_job_is_refused() {
     let (_temp, dir) = state_dir();
     let (one, two) = (create(&dir), create(&dir));

@@ -12,7 +12,6 @@ use super::AwaitedTenants;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::points::record::TenantSources;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::session::notes::LOCAL_START_TIME;
 use crate::job::{JobKind, Verdict};
 use crate::journal::{State, StateDir};
 use crate::model::matches_glob;
@@ -49,11 +48,10 @@ pub(super) fn legacy_awaited_tenants(
 ) -> Vec<AwaitedTenants> {
     let codes = [Verdict::Complete, Verdict::Incomplete].map(|it| Some(it.exit_code()));
     let all = jobs.jobs().into_iter().flatten().flat_map(|it| it.state);
-    let mut restores = Vec::from_iter(all.filter(|job| {
+    let restores = Vec::from_iter(all.filter(|job| {
         let identity = &job.spec.identity;
         identity.kind == JobKind::Restore && identity.with_data && codes.contains(&job.exit_code)
     }));
-    restores.sort_by_cached_key(|job| (job.started_at().ok(), LOCAL_START_TIME.of(job).ok()));
     let place_of = |path: &Path| {
         let mut archives = stock.holdings.archives.iter();
         archives.position(|it| it.could_be_opened() && path.ends_with(&it.entry.file))
