@@ -38,7 +38,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::{self, Choice, Holdings};
-use crate::commands::backup::check_destination_not_vanished;
+use crate::commands::backup::check_destination_of_profile;
 use crate::commands::inventory::{Overview, is_within_max_age};
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
@@ -138,7 +138,7 @@ pub(crate) async fn collect_status_findings(
     all.extend(unknown.map(|it| backup_trial::unusable_grpc_finding(&client, &it)));
     let overview = overview.and_then(|found| {
         if request.is_of_profile {
-            check_destination_not_vanished(&session.state, &request.from)?;
+            check_destination_of_profile(session, &request.from)?;
         }
         Ok(found)
     });

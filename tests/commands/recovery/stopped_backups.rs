@@ -221,6 +221,8 @@ fn a_resume_waits_for_a_destination_that_is_gone() {
             assert_says(&world.run(words).with(10), "mount the disk");
             assert!(!world.path().join("out").exists());
         }
+        let status = world.run("status").with(13).stdout;
+        assert!(status.contains("mount the disk"), "{status}");
         fs::rename(world.at("away"), world.at("out")).unwrap();
         world.run(backup).with(0);
         assert_eq!(
