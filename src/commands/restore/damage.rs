@@ -191,6 +191,7 @@ impl RestoreOperation<'_> {
             return error;
         }
         let described = described.join("; ");
+        let replaces = self.requests.iter().any(|it| it.replace);
         let command = match &job {
             // A restart would refuse the collections that belong to the user by now.
             Some(_) if is_written && self.has_complete => {
@@ -206,19 +207,31 @@ impl RestoreOperation<'_> {
             _ if any_job_awaits_other_archive(&session.state) => PrintedCommand::same().resuming(),
             _ => PrintedCommand::same(),
         };
-        error.with_hint(older_archive_hint(&described, &command.with(flags)))
+        error.with_hint(older_archive_hint(
+            &described,
+            &command.with(flags),
+            replaces,
+        ))
     }
 }
 
 /// The hint for a damaged archive that cannot even be opened, which names an older archive to restore instead. `None`
 /// if there is no older one.
-pub(super) fn unreadable_archive_hint(session: &Session, path: &Path) -> Option<String> {
+pub(super) fn unreadable_archive_hint(
+    session: &Session,
+    path: &Path,
+    replaces: bool,
+) -> Option<String> {
     if !session.is_dry_run {
         record::remove_from_catalogue(path);
     }
     let (older, path) = next_older_archive(session, path)?;
     let command = PrintedCommand::same().with([Flag::use_archive(&path)]);
-    Some(older_archive_hint(&describe_archive(&older), &command))
+    Some(older_archive_hint(
+        &describe_archive(&older),
+        &command,
+        replaces,
+    ))
 }
 
 fn describe_archive(older: &Entry) -> String {
@@ -230,6 +243,11 @@ fn describe_archive(older: &Entry) -> String {
     )
 }
 
-fn older_archive_hint(older: &str, command: &PrintedCommand) -> String {
-    format!("to finish the restore from the next older archive ({older}), run `{command}`")
+fn older_archive_hint(older: &str, command: &PrintedCommand, replaces: bool) -> String {
+    let loss = if replaces {
+        "--replace from an older archive deletes all later changes, and the server may have their only copy; "
+    } else {
+        ""
+    };
+    format!("{loss}to finish the restore from the next older archive ({older}), run `{command}`")
 }

@@ -96,7 +96,7 @@ impl CommonRestoreOptions<'_> {
         count: usize,
     ) -> Result<LeftOut> {
         if error.kind() == Kind::Difference
-            && let Some(hint) = unreadable_archive_hint(session, file)
+            && let Some(hint) = unreadable_archive_hint(session, file, self.options.replace)
         {
             return Err(Error::new(error.kind(), error.message())
                 .with_nothing_written()

@@ -63,7 +63,7 @@ fn grown() -> World {
 fn a_repeated_replace_takes_the_archive_before_a_damaged_one_only_if_it_is_chosen() {
     let (world, replace) = (grown(), "col restore --latest A --replace --force --resume");
     damage(&world, "A");
-    world.run(replace).with(13);
+    assert_says(&world.run(replace).with(13), "deletes all later changes");
     let choice = format!("--use-archive {}", archives(&world, "A")[0]);
     assert_says(&world.run(replace).with(14), &choice);
     assert_eq!(counts(&world), "A=40");
