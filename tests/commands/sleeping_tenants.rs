@@ -101,7 +101,7 @@ fn is_listing(request: &RequestInfo, collection: &str, tenant: &str) -> bool {
 
 /// Requires exit code 0, and equal objects and states.
 #[track_caller]
-fn assert_migrates(world: &World, flags: &str) {
+fn assert_migrates(world: &World, flags: &str) -> Ended {
     let (ended, store) = (copy(world, flags).with(0), world.store());
     assert!(
         store.dump("Article") == store.dump("Copy"),
@@ -116,6 +116,7 @@ fn assert_migrates(world: &World, flags: &str) {
         store.aliases()["Live"] == "Copy",
         flags.contains("--switch-alias")
     );
+    ended
 }
 
 #[track_caller]
@@ -127,8 +128,17 @@ fn assert_says(ended: &Ended, words: &str) {
 fn a_migration_copies_the_write_to_a_tenant_that_sleeps_again() {
     let world = with_inactive(3);
     after_objects_pass(&world, |store| write(store, "Article", "t02"));
-    assert_migrates(&world, MOVE);
+    assert_says(&assert_migrates(&world, MOVE), "can miss the writes");
     assert_eq!(world.store().count("Copy"), 11);
+}
+
+#[test]
+fn a_blocked_backup_advises_no_flag_that_it_refuses() {
+    let ended = with_inactive(1)
+        .run("col backup Article --block-writes")
+        .with(6);
+    assert_says(&ended, "activate them on the server first");
+    assert!(!ended.stderr.contains("--activate-tenants"), "{ended:#?}");
 }
 
 #[test]
@@ -147,7 +157,8 @@ fn a_tenant_that_wakes_stays_active_in_the_target() {
     for flags in [MOVE, "--catch-up"] {
         let world = with_inactive(3);
         after_objects_pass(&world, |store| store.set_activity("Article", "t02", Hot));
-        assert_migrates(&world, flags);
+        let ended = assert_migrates(&world, flags);
+        assert!(!ended.stderr.contains("can miss the writes"), "{ended:#?}");
         assert_eq!(world.store().tenants("Copy")["t02"], Hot);
     }
 }

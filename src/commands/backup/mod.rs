@@ -103,6 +103,7 @@ impl BackupOptions {
             collection: &self.collection,
             tenants: &self.tenants,
             inactive: self.inactive,
+            is_blocked: self.block_writes.is_some(),
             with_data: !self.schema_only,
             with_vectors: !self.skip_vectors,
         }

@@ -230,8 +230,8 @@ impl Operation for ClearOperation<'_> {
                 self.session.show_plan(&plan.plan);
                 if plan.clears_inactive_tenants {
                     self.session.warn(&format!(
-                        "backups with --skip-inactive do not see that inactive tenants of `{}` \
-                         are empty, so a restore brings their objects back until a backup with \
+                        "backups with --skip-inactive do not see deletions in inactive tenants of \
+                         `{}`, so a restore brings their objects back until a backup with \
                          --activate-tenants has read them",
                         self.request.collection
                     ));

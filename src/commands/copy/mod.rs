@@ -72,6 +72,7 @@ impl CopyOptions {
             collection: &self.collection,
             tenants: &self.tenants,
             inactive: self.inactive,
+            is_blocked: false,
             with_data: true,
             with_vectors: !self.skip_vectors,
         }

@@ -78,7 +78,8 @@ impl<'a> NeverCopied<'a> {
         let names = Vec::from_iter(tenants.iter().filter_map(Tenant::name));
         Ok((!names.is_empty()).then(|| {
             format!(
-                "tenants with writes that were never copied, and are only in `{}`: {}",
+                "tenants with writes that were never copied, and are only in `{}`: {} \
+                 (keep that collection; `elysiactl col diff` finds them while these tenants are active in both)",
                 self.member.request.collection,
                 some_of(&names)
             )

@@ -11,7 +11,7 @@ mod late_writes;
 pub(super) mod left_blocked;
 mod rounds;
 pub(super) mod target_in_use;
+mod window_end;
 
 pub(super) use cut_over::{DAMAGE, cut_over};
 pub(super) use rounds::{Participant, catch_up};
-mod window_end;

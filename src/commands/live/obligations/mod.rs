@@ -112,7 +112,8 @@ fn remove_obligation_and_notify(
     folder.discharge(owed)?;
     let blocks_it =
         |other: &Obligation| blocked_writes::is_write_block(other) && other.place() == owed.place();
-    if !blocks_it(owed) || !folder.obligations()?.iter().any(blocks_it) {
+    let is_still_blocked = blocks_it(owed) && folder.obligations()?.iter().any(blocks_it);
+    if !note.is_empty() && !is_still_blocked {
         session.emit_note(note);
     }
     Ok(())
@@ -376,8 +377,8 @@ fn is_temporary_change(owed: &Obligation) -> bool {
         || matches!(owed, Obligation::PinnedFlags { .. })
 }
 
-/// Undoes one temporary change on the server, and returns a sentence that tells the user what was done. Returns `None`
-/// for the kinds of obligation that other modules discharge.
+/// Undoes one temporary change on the server, and returns a sentence that tells the user what was done, which is empty
+/// if nothing was left to do. Returns `None` for the kinds of obligation that other modules discharge.
 async fn undo_one_change(
     folder: &JobFolder,
     client: &Client,
@@ -396,10 +397,10 @@ async fn undo_one_change(
                 )));
             };
             let count = deactivate_unless_written_by_others(folder, client, &name, tenants).await?;
-            Ok(Some(format!(
-                "deactivated {} of `{name}` again",
-                counted(count as u64, "tenant")
-            )))
+            Ok(Some(match count as u64 {
+                0 => String::new(),
+                count => format!("deactivated {} of `{name}` again", counted(count, "tenant")),
+            }))
         }
         Obligation::PinnedFlags {
             collection, flags, ..

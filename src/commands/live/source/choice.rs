@@ -104,8 +104,13 @@ pub(super) fn choose_tenants(
     if reads.inactive == Inactive::Refuse && reads.with_data && !choice.skipped.is_empty() {
         let inactive = counted(choice.skipped.len() as u64, "inactive tenant");
         let message = format!("{inactive} of `{collection}` cannot be read");
-        let hint = "pass --activate-tenants to activate them while they are read, \
-            --skip-inactive to leave them out, or select others with --tenant";
+        let activate = if reads.is_blocked {
+            "activate them on the server first, pass"
+        } else {
+            "pass --activate-tenants to activate them while they are read,"
+        };
+        let hint =
+            format!("{activate} --skip-inactive to leave them out, or select others with --tenant");
         return Err(Error::new(Kind::SourceRefused, message).with_hint(hint));
     }
     Ok(choice)

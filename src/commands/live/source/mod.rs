@@ -21,6 +21,8 @@ pub(crate) struct ReadScope<'a> {
     pub tenants: &'a [String],
     /// What the job does with selected tenants that are inactive.
     pub inactive: Inactive,
+    /// True if the job blocks writes while it reads, which rules out `--activate-tenants`.
+    pub is_blocked: bool,
     /// True if the job reads the objects of the collection, and false if it reads only the schema.
     pub with_data: bool,
     /// True if the job reads the vectors of the objects.

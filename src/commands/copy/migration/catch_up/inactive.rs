@@ -90,9 +90,25 @@ impl CatchUp<'_> {
         if self.facts.saw_source_change {
             copier.comparison.rereads_from = self.member.began - SKEW;
         }
+        let handled = self.current.copied + self.current.deleted;
         erased(self.apply_changes_checking_replicas(&copier)).await?;
+        if self.current.copied + self.current.deleted > handled {
+            self.warn_of_unseen_writes()?;
+        }
         erased(self.retry_rejected()).await?;
         Ok(std::mem::take(&mut self.kept))
+    }
+
+    /// Says what the job cannot promise, now that a change in an inactive tenant shows that applications deactivate them.
+    fn warn_of_unseen_writes(&self) -> Result<()> {
+        if self.member.moves_applications()? {
+            self.member.session.alert(&format!(
+                "applications write to tenants of `{}` and deactivate them; the copy can miss the writes to a tenant \
+                 that is active only for a moment, so keep the source, and check the copy with --verify or `elysiactl col diff`",
+                self.member.request.collection
+            ));
+        }
+        Ok(())
     }
 
     /// True if the job may keep these `due` tenants active, together with those that it keeps active already.
