@@ -46,8 +46,8 @@ const LARGEST_PART: u64 = 256_000_000;
 /// Back up collections, one archive each
 ///
 /// An archive counts as a backup only when it is complete. If the job is interrupted, the same command with --resume continues
-/// where it stopped. The path of each finished archive is printed on standard output. Without a profile for backups,
-/// --resume alone continues the only unfinished backup.
+/// where it stopped. The path of each finished archive is printed on standard output. If exactly one backup is unfinished
+/// and the profile has no backup settings, `col backup --resume` continues that backup.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col backup Article -o ./backups --resume\n  \
@@ -103,7 +103,7 @@ pub(crate) struct BackupArgs {
     /// Block writes while the collection is read, so that the archive is an exact point in time
     #[arg(long, conflicts_with_all = ["schema_only", "activate_tenants"], help_heading = "While applications write")]
     pub block_writes: bool,
-    /// Allow writes again and stop if the collection is not read within this time [default: no limit]
+    /// Unblock writes and stop the job if reading takes longer than this [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration, requires = "block_writes", help_heading = "While applications write")]
     pub block_writes_at_most: Option<Duration>,
     /// Also back up the roles, users and role assignments of the server, without keys

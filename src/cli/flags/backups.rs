@@ -109,7 +109,7 @@ pub(crate) struct BackupsCheckArgs {
     /// Do not check these collections: names, a comma list, a glob, or @FILE
     #[arg(long, value_name = "COLLECTION")]
     pub exclude: Vec<String>,
-    /// Also require that the last drill of each collection has passed, at most this long ago
+    /// Also require that each collection's last drill succeeded and is no older than this
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
     pub max_drill_age: Option<Duration>,
 }
@@ -162,8 +162,9 @@ pub(crate) struct BackupsPruneArgs {
 
 /// Delete one archive, after confirmation
 ///
-/// The command refuses a collection's last complete and last verified archive, and a full backup that a differential needs.
-/// Like a prune, it also keeps an archive that is in use, locked, renamed, or from before a loss of objects.
+/// The command refuses to delete a collection's last complete and last verified archive, and a full backup that a
+/// differential needs. Like a prune, it also keeps an archive that is in use, locked, renamed, or from before a loss of
+/// objects.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  elysiactl backups rm 7f3c9a1b --from ./backups")]
 pub(crate) struct BackupsRmArgs {
@@ -183,9 +184,9 @@ pub(crate) struct BackupsRmArgs {
 /// Test-restore the last archives into temporary (scratch) collections
 ///
 /// The last complete archive of each collection is restored into a scratch collection, and every object is compared.
-/// Sampled vector searches are compared with the exact neighbours. The drill prints how long the restore took and the
-/// recall@10, and deletes the scratch collections. The exit code is 13 for any difference. In the place of one
-/// collection, you may pass the path of its last complete archive.
+/// Sample searches measure recall@10: the share of the 10 nearest neighbours that a search finds. The drill prints the
+/// recall and the restore time, and deletes the scratch collections. The exit code is 13 for any difference. To drill one
+/// collection, pass its name or the path of its last complete archive.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups drill --from ./backups --url http://spare:8080 --min-recall 0.9 --resume"
@@ -241,8 +242,8 @@ fn parse_share(text: &str) -> Result<f64, String> {
 
 /// Let further keys open encrypted archives
 ///
-/// Each encrypted archive gets one small file for the new recipients, or for the passphrase if --encrypt-to is left out.
-/// The keys that opened it before still do: to shut one out, make new backups and delete the old ones.
+/// Each encrypted archive gets one small file that lets the keys of --encrypt-to open it, or the passphrase if you omit
+/// that flag. The old keys still work: to revoke one, make new backups and delete the old ones.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups rekey --from ./backups --decrypt-with old.key --encrypt-to @new.pub"

@@ -11,7 +11,7 @@ use super::values;
 /// An interrupted write can leave objects that are listed and counted, but missing from an index. The check searches for
 /// every object of each active tenant by its vectors, its coordinates and its id, and changes nothing. Keyword searches
 /// and filters on properties are not checked. It exits with 13 if searches miss objects, and with 3 if something could
-/// not be checked. With --json it prints every id.
+/// not be checked. With --json it prints the id of every missed object.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Examples:\n  elysiactl col check Article\n  elysiactl col check Article --repair --resume"

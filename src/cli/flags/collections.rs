@@ -109,7 +109,7 @@ pub struct RmArgs {
     /// Do not ask for confirmation; protected collections are still refused
     #[arg(long)]
     pub force: bool,
-    /// Also delete objects that are written before the collection is deleted; needed while applications write to it
+    /// Delete the collection even if it gets new objects after you confirm; needed while applications write to it
     #[arg(long)]
     pub with_new: bool,
     /// Print the plan and change nothing

@@ -16,8 +16,8 @@ use crate::error::{Error, Kind, Result};
 /// Copy collections to other names or another server
 ///
 /// Copies the schema, tenants with their states, objects with their vectors, references and, if the name stays the
-/// same, aliases. Nothing is stored in between. Objects that applications write to the source in the meantime are counted,
-/// and the exit code is 3.
+/// same, aliases. No archive is written. If applications change objects in the source meanwhile, the job counts them and
+/// exits with 3; --catch-up copies such changes.
 ///
 /// With --to, all names are sources, and one job copies them together with their references to each other.
 #[derive(Args, Clone, Debug)]
@@ -96,7 +96,7 @@ pub(crate) struct CopyArgs {
         help_heading = "Clusters"
     )]
     pub target_node_url: Vec<String>,
-    /// Like --header, for the server of B, such as the key of its vectorizer
+    /// Header for the target server, such as the API key of its vectorizer
     #[arg(long = "target-header", value_name = "NAME=@FILE", value_parser = HeaderArg::typed, help_heading = "Server of B")]
     pub target_headers: Vec<HeaderArg>,
 }
@@ -129,7 +129,7 @@ pub(crate) struct ChangeFlags {
     /// Refuse a sync that would delete or roll back more objects than this number or percentage [default: 10%; up to 5 objects in a small collection]
     #[arg(long, value_name = "N|N%", requires = "sync")]
     pub max_deletes: Option<MaxDeletes>,
-    /// Make an existing collection the standby although no sync has created it, after comparing its contents
+    /// Use an existing collection that no sync created as the standby; it is compared with the source first
     #[arg(long, requires = "sync")]
     pub adopt: bool,
 }

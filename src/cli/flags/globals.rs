@@ -160,7 +160,7 @@ pub struct ConnectionArgs {
     /// Address of Weaviate [default: http://localhost:8080]
     #[arg(long, global = true, value_name = "URL")]
     pub url: Option<String>,
-    /// Address of Weaviate's gRPC endpoint [default: port 50051, if the URL has no path and port 8080 or the default port of its scheme]
+    /// Address of Weaviate's gRPC endpoint [default: port 50051, if --url uses port 8080, 80 (http) or 443 (https) and has no path]
     #[arg(long, global = true, value_name = "URL")]
     pub grpc_url: Option<String>,
     /// Read the API key from this file

@@ -50,7 +50,7 @@ pub struct TuningArgs {
     /// Continue while nodes are down, as long as each shard has one replica; the exit code is then 3
     #[arg(long, help_heading = "Clusters")]
     pub allow_degraded: bool,
-    /// Write a human-readable report when the attempt ends, beside the archive of a backup and in the folder of the job
+    /// On exit, write a human-readable report into the job's folder and, for a backup, beside the archive
     #[arg(long, value_enum, value_name = "FORMAT", help_heading = "Monitoring")]
     pub report: Option<ReportFormat>,
     /// Who else learns about the job.

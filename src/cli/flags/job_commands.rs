@@ -81,7 +81,7 @@ pub(crate) struct JobsResumeArgs {
     /// Discard the unfinished job and start over with the same request
     #[arg(long)]
     pub restart: bool,
-    /// Do not ask before a restart, or before clearing a collection that the run has not reached yet
+    /// Do not ask before a restart, or before a resumed clear starts on its remaining collections
     #[arg(long)]
     pub force: bool,
     /// For a restore: the new path of an archive that has moved, or another archive for a damaged one; repeatable
@@ -107,9 +107,10 @@ pub(crate) struct JobsResumeArgs {
 
 /// Finish a partitioned job whose shares are all done
 ///
-/// The command checks that the shares cover everything, and does the last stages: the count, references, the manifest,
-/// --verify and --keep-last. It exits with 5 and the numbers of the shares that are missing. If the job is finished
-/// already, it exits with the code of the job and runs no hook.
+/// --partition divides a job into shares, each done by one process (task). If any shares are unfinished, this command
+/// lists them and exits with 5. Otherwise it counts the objects, writes a restore's references or a backup's manifest,
+/// and applies --verify and --keep-last. If the job is finished already, the command repeats the job's exit code, without
+/// running --on-success or --on-failure.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl jobs finish --run-id night-42 --checkpoint s3://backups/jobs"

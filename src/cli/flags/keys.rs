@@ -20,7 +20,7 @@ pub(crate) struct DecryptFlags {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Encryption")]
 pub(crate) struct EncryptFlags {
-    /// Encrypt archives for this public key of age, or for those in @FILE; repeatable
+    /// Encrypt archives for this public key (age1...) or those in @FILE; repeatable
     #[arg(long, value_name = "RECIPIENT")]
     pub encrypt_to: Vec<String>,
     #[command(flatten)]

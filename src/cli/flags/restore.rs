@@ -33,7 +33,7 @@ pub(crate) const USUAL_FOLDER: &str = "./backups";
 /// Restore collections from archives
 ///
 /// Each archive is checked before anything is written. Objects that the server rejects are listed in rejects.jsonl with
-/// the reason, and the exit code is 3. With --resume alone, the command continues the only unfinished restore.
+/// the reason, and the exit code is 3. If exactly one restore is unfinished, `col restore --resume` continues it.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col restore --from ./backups --all --verify --resume\n  \
@@ -94,7 +94,7 @@ pub(crate) struct RestoreArgs {
     pub retry_rejects: Option<String>,
     #[command(flatten)]
     pub definition: DefinitionFlags,
-    /// Create the collection from this schema instead of the archived one, or because the file has none
+    /// Create the collection from this schema file, whether or not the archive has a schema
     #[arg(long, value_name = "FILE")]
     pub schema: Option<PathBuf>,
     #[command(flatten)]
@@ -102,7 +102,7 @@ pub(crate) struct RestoreArgs {
     /// Read the column FROM as the property or vector TO, or as id or tenant; FROM= leaves it out
     #[arg(long, value_name = "FROM=TO")]
     pub column: Vec<String>,
-    /// The member that holds the properties, such as payload, metadata or _source [default: properties]
+    /// JSON field that holds the properties, such as payload, metadata or _source [default: properties]
     #[arg(long, value_name = "MEMBER")]
     pub properties_from: Option<String>,
     /// The type of the numbers in vectors that are stored as bytes [default: f32]
@@ -139,7 +139,7 @@ pub(crate) struct ChoiceFlags {
     /// Use the last backup run before this time: "2026-02-01 10:30" (UTC), or 3d for three days ago. With --all, use each collection's last archive before it
     #[arg(long, value_name = "TIME", value_parser = values::time, conflicts_with = "latest")]
     pub at: Option<Timestamp>,
-    /// Restore this archive's collection from it, overriding the automatic choice: a path or an id; repeatable
+    /// Use this archive instead of the one chosen for its collection: a path or an id; repeatable
     #[arg(long, value_name = "FILE")]
     pub use_archive: Vec<String>,
     /// Leave out these collections: names, a comma list, a glob, or @FILE
@@ -173,10 +173,10 @@ pub struct ForeignArgs {
     /// Add the missing time or zone to dates: 2024-01-01 becomes 2024-01-01T00:00:00Z
     #[arg(long)]
     pub coerce_dates: bool,
-    /// The member or column with the ids [default: id or uuid]
+    /// JSON field or column with the ids [default: id or uuid]
     #[arg(long, value_name = "NAME")]
     pub id_column: Option<String>,
-    /// The member or column with the vectors [default: vector]
+    /// JSON field or column with the vectors [default: vector]
     #[arg(long, value_name = "NAME")]
     pub vector_column: Option<String>,
 }
@@ -308,7 +308,7 @@ pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
     if renames(names).iter().any(|(old, _)| old.is_none()) && (archives != 1 || names.len() > 1) {
         return Err(Error::new(
             Kind::Usage,
-            "one new name cannot be given to several collections",
+            "one new name cannot be given to several archives or collections",
         )
         .with_hint(
             "for several collections, write --name OLD=NEW for each of them, or --name-suffix <S>",

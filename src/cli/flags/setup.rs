@@ -20,8 +20,8 @@ pub(crate) enum ConfigCommand {
 
 /// Write a profile for nightly backups
 ///
-/// The command first tries REST, gRPC, the permissions, the destination and the keys. It stores the paths of secrets, never
-/// a secret, and keeps the rest of config.toml. At a terminal it asks for a missing --url or --output.
+/// The command first tests REST, gRPC, the permissions, the destination and the keys. It stores the paths of secrets,
+/// never a secret, and keeps the rest of config.toml. At a terminal it asks for a missing --url or --output.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl config init --url http://localhost:8080 --output ./backups"
