@@ -46,8 +46,9 @@ const LARGEST_PART: u64 = 256_000_000;
 /// Back up collections, one archive each
 ///
 /// An archive counts as a backup only when it is complete. If the job is interrupted, the same command with --resume continues
-/// where it stopped. The path of each finished archive is printed on standard output. If exactly one backup is unfinished
-/// and the profile has no backup settings, `col backup --resume` continues that backup.
+/// where it stopped. The path of each finished archive is printed on standard output. Without a collection name,
+/// `col backup --resume` continues the only unfinished backup. If you have set up nightly backups with `config init`, it runs
+/// or continues the nightly backup instead.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col backup Article -o ./backups --resume\n  \
