@@ -93,9 +93,10 @@ pub struct BackupsShowArgs {
 
 /// Check that the last complete backup of each collection is not too old
 ///
-/// Without COLLECTION, it checks every collection that has an archive or was part of the last backup run. The exit code is 13
-/// if a backup is too old or missing, or if the last run has not saved a collection. Archives that hold only a part of their collection do not
-/// count. The server is not contacted, and the objects in the archives are not read.
+/// Without COLLECTION, it checks every collection that has an archive or was in the last run (a backup of several
+/// collections). The exit code is 13 if a backup is too old or missing, or if a collection's last run failed to save
+/// it. Archives of only part of a collection are ignored. The server is not contacted, and the objects in the archives
+/// are not read.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups check --max-age 26h --from s3://backups/nightly"
@@ -116,9 +117,10 @@ pub(crate) struct BackupsCheckArgs {
 
 /// Delete old archives, after confirmation
 ///
-/// An archive is kept if any --keep flag keeps it; without one, the last 5 are kept. The rules apply to each collection and
-/// cluster separately. Archives with only some tenants, without vectors, or with only the schema are counted separately, too. The
-/// last complete and the last verified archive are always kept, and so is an archive that is being restored or compared.
+/// An archive is kept if any --keep flag keeps it; without such flags, the last 5 are kept. The rules apply to each
+/// collection and cluster separately. Archives with only some tenants, without vectors, or with only the schema are
+/// counted separately, too. Only --retire deletes the last complete or last verified archive. An archive that is being
+/// restored or compared always stays.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups prune --keep-daily 7 --keep-monthly 12 --from ./backups --dry-run"
@@ -162,9 +164,9 @@ pub(crate) struct BackupsPruneArgs {
 
 /// Delete one archive, after confirmation
 ///
-/// The command refuses to delete a collection's last complete and last verified archive, and a full backup that a
-/// differential needs. Like a prune, it also keeps an archive that is in use, locked, renamed, or from before a loss of
-/// objects.
+/// The command refuses to delete a collection's last complete or last verified archive, or a full backup that a
+/// differential needs. Like `backups prune`, it also keeps archives that are in use, locked or renamed, and those
+/// needed to undo a loss of objects.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  elysiactl backups rm 7f3c9a1b --from ./backups")]
 pub(crate) struct BackupsRmArgs {
@@ -185,8 +187,8 @@ pub(crate) struct BackupsRmArgs {
 ///
 /// The last complete archive of each collection is restored into a scratch collection, and every object is compared.
 /// Sample searches measure recall@10: the share of the 10 nearest neighbours that a search finds. The drill prints the
-/// recall and the restore time, and deletes the scratch collections. The exit code is 13 for any difference. To drill one
-/// collection, pass its name or the path of its last complete archive.
+/// recall and the restore time, and deletes the scratch collections. The exit code is 13 if the archive and the scratch
+/// collection differ. To drill one collection, pass its name or the path of its last complete archive.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups drill --from ./backups --url http://spare:8080 --min-recall 0.9 --resume"
@@ -242,8 +244,8 @@ fn parse_share(text: &str) -> Result<f64, String> {
 
 /// Let further keys open encrypted archives
 ///
-/// Each encrypted archive gets one small file that lets the keys of --encrypt-to open it, or the passphrase if you omit
-/// that flag. The old keys still work: to revoke one, make new backups and delete the old ones.
+/// Each encrypted archive gets one small file that lets the keys of --encrypt-to open it. Without --encrypt-to, the
+/// file lets your passphrase open it. The old keys still work: to revoke one, make new backups and delete the old ones.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups rekey --from ./backups --decrypt-with old.key --encrypt-to @new.pub"

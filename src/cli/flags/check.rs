@@ -8,10 +8,10 @@ use super::values;
 
 /// Find stored objects that no search finds, and repair the indexes
 ///
-/// An interrupted write can leave objects that are listed and counted, but missing from an index. The check searches for
-/// every object of each active tenant by its vectors, its coordinates and its id, and changes nothing. Keyword searches
-/// and filters on properties are not checked. It exits with 13 if searches miss objects, and with 3 if something could
-/// not be checked. With --json it prints the id of every missed object.
+/// An interrupted write can leave objects that are listed and counted, but missing from an index. The check searches
+/// for every object of each active tenant by its vectors, geo coordinates and id. Without --repair, nothing is changed.
+/// Keyword searches and filters on properties are not checked. The command exits with 13 if searches miss objects, and
+/// with 3 if something could not be checked. With --json it prints the id of every missed object.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Examples:\n  elysiactl col check Article\n  elysiactl col check Article --repair --resume"

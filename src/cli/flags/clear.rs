@@ -24,8 +24,7 @@ pub enum ClearMethod {
 
 /// Delete all objects of collections, after confirmation
 ///
-/// Afterwards the collection exists, is empty and has the same schema. With --delete-schema the collection itself
-/// is deleted, too.
+/// The empty collection keeps its schema. With --delete-schema the collection itself is deleted, too.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  elysiactl col clear Article --dry-run")]
 pub(crate) struct ClearArgs {

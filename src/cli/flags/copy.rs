@@ -15,11 +15,11 @@ use crate::error::{Error, Kind, Result};
 
 /// Copy collections to other names or another server
 ///
-/// Copies the schema, tenants with their states, objects with their vectors, references and, if the name stays the
-/// same, aliases. No archive is written. If applications change objects in the source meanwhile, the job counts them and
-/// exits with 3; --catch-up copies such changes.
+/// The copy includes the schema, objects, vectors, references, and tenants with their states. Aliases are copied if the
+/// collection keeps its name. No archive is written. If applications change source objects during the copy, the job
+/// counts those objects and exits with 3; --catch-up copies such changes.
 ///
-/// With --to, all names are sources, and one job copies them together with their references to each other.
+/// With --to, all named collections are sources, and one job copies them with their references to each other.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col copy Article ArticleCopy\n  \

@@ -23,8 +23,7 @@ pub(crate) enum JobsCommand {
     Show(JobArgs),
     /// Follow a running job: progress, speed, workers, retries, memory and the last error
     ///
-    /// The command ends when the job ends, and shows the exit code of the job. Its own exit code is then 0, whatever the
-    /// result of the job.
+    /// When the job ends, `jobs watch` prints the job's exit code and exits with 0, even if the job failed.
     #[command(after_help = "Example:\n  elysiactl jobs watch")]
     Watch(JobsWatchArgs),
     /// Continue an unfinished job
@@ -108,9 +107,9 @@ pub(crate) struct JobsResumeArgs {
 /// Finish a partitioned job whose shares are all done
 ///
 /// --partition divides a job into shares, each done by one process (task). If any shares are unfinished, this command
-/// lists them and exits with 5. Otherwise it counts the objects, writes a restore's references or a backup's manifest,
-/// and applies --verify and --keep-last. If the job is finished already, the command repeats the job's exit code, without
-/// running --on-success or --on-failure.
+/// lists them and exits with 5. Otherwise it counts the objects, writes a restore's cross-references or a backup's
+/// manifest.json, and applies the tasks' --verify and --keep-last. If the job is finished already, the command repeats
+/// the job's exit code, without running --on-success or --on-failure.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl jobs finish --run-id night-42 --checkpoint s3://backups/jobs"

@@ -20,8 +20,9 @@ pub(crate) enum ConfigCommand {
 
 /// Write a profile for nightly backups
 ///
-/// The command first tests REST, gRPC, the permissions, the destination and the keys. It stores the paths of secrets,
-/// never a secret, and keeps the rest of config.toml. At a terminal it asks for a missing --url or --output.
+/// The command first tests REST, gRPC, the permissions, the --output destination and the encryption keys. The profile
+/// holds the paths of secret files, never their contents. The rest of config.toml stays unchanged. At a terminal, the
+/// command asks for a missing --url or --output.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl config init --url http://localhost:8080 --output ./backups"

@@ -85,7 +85,7 @@ pub(crate) enum Command {
     /// Run a small Weaviate-compatible server with its data in memory
     #[command(after_help = "Example:\n  elysiactl sandbox --port 0 --objects 1000")]
     Sandbox(SandboxArgs),
-    /// Show a backup that is killed, resumed, restored and compared; needs no server
+    /// Kill and resume a backup and a restore, and check the result; needs no server
     #[command(after_help = "Example:\n  elysiactl demo")]
     Demo(DemoArgs),
     /// Make keys for encrypted archives
