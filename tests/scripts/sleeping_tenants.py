@@ -81,10 +81,12 @@ class Client:
         if method != "POST" or self.dice.random() < 0.3:
             self.final.add(key)
         body = None if method == "DELETE" else json.dumps(as_object(ALIAS, tenant, key, version))
+        # Weaviate 1.39 itself undoes a deletion that one replica has missed when the tenant fell asleep.
+        query = f"tenant={tenant}" + ("&consistency_level=ALL" if method == "DELETE" else "")
         began, is_repeated, is_stored = time.monotonic(), False, method != "POST"
         while True:
             if is_stored:
-                status, reply = self.server.send("PUT" if body else "DELETE", f"/v1/objects/{ALIAS}/{key}?tenant={tenant}", body)
+                status, reply = self.server.send("PUT" if body else "DELETE", f"/v1/objects/{ALIAS}/{key}?{query}", body)
             else:
                 status, reply = self.server.send("POST", "/v1/objects", body)
             if status < 300 or (is_repeated and method == "DELETE" and status == 404):
