@@ -114,7 +114,7 @@ pub(crate) struct ChangeFlags {
     /// Allow writes again and stop if the last changes are not copied within this time
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::positive_duration, requires = "block_writes")]
     pub block_writes_at_most: Duration,
-    /// At the end, point this alias to the target; created if missing. With several collections: ALIAS=SOURCE
+    /// At the end, point this alias to the target; created if missing. ALIAS=SOURCE picks the copy of SOURCE
     #[arg(long, value_name = "ALIAS", conflicts_with = "no_wait_for_index")]
     pub switch_alias: Vec<String>,
     /// Keep writes to the source blocked this long after the alias is switched [default: 500ms on one node, up to 65s on a cluster or with vectorizers]

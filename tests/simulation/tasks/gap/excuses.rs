@@ -36,7 +36,7 @@ const SENTENCES: [(Excuse, &str); 13] = [
     ),
     (
         Excuse::BetweenTwoLooks,
-        "A tenant that wakes and sleeps between two looks stays unseen.",
+        "A migration can miss a tenant that is active only for a moment.",
     ),
     (
         Excuse::NotReadBack,
@@ -60,7 +60,7 @@ const SENTENCES: [(Excuse, &str); 13] = [
     ),
     (
         Excuse::AfterCutOver,
-        "A live migration does not judge changes after it has handed over.",
+        "Changes after the alias switch do not fail the verification of a migration.",
     ),
     (
         Excuse::TenantDeletedInSource,
