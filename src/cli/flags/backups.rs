@@ -165,8 +165,8 @@ pub(crate) struct BackupsPruneArgs {
 /// Delete one archive, after confirmation
 ///
 /// The command refuses to delete a collection's last complete or last verified archive, or a full backup that a
-/// differential needs. Like `backups prune`, it also keeps archives that are in use, locked or renamed, and those
-/// needed to undo a loss of objects.
+/// differential needs. Like `backups prune`, it also keeps archives that are in use, renamed, or under a bucket's object lock, and those
+/// from before a collection lost half of its objects.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  elysiactl backups rm 7f3c9a1b --from ./backups")]
 pub(crate) struct BackupsRmArgs {
