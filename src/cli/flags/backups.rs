@@ -245,7 +245,8 @@ fn parse_share(text: &str) -> Result<f64, String> {
 /// Let further keys open encrypted archives
 ///
 /// Each encrypted archive gets one small file that lets the keys of --encrypt-to open it. Without --encrypt-to, the
-/// file lets your passphrase open it. The old keys still work: to revoke one, make new backups and delete the old ones.
+/// file lets your passphrase open it. The old keys still work: to revoke one, make new backups and delete the old
+/// archives.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups rekey --from ./backups --decrypt-with old.key --encrypt-to @new.pub"
