@@ -26,6 +26,7 @@ use crate::cli::flags::values;
     elysiactl col copy old:Article old:Author --to new: --resume")]
 pub struct CopyArgs {
     /// The source A and the target B, each as [PROFILE:]COLLECTION; with --to, the sources as names or globs
+    #[allow(rustdoc::broken_intra_doc_links, reason = "this is help text")]
     #[arg(value_name = "COLLECTION", required = true)]
     pub ends: Vec<String>,
     /// Copy all named collections to this server: `PROFILE:`, a URL, or `:` for the server of the sources

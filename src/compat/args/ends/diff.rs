@@ -19,6 +19,7 @@ use crate::cli::flags::values;
 )]
 pub struct DiffArgs {
     /// The first side: [PROFILE:]COLLECTION, or the path of an archive (with a `/`, or file:PATH)
+    #[allow(rustdoc::broken_intra_doc_links, reason = "this is help text")]
     #[arg(value_name = "A")]
     pub one: String,
     /// The second side
