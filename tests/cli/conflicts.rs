@@ -248,7 +248,11 @@ fn a_refusal_before_the_first_batch_leaves_nothing_behind() {
 
 #[test]
 fn a_backup_of_a_recreated_collection_is_not_resumed() {
-    let world = killed();
+    let world = World::with(230);
+    // Without a finished archive, the hint would depend on whether a batch was committed before the kill.
+    world.run(BACKUP).with(0);
+    let ended = world.run_killed(BACKUP, 3, PAGES, Moment::Before);
+    assert_eq!(ended.signal, Some(9), "{ended:#?}");
     let empty = elysiactl::sandbox::Store::new().snapshot();
     world.store().restore(&empty);
     world.store().fill("Article", 230, 4, 1);
