@@ -171,6 +171,28 @@ fn a_copy_that_is_resumed_in_its_verification_catches_up_again() {
 }
 
 #[test]
+fn a_copy_without_a_switch_keeps_what_applications_write_after_its_catch_up() {
+    let words = "col copy Article Copy --catch-up --resume";
+    let in_verification = count_requests(plain(), words, LIST_COPY) + 1;
+    let words = format!("{words} --verify");
+    for is_killed in [true, false] {
+        let world = plain();
+        let store = world.store().clone();
+        if is_killed {
+            world.run_killed(&words, in_verification, LIST_COPY, Moment::Before);
+            write_more(&store, "Copy");
+        } else {
+            world.at_request(in_verification, LIST_COPY, move || {
+                write_more(&store, "Copy")
+            });
+        }
+        let ended = world.run(&words);
+        assert_eq!(world.store().count("Copy"), 55, "{ended:#?}");
+        ended.with(3);
+    }
+}
+
+#[test]
 fn a_merge_counts_the_objects_that_only_its_target_has() {
     let world = plain();
     world.run("col copy Article Copy").with(0);

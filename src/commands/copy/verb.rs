@@ -67,7 +67,8 @@ impl Copy<'_> {
     }
 
     /// Repeats a finished `--catch-up` that an earlier attempt has made, or after which the source may have changed.
-    /// Targets that applications already reach are left alone.
+    /// A catch-up undoes the applications' writes to the target, and only a job that has yet to switch an alias knows
+    /// that there are none. Any other job just compares.
     async fn repeat_outdated_catch_up(&self, group: &mut [Participant<'_>]) -> Result<()> {
         let is_outdated = group.iter().any(|(member, facts)| {
             facts.catch_up_result().is_some() && facts.caught_up_by != Some(member.target.attempt)
@@ -75,7 +76,7 @@ impl Copy<'_> {
         let is_decided = group.iter().any(|(_, facts)| {
             facts.cut_over_result().is_some() || facts.is_alias_switched().is_some()
         });
-        if !is_outdated || is_decided {
+        if !is_outdated || is_decided || !switches_aliases(&self.receiver.folder.state()?) {
             return Ok(());
         }
         let in_use = self.receiver.find_switched_targets(group).await?;
