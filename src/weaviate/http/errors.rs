@@ -26,9 +26,12 @@ impl Client {
         if status.is_success() && !reply.is_foreign() {
             certificates::note_served(self.address());
         }
-        // Weaviate itself answers 400, too, but never with a web page.
+        // Weaviate answers 400, too, and so does a gateway for other reasons, such as the size of a body.
+        let blames_certificate = |text: String| {
+            describe_page(&text).is_some() && text.to_ascii_lowercase().contains("certificate")
+        };
         if certificates::is_gateway_outage(self.address(), status.as_u16())
-            && (status.as_u16() != 400 || describe_page(&reply.start()).is_some())
+            && (status.as_u16() != 400 || blames_certificate(reply.start()))
         {
             return Err(self
                 .unavailable(&reply)

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use elysiactl::sandbox::{Fault, Rule, When};
 use support::program::{Ended, World, start};
 
 use crate::network::tls_gateway::{Control, Gateway, file};
@@ -119,5 +120,25 @@ fn a_client_certificate_is_read_again_and_waited_for() {
         install(site.world.path(), "names");
         site.run(RESTORE).with(0);
         site.world.assert_equal("Article", "Copy");
+    }
+}
+
+#[test]
+fn a_page_with_status_400_is_an_outage_only_if_it_mentions_a_certificate() {
+    for (title, is_outage) in [
+        ("400 Bad Request", false),
+        ("400 No required SSL certificate was sent", true),
+    ] {
+        let world = World::with(OBJECTS).over_rest();
+        world.run("col backup Article -o out").with(0);
+        let page = Fault::Proxy {
+            status: 400,
+            body: format!("<html><head><title>{title}</title></head></html>"),
+        };
+        let refusal = Rule::new(BATCHES.0, BATCHES.1, When::Nth(2..=2), page);
+        world.sandbox.faults().add(refusal);
+        let ended = world.run(RESTORE).with(0);
+        assert_eq!(ended.stderr.contains("1 retry"), is_outage, "{ended:#?}");
+        world.assert_equal("Article", "Copy");
     }
 }
