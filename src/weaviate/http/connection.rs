@@ -8,6 +8,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::proxy::Proxy;
+use crate::weaviate::http::certificates::read_pem;
 use crate::weaviate::http::trust;
 
 /// The protocols for transferring objects.
@@ -235,12 +236,10 @@ impl Connection {
         let Some((cert, key)) = self.client_files() else {
             return Ok(None);
         };
-        let mut pem = std::fs::read(cert)
-            .doing(|| format!("cannot read the certificate `{}`", cert.display()))?;
+        let mut pem =
+            read_pem(cert).doing(|| format!("cannot read the certificate `{}`", cert.display()))?;
         pem.push(b'\n');
-        pem.extend(
-            std::fs::read(key).doing(|| format!("cannot read the key `{}`", key.display()))?,
-        );
+        pem.extend(read_pem(key).doing(|| format!("cannot read the key `{}`", key.display()))?);
         reqwest::Identity::from_pem(&pem)
             .map(Some)
             .map_err(|cause| trust::unusable_file_error(cert, cause))

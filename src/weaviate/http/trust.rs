@@ -16,6 +16,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme};
 
 use crate::error::{Error, IoContext, Kind, Result};
+use crate::weaviate::http::certificates::read_pem;
 
 /// The TLS settings for a connection with `--ca-cert`.
 pub(in crate::weaviate) fn tls_config(
@@ -39,7 +40,8 @@ pub(in crate::weaviate) fn tls_config(
     let mut config = match client {
         None => builder.with_no_client_auth(),
         Some((cert, key)) => {
-            let private = PrivateKeyDer::from_pem_file(key)
+            let pem = read_pem(key).map_err(|cause| unusable_file_error(key, cause))?;
+            let private = PrivateKeyDer::from_pem_slice(&pem)
                 .map_err(|cause| unusable_file_error(key, cause))?;
             builder
                 .with_client_auth_cert(certificates(cert)?, private)
@@ -51,8 +53,8 @@ pub(in crate::weaviate) fn tls_config(
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let pem = std::fs::read(path)
-        .doing(|| format!("cannot read the certificates in `{}`", path.display()))?;
+    let pem =
+        read_pem(path).doing(|| format!("cannot read the certificates in `{}`", path.display()))?;
     let read: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&pem)
         .collect::<Result<_, _>>()
         .map_err(|cause| unusable_file_error(path, cause))?;

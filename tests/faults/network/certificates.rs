@@ -142,3 +142,17 @@ fn a_page_with_status_400_is_an_outage_only_if_it_mentions_a_certificate() {
         world.assert_equal("Article", "Copy");
     }
 }
+
+#[test]
+fn a_client_key_may_come_through_a_pipe() {
+    for transport in ["rest", "grpc"] {
+        let site = Site::new(transport);
+        let flags = site.flags.replace("client.key", "<(cat client.key)");
+        let mut command = site.world.command_of("bash");
+        let program = site.world.command("").get_program().to_owned();
+        command.arg("-c").arg(format!("\"$0\" {BACKUP} {flags}"));
+        command.arg(program).env("SSL_CERT_FILE", "ca.pem");
+        start(command).wait().with(0);
+        assert_eq!(site.world.archives("out").len(), 1);
+    }
+}
