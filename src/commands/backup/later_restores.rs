@@ -1,5 +1,6 @@
 //! Finds a restore that has written to a collection since its backup began. Such a backup may hold what the restore has
-//! undone, so it does not stand for a new one, and no prune follows it.
+//! undone, so it does not stand for a new one, and no prune follows it. An import of another program's file undoes
+//! nothing, and counts like the write of an application.
 //!
 //! The jobs in the state directory show such a restore, and so do the marks at the destination. Only collections with
 //! tenants get marks, so for other collections a restore stays unseen if it has another state directory or was cancelled.
@@ -16,7 +17,7 @@ use crate::catalog::RestoreMark;
 use crate::commands::inventory::restore_point_summary;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::session::Session;
-use crate::commands::session::notes::{ARCHIVE, LOCAL_START_TIME};
+use crate::commands::session::notes::{ARCHIVE, IMPORT, LOCAL_START_TIME};
 use crate::error::Result;
 use crate::job::{JobId, JobKind};
 use crate::journal::{JobFolder, State};
@@ -33,9 +34,7 @@ impl<'a> LaterRestores<'a> {
     pub fn since(session: &'a Session, time: Timestamp) -> Result<Self> {
         let jobs = session.state.candidate_jobs_since(time)?.into_iter();
         let mut jobs = Vec::from_iter(jobs.filter_map(|it| it.state.ok()));
-        jobs.retain(|it| {
-            it.spec.identity.kind == JobKind::Restore && !it.spec.identity.is_repair()
-        });
+        jobs.retain(|it| restores_archive(it) && !it.spec.identity.is_repair());
         Ok(LaterRestores { session, jobs })
     }
 
@@ -76,12 +75,12 @@ impl<'a> LaterRestores<'a> {
                 .ok()
                 .and_then(|it| self.session.state.job(&it));
             let state = job.and_then(|it| it.state.ok());
-            state.is_some_and(|it| it.is_done && it.spec.identity.kind == JobKind::Restore)
+            state.is_some_and(|it| it.is_done && restores_archive(&it))
         });
         let address = backup.address.as_deref().unwrap_or_default();
         let marked = unseen
             .iter()
-            .find(|it| it.is_at(address))
+            .find(|it| it.is_at(address) && !it.is_import)
             .map(RestoreMark::job);
         let restore = later
             .map(|it| it.job.as_str())
@@ -115,6 +114,10 @@ impl<'a> LaterRestores<'a> {
         }) && (restore.address == backup.address
             || shards().is_some_and(|it| Some(it) == backup.incarnation))
     }
+}
+
+fn restores_archive(job: &State) -> bool {
+    job.spec.identity.kind == JobKind::Restore && !IMPORT.is_in(job)
 }
 
 /// The start of a job by the local clock, in Unix milliseconds. Early releases have recorded only its second.

@@ -28,6 +28,7 @@ use crate::commands::receiver::{
     self, Receiver, Target, VectorModelChange, check_reference_properties, join_names_for_display,
 };
 use crate::commands::request::Work;
+use crate::commands::session::notes::IMPORT;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::shares::SHARE;
 use crate::commands::session::{ClaimedJob, Outcome, Session};
@@ -318,6 +319,9 @@ impl Operation for RestoreOperation<'_> {
         let claimed = new.create(self.unfinished_job_lookup_key().clone(), fill, |state| {
             if requests.iter().any(|request| request.verify) {
                 stage::WANTED.set(state);
+            }
+            if group.iter().all(|it| !it.archive.is_ours()) {
+                IMPORT.set(state);
             }
             let is_known = !requests
                 .iter()

@@ -4,6 +4,7 @@ use std::fs;
 
 use elysiactl::sandbox::sample_definition;
 use rustix::process::Signal;
+use serde_json::json;
 use support::program::{Ended, Running, World};
 
 use super::points::{ALL, write};
@@ -66,6 +67,37 @@ fn a_new_backup_follows_one_that_ran_during_a_restore() {
     world.sandbox.faults().clear();
     running.wait().with(0);
     assert_recovers(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_import_during_a_backup_needs_no_second_one_and_lets_it_prune() {
+    for (world, name, tenant, flags) in [
+        (plain(&["A"]), "A", "", ""),
+        (tenanted(&["a", "b", "c", "d"]), "Doc", "d", ""),
+        (
+            tenanted(&["a", "b", "c", "d"]),
+            "Doc",
+            "d",
+            "--state-dir elsewhere",
+        ),
+    ] {
+        let world = saved(world, "keep_last = 1");
+        let (before, count) = (archives(&world, name), world.store().count(name));
+        let mut line = json!({"id": "00000000-0000-4000-8000-000000000001", "properties": {}});
+        if !tenant.is_empty() {
+            line["tenant"] = tenant.into();
+        }
+        fs::write(world.at("feed.jsonl"), line.to_string()).unwrap();
+        let running = held(&world, &format!("col backup {name}"), name);
+        let import = format!("col restore feed.jsonl --name {name} --merge --force {flags}");
+        world.run(&import).with(0);
+        world.sandbox.faults().clear();
+        let (ended, after) = (running.wait().with(0), archives(&world, name));
+        assert_eq!(world.store().count(name), count + 1);
+        assert!(!ended.stderr.contains("before a restore"), "{ended:#?}");
+        assert!(after.len() == 1 && after != before, "{after:?}");
+    }
 }
 
 #[test]
