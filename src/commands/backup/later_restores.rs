@@ -127,11 +127,12 @@ fn start_in_millis(job: &State) -> Option<i64> {
 }
 
 impl BackupOperation<'_> {
-    /// True if the user has asked for a backup, and not only for the end of a job, and the command can make another one.
+    /// True if the command makes another backup after a restore.
     pub(super) fn may_follow_restore(&self) -> bool {
-        self.follow == FollowUpBackup::IfOld
-            && !self.is_resumed_by_id
-            && self.request.delivery.is_none()
+        matches!(
+            self.follow,
+            FollowUpBackup::IfOld | FollowUpBackup::AfterRestore
+        ) && self.request.delivery.is_none()
     }
 
     /// A phrase that names a restore since the start of the job in `folder`. A safety backup has none: it is compared with

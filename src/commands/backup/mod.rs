@@ -68,7 +68,7 @@ pub(super) use job::complete_killed_backup_records;
 pub use job_settings::put_beside_archive;
 pub(super) use job_settings::{apply_recorded_options, backup_job_identity, is_backup_to_pipe};
 pub(super) use later_restores::LaterRestores;
-pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse, warn_of_outdated_archive};
+pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse};
 pub(super) use only_copy::unfinished_archive_path;
 use point_start::PointStart;
 

@@ -15,8 +15,10 @@ use crate::journal::State;
 /// Whether a new backup starts after an earlier job was finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum FollowUpBackup {
-    /// No backup follows, because finishing the earlier job was all that the user asked for.
+    /// No backup follows, not even after a restore.
     Never,
+    /// A new backup follows only after a restore, whatever the age of the finished archive.
+    AfterRestore,
     /// A new backup follows unless the finished archive is recent, as [`is_recent_enough_to_reuse`] decides.
     IfOld,
     /// A new backup follows if only the verification of the archive was left, because later changes must be archived,
@@ -25,10 +27,10 @@ pub(in crate::commands) enum FollowUpBackup {
 }
 
 impl FollowUpBackup {
-    /// True if a new backup starts after this job.
+    /// True if a new backup starts after this job, even without a restore.
     pub fn is_due(self, session: &Session, state: &State) -> Result<bool> {
         Ok(match self {
-            FollowUpBackup::Never => false,
+            FollowUpBackup::Never | FollowUpBackup::AfterRestore => false,
             FollowUpBackup::IfOld => {
                 !is_recent_enough_to_reuse(session, time_since(state.started_at()?))
             }
@@ -70,7 +72,7 @@ pub(super) fn announce_earlier_job_completed(session: &Session, state: &State, i
 
 /// Warns that no new backup follows the `archive`, although the phrase `why` names a later restore, and keeps the command
 /// from pruning for it.
-pub(in crate::commands) fn warn_of_outdated_archive(
+pub(super) fn warn_of_outdated_archive(
     session: &Session,
     new: Option<&NewArchives>,
     archive: &Path,

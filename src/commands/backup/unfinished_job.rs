@@ -115,7 +115,7 @@ impl BackupOperation<'_> {
     }
 
     /// True if the `earlier` job cannot identify its collection, and that need not stop the command, because the job would
-    /// not stand for a new backup anyway.
+    /// not stand for a new backup anyway. A job that the user has named by its id is not discarded for a restore.
     fn starts_over_unidentified(&self, earlier: &Earlier, same: &IsSameCollection) -> Result<bool> {
         let (folder, state) = earlier.folder_and_state();
         if !earlier.will_be_resumed()
@@ -125,13 +125,13 @@ impl BackupOperation<'_> {
         {
             return Ok(false);
         }
+        let is_spared = self.is_resumed_by_id && self.may_follow_restore();
+        let is_outdated = || Ok::<_, Error>(!is_spared && self.was_restored_since(folder)?);
         Ok(match same {
             IsSameCollection::Yes(_) => false,
-            IsSameCollection::No(_) => {
-                self.may_follow_restore() && self.was_restored_since(folder)?
-            }
+            IsSameCollection::No(_) => self.may_follow_restore() && is_outdated()?,
             IsSameCollection::Unknown(_) => {
-                self.follow.is_due(self.session, state)? || self.was_restored_since(folder)?
+                self.follow.is_due(self.session, state)? || is_outdated()?
             }
         })
     }

@@ -405,10 +405,10 @@ async fn run_collection_job(
                 group,
                 ..all[number].clone()
             };
-            let is_whole_request = driver.is_resumed_by_id && driver.run.is_none()
-                || driver.request.partition.is_some();
-            let follow = if is_whole_request {
+            let follow = if driver.request.partition.is_some() {
                 FollowUpBackup::Never
+            } else if driver.is_resumed_by_id && driver.run.is_none() {
+                FollowUpBackup::AfterRestore
             } else {
                 FollowUpBackup::IfOld
             };

@@ -216,7 +216,7 @@ impl<'a> Run<'a> {
             let still_holds = match &driver.request.work {
                 Work::Backup(all) => {
                     can_reuse_finished_backup(session, &all[number], job)?
-                        && outlasts_restores(driver, new, &restores, &all[number], job)
+                        && outlasts_restores(session, new, &restores, &all[number], job)
                 }
                 Work::Clear(all) => is_clear_already_done(driver, &all[number], job)?,
                 Work::Drill(_) => job.exit_code == Some(0),
@@ -455,26 +455,17 @@ fn can_reuse_finished_backup(
         && archive_name_of_job(job).is_some_and(|name| is_usable(name).unwrap_or(false)))
 }
 
-/// True unless the finished backup `job` must be repeated, because it began before a restore into its collection. A run
-/// that is resumed by its id only warns of that.
+/// True unless the finished backup `job` must be repeated, because it began before a restore into its collection.
 fn outlasts_restores(
-    driver: &Driver<'_>,
+    session: &Session,
     new: &NewArchives,
     restores: &LaterRestores<'_>,
     options: &BackupOptions,
     job: &State,
 ) -> bool {
-    let session = driver.session;
     let storage = options.open_destination_reusing_connections(session, &new.places);
     match storage.and_then(|it| restores.after_finished(job, &it)) {
         Ok(None) => true,
-        Ok(Some(why)) if driver.is_resumed_by_id => {
-            let archive = options
-                .destination
-                .join(archive_name_of_job(job).unwrap_or_default());
-            backup::warn_of_outdated_archive(session, Some(new), &archive, &why);
-            true
-        }
         Ok(Some(why)) => {
             session.emit_note(&format!("{why}; a new backup follows"));
             false

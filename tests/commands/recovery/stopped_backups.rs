@@ -102,23 +102,39 @@ fn an_import_during_a_backup_needs_no_second_one_and_lets_it_prune() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_run_saves_a_restored_collection_again_and_a_resume_by_id_only_warns() {
-    for (stopped, is_by_id) in [("B", false), ("B", true), ("A", true)] {
+fn a_restored_collection_is_saved_again_however_its_backup_is_resumed() {
+    const RUN: &str = "col backup --parallel-collections 1";
+    for (backup, stopped, resume) in [
+        (RUN, "B", "col backup"),
+        (RUN, "B", "jobs resume ID"),
+        (RUN, "A", "jobs resume ID"),
+        ("col backup A", "A", "jobs resume ID"),
+        ("col backup A", "A", "col backup --resume"),
+    ] {
         let world = spoilt();
         let good = archives(&world, "A").remove(0);
-        let job = stop(&world, "col backup --parallel-collections 1", stopped);
+        let job = stop(&world, backup, stopped);
         world
             .run(&format!("{GO_BACK} --use-archive {good}"))
             .with(0);
-        if is_by_id {
-            let ended = world.run(&format!("jobs resume {job}")).with(0);
-            assert_says(&ended, "began before a restore into `A`");
-            let all = archives(&world, "A");
-            assert_eq!((all.len(), &all[0]), (2, &good));
+        if resume.ends_with("--resume") {
+            // With a profile, this would be the whole command.
+            write_profiles(&world, &[]);
         }
-        world.run("col backup").with(0);
+        let ended = world.run(&resume.replace("ID", &job)).with(0);
+        assert_says(&ended, "began before a restore into `A`");
         assert_recovers(&world);
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn no_new_backup_follows_an_old_job_that_is_resumed_by_its_id() {
+    let world = World::with(40);
+    let job = stop(&world, "col backup Article -o out", "Article");
+    world.pass_hours(13);
+    world.run(&format!("jobs resume {job}")).with(0);
+    assert_eq!(world.archives("out").len(), 1);
 }
 
 #[test]
@@ -136,17 +152,19 @@ fn the_mark_of_a_restore_from_another_machine_makes_a_new_backup_follow() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_backup_that_cannot_identify_its_restored_collection_starts_over() {
+fn a_backup_that_cannot_identify_its_restored_collection_starts_over_unless_it_is_named() {
     for (world, name) in [
         (tenanted(&["a", "b", "c", "d"]), "Doc"),
         (World::with(40), "Article"),
     ] {
         let world = saved(world, "");
         let with_data = contents(&world);
-        stop(&world, "col backup", name);
+        let job = stop(&world, "col backup", name);
         world.run(&format!("col rm {name} --force")).with(0);
         world.run(ALL).with(0);
         assert_eq!(contents(&world), with_data);
+        world.run(&format!("jobs resume {job}")).with(8);
+        assert_eq!(world.unfinished(), Some(job));
         assert_says(&world.run("col backup").with(0), "the backup starts over");
         assert_recovers(&world);
     }
