@@ -11,18 +11,19 @@ use support::program::{Ended, Moment, World};
 
 type Request = (&'static str, &'static str);
 
-const SWITCH: Request = ("PUT", "/v1/aliases/");
+pub const SWITCH: Request = ("PUT", "/v1/aliases/");
 /// The block of the cut-over, which is the only one for the active tenant `x`.
-const BLOCK: Request = ("PUT", "/v1/schema/Article/shards/x");
+pub const BLOCK: Request = ("PUT", "/v1/schema/Article/shards/x");
 const SET_STATES: Request = ("PUT", "/v1/schema/Article/tenants");
 const LOOK: Request = ("GET", "/v1/schema/Article/tenants");
-const COPY: &str = "col copy Article Copy --activate-tenants --resume";
-const MOVE: &str = "--block-writes --switch-alias Live --drain 1ms";
+pub const NODES: Request = ("GET", "/v1/nodes/Article?output=verbose");
+pub const COPY: &str = "col copy Article Copy --activate-tenants --resume";
+pub const MOVE: &str = "--block-writes --switch-alias Live --drain 1ms";
 const LEAVE: &str = "--block-writes --leave-blocked";
 
 /// `Article` behind the alias `Live`, with inactive tenants from `t00` on, the active tenants `x` and `y`, and two
 /// objects in each.
-fn with_inactive(count: usize) -> World {
+pub fn with_inactive(count: usize) -> World {
     let (store, mut definition) = (Store::new(), sample_definition("Article"));
     definition["multiTenancyConfig"] = json!({"enabled": true});
     store.create(&definition).unwrap();
@@ -36,7 +37,7 @@ fn with_inactive(count: usize) -> World {
     World::over(Settings::default(), store)
 }
 
-fn copy(world: &World, flags: &str) -> Ended {
+pub fn copy(world: &World, flags: &str) -> Ended {
     world.run(&format!("{COPY} {flags}"))
 }
 
@@ -82,7 +83,7 @@ fn when(
     });
 }
 
-fn at(world: &World, (method, path): Request, act: impl FnOnce(&Store) + Send + 'static) {
+pub fn at(world: &World, (method, path): Request, act: impl FnOnce(&Store) + Send + 'static) {
     when(world, move |_, request| request.matches(method, path), act);
 }
 
@@ -101,7 +102,7 @@ fn is_listing(request: &RequestInfo, collection: &str, tenant: &str) -> bool {
 
 /// Requires exit code 0, and equal objects and states.
 #[track_caller]
-fn assert_migrates(world: &World, flags: &str) -> Ended {
+pub fn assert_migrates(world: &World, flags: &str) -> Ended {
     let (ended, store) = (copy(world, flags).with(0), world.store());
     assert!(
         store.dump("Article") == store.dump("Copy"),
@@ -120,7 +121,7 @@ fn assert_migrates(world: &World, flags: &str) -> Ended {
 }
 
 #[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
+pub fn assert_says(ended: &Ended, words: &str) {
     assert!(ended.stderr.contains(words), "no `{words}`: {ended:#?}");
 }
 
@@ -360,7 +361,7 @@ fn a_small_remainder_stays_blocked_through_the_switch_and_a_large_one_prevents_i
         };
         set_all(world.store(), Hot);
         // The first look at the shards comes after the rounds and before the block.
-        at(&world, ("GET", "/v1/schema/Article/shards"), move |store| {
+        at(&world, NODES, move |store| {
             write(store, "Article", "t01");
             set_all(store, Cold);
         });

@@ -8,6 +8,7 @@ pub(super) mod calls;
 pub(super) mod count;
 pub(super) mod features;
 pub(super) mod incarnation;
+mod node_shards;
 pub(super) mod properties;
 pub(super) mod quantization;
 pub(super) mod restrictions;

@@ -4,6 +4,7 @@
 //! it loads it: after a restart, and when a tenant is activated (1.40).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -11,17 +12,15 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::count::some_of;
-use crate::error::{Remedy, Result};
+use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::tenants::for_each_tenant;
 use crate::weaviate::capabilities::Capability;
-use crate::weaviate::checks::mode::{END_THE_MODE, READ_ONLY_MODES};
 use crate::weaviate::checks::replicas::UNAVAILABLE;
 use crate::weaviate::http::client::Client;
 
-const READ_ONLY: &str = "READONLY";
+pub(super) const READ_ONLY: &str = "READONLY";
 const INDEXING: &str = "INDEXING";
 /// The number of shards that are changed or asked for in parallel.
 const AT_ONCE: usize = 8;
@@ -104,56 +103,6 @@ impl Client {
         let mut shards: Vec<ShardState> = listed.into_iter().map(ShardState::from).collect();
         shards.sort_by(|one, two| one.name.cmp(&two.name));
         Ok(shards)
-    }
-
-    /// The collection and the name of each read-only replica; `None` if the nodes show this key no shards. Fails if a whole
-    /// node refuses writes: it calls its shards ready, and none can be set ready through it.
-    pub(crate) async fn read_only_on_nodes(&self) -> Result<Option<Vec<(String, String)>>> {
-        #[derive(Default, Deserialize)]
-        #[serde(default, rename_all = "camelCase")]
-        struct Shard {
-            class: String,
-            name: String,
-            vector_indexing_status: String,
-        }
-        #[derive(Default, Deserialize)]
-        #[serde(default, rename_all = "camelCase")]
-        struct Node {
-            name: String,
-            operational_mode: String,
-            shards: Option<Vec<Shard>>,
-        }
-        #[derive(Deserialize)]
-        struct Nodes {
-            nodes: Vec<Node>,
-        }
-        let mut nodes = Vec::new();
-        // The second list needs fewer permissions, and has no shards.
-        for path in ["nodes?output=verbose", "nodes"] {
-            match self.get(path).await {
-                Ok(reply) if reply.status.is_success() => {
-                    nodes = self.parse::<Nodes>("list nodes", &reply)?.nodes;
-                    break;
-                }
-                Err(error) if error.is_transient() => return Err(error),
-                _ => {}
-            }
-        }
-        for mode in READ_ONLY_MODES {
-            let in_mode = nodes.iter().filter(|it| it.operational_mode == mode);
-            let names = Vec::from_iter(in_mode.map(|it| it.name.as_str()));
-            if !names.is_empty() {
-                let names = some_of(&names);
-                let message = format!("OPERATIONAL_MODE={mode} refuses all writes on {names}");
-                return Err(self
-                    .refused(message)
-                    .with_remedy(Remedy::EndReadOnlyMode, END_THE_MODE));
-            }
-        }
-        let mut all = Vec::from_iter(nodes.into_iter().filter_map(|it| it.shards).flatten());
-        let is_told = all.iter().any(|it| !it.vector_indexing_status.is_empty());
-        all.retain(|it| it.vector_indexing_status == READ_ONLY);
-        Ok(is_told.then(|| all.into_iter().map(|it| (it.class, it.name)).collect()))
     }
 
     /// True while a replica has vectors that are not in its index yet. In a collection with many tenants, only the
@@ -266,18 +215,36 @@ impl Client {
         shards: &[String],
         is_read_only: bool,
     ) -> Result<()> {
+        self.set_shards_while(name, shards, is_read_only, &|| true)
+            .await
+    }
+
+    /// Like [`Client::set_shards`], but leaves the remaining shards out once `has_time` is false. Every request that was
+    /// sent is awaited, also after an error, because it could otherwise block its shard later.
+    pub(crate) async fn set_shards_while(
+        &self,
+        name: &CollectionName,
+        shards: &[String],
+        is_read_only: bool,
+        has_time: &(dyn Fn() -> bool + Sync),
+    ) -> Result<()> {
         if let Some(collection) = self.replicated.get(name).filter(|_| !shards.is_empty()) {
             let mut block = collection.block.lock();
             block.is_on = false;
             block.unlisted.clear();
         }
         let status = if is_read_only { READ_ONLY } else { "READY" };
-        let set = shards
-            .iter()
-            .map(|shard| self.set_shard(name, shard, status));
-        let set: Vec<_> = set.collect();
-        let set = stream::iter(set).buffer_unordered(AT_ONCE);
-        set.try_collect().await
+        let failure = OnceLock::new();
+        let set = Vec::from_iter(shards.iter().map(|shard| async {
+            if failure.get().is_none()
+                && has_time()
+                && let Err(error) = self.set_shard(name, shard, status).await
+            {
+                let _ = failure.set(error);
+            }
+        }));
+        stream::iter(set).buffer_unordered(AT_ONCE).count().await;
+        failure.into_inner().map_or(Ok(()), Err)
     }
 
     async fn set_shard(&self, name: &CollectionName, shard: &str, status: &str) -> Result<()> {

@@ -100,7 +100,10 @@ impl Client {
     }
 
     /// The reply; the default if the server refuses the request, or if a gateway does not pass the route on.
-    async fn get_or_default<T: Default + DeserializeOwned>(&self, path: &str) -> Result<T> {
+    pub(in crate::weaviate) async fn get_or_default<T: Default + DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<T> {
         let ask = || self.get_unchecked(path);
         let mut answer = ask().await;
         if answer.as_ref().is_ok_and(|it| it.is_unconfirmed_absence()) {

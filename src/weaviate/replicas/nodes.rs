@@ -270,14 +270,16 @@ impl Client {
 
     /// Fails with a transient error until every node has applied a block. Returns the shards that a node reports as
     /// writable. From 1.40 on the list of shards has the status of each replica, so that nothing is asked here.
+    /// `are_replicas_listed` is true if the caller has their states from the list of nodes.
     pub(crate) async fn writable_on_other_nodes(
         &self,
         name: &CollectionName,
+        are_replicas_listed: bool,
     ) -> Result<Vec<String>> {
         if self.replication(name).is_none() || Capability::ReplicaStatus.is_in(self.version()) {
             return Ok(Vec::new());
         }
-        if !self.lists_each_node() {
+        if are_replicas_listed || !self.lists_each_node() {
             return self.check_schema_applied().await.map(|()| Vec::new());
         }
         let states = self.nodes.iter().map(|node| node.shard_states(name));

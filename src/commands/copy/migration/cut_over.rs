@@ -11,6 +11,7 @@
 use std::time::{Duration, Instant};
 
 use crate::archive::Assurance;
+use crate::commands::copy::BlockWrites;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
 use crate::commands::copy::job_settings::{
@@ -20,6 +21,9 @@ use crate::commands::copy::migration::catch_up::CatchUp;
 use crate::commands::copy::migration::late_writes::{self, Coverage};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
+use crate::commands::live::obligations::block_limit::{
+    BlockLimit, NOT_SWITCHED, block_time_limit_error, format_in_whole_millis,
+};
 use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_write_block};
 use crate::commands::live::obligations::{self, drain};
 use crate::commands::live::server::ServerHandle;
@@ -36,8 +40,6 @@ const PASSED: Note<String> = Note::named("cut over");
 /// The note that describes what went wrong in the source while writes were blocked, such as a new property without an
 /// index.
 pub(in crate::commands::copy) const DAMAGE: Note<String> = Note::named("damage by block");
-/// What is safe after a cut-over that has given up. An earlier attempt may have switched other aliases of the group.
-const NOT_SWITCHED: &str = "the source accepts writes, and no alias was changed by this attempt";
 /// The most times that a cut-over blocks writes. It tries again if its last pass is not proven to have seen every
 /// replica.
 const MAX_BLOCKS: u32 = 3;
@@ -61,7 +63,7 @@ pub(in crate::commands::copy) async fn cut_over(
     let outcome = erased(cut_over_unswitched_collections(
         job,
         group,
-        asked.at_most,
+        &asked,
         &mut blocked,
     ))
     .await;
@@ -153,7 +155,7 @@ async fn watch_sources_after_last_pass(
 async fn cut_over_unswitched_collections(
     job: &Job,
     group: &[Participant<'_>],
-    at_most: Duration,
+    asked: &BlockWrites,
     blocked: &mut Vec<Member>,
 ) -> Result<Vec<CutOver>> {
     let mut earlier = Vec::new();
@@ -178,7 +180,7 @@ async fn cut_over_unswitched_collections(
             rounds.members.push(CatchUp::new(member, facts)?);
         }
     }
-    let mut moved = erased(catch_up_and_cut_over(job, rounds, at_most, has_moved))
+    let mut moved = erased(catch_up_and_cut_over(job, rounds, asked, has_moved))
         .await?
         .into_iter();
     let all = earlier
@@ -193,9 +195,10 @@ async fn cut_over_unswitched_collections(
 async fn catch_up_and_cut_over(
     job: &Job,
     mut rounds: Rounds<'_>,
-    at_most: Duration,
+    asked: &BlockWrites,
     has_moved: bool,
 ) -> Result<Vec<CutOver>> {
+    let at_most = asked.at_most;
     let members: Vec<&CollectionCopy<'_>> = rounds.members.iter().map(|it| it.member).collect();
     let Some(first) = members.first() else {
         return Ok(Vec::new());
@@ -243,25 +246,29 @@ async fn catch_up_and_cut_over(
             ..CutOver::default()
         };
         left_blocked::record_block_start(&first.target.folder)?;
-        let began = Instant::now();
+        let limit = BlockLimit::begin(at_most, asked.stays && !switches);
         let unproven = loop {
             if let Some(unproven) =
-                erased(block_writes_and_copy_changes(&mut rounds, at_most, began)).await?
+                erased(block_writes_and_copy_changes(&mut rounds, &limit)).await?
             {
                 break unproven;
             }
-            common.blocked_ms = whole_millis(began.elapsed());
+            common.blocked_ms = whole_millis(limit.began.elapsed());
             if first.moves_applications()? {
                 common.promised_until = first.source.time_after_last_reply();
             }
             let results = results_of_last_pass(&rounds, &common)?;
-            let check = check_and_prepare_targets(job, &rounds, &results, at_most, began);
-            let proof = ReadyForSwitch::after(erased(check)).await?;
+            let check = erased(check_and_prepare_targets(job, &rounds, &results, &limit));
+            let proof = ReadyForSwitch::after(erased(limit.check(check))).await?;
             // Tenants may have woken during that check.
-            if proof.is_none() || are_tenants_unchanged(&mut rounds, at_most).await? {
-                break 'blocks (results, proof, began);
+            if proof.is_none()
+                || limit
+                    .check(are_tenants_unchanged(&mut rounds, at_most))
+                    .await?
+            {
+                break 'blocks (results, proof, limit.began);
             }
-            activate_remainders(&rounds, at_most).await?;
+            prepare_another_pass(&rounds, &limit).await?;
         };
         attempts += 1;
         if attempts == MAX_BLOCKS {
@@ -345,10 +352,9 @@ async fn check_and_prepare_targets(
     job: &Job,
     rounds: &Rounds<'_>,
     results: &[CutOver],
-    at_most: Duration,
-    began: Instant,
+    limit: &BlockLimit,
 ) -> Result<Verdict> {
-    let mut switches = false;
+    let (at_most, mut switches) = (limit.at_most, false);
     for CatchUp { member, .. } in &rounds.members {
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
@@ -357,7 +363,7 @@ async fn check_and_prepare_targets(
         switches |= member.alias_to_switch()?.is_some();
     }
     if switches {
-        make_last_changes_searchable(job, rounds, at_most, began).await?;
+        make_last_changes_searchable(job, rounds, limit).await?;
     }
     if !results.iter().all(CutOver::is_complete) {
         return Ok(Verdict::Incomplete);
@@ -396,31 +402,31 @@ async fn are_tenants_unchanged(rounds: &mut Rounds<'_>, at_most: Duration) -> Re
 }
 
 /// Activates the tenants that have fallen asleep under the block, so that the next pass can block and compare them.
-async fn activate_remainders(rounds: &Rounds<'_>, at_most: Duration) -> Result<()> {
+async fn prepare_another_pass(rounds: &Rounds<'_>, limit: &BlockLimit) -> Result<()> {
+    let mut has_tenants = false;
     for passes in &rounds.members {
-        passes
-            .activate_remainder(&passes.member.time_limited_retry_policy(at_most))
+        has_tenants |= passes.member.source_definition.has_tenants()?;
+        let policy = passes.member.time_limited_retry_policy(limit.at_most);
+        limit
+            .check(erased(passes.activate_remainder(&policy)))
             .await?;
+    }
+    if has_tenants {
+        limit.note_changed_tenants();
     }
     Ok(())
 }
 
-/// Waits until searches in the target find what was copied during the block, and fails if they miss some of it. The
-/// block `began` at that time, and may last `at_most`.
+/// Waits until searches in the target find what was copied during the block, and fails if they miss some of it.
 async fn make_last_changes_searchable(
     job: &Job,
     rounds: &Rounds<'_>,
-    at_most: Duration,
-    began: Instant,
+    limit: &BlockLimit,
 ) -> Result<()> {
-    let left = at_most.saturating_sub(began.elapsed());
-    let Ok(indexed) = tokio::time::timeout(left, rounds.make_searchable(job)).await else {
-        return Err(block_time_limit_error(&format!(
-            "the last changes were not indexed within {}",
-            format_in_whole_millis(at_most)
-        )));
-    };
-    indexed?;
+    let late = "the last changes were not indexed";
+    limit
+        .work(late, erased(rounds.make_searchable(job)))
+        .await?;
     for CatchUp { member, .. } in &rounds.members {
         let mut notes = Vec::new();
         if member.target.search_verdict_with_notes(&mut notes)? != Verdict::Complete {
@@ -450,14 +456,12 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
 }
 
 /// Blocks writes and copies the remaining changes. It starts again if the source has accepted writes or its tenants have
-/// changed in the meantime, until `at_most` after the block `began`. Returns the reason if the pass is not proven to
+/// changed in the meantime, until the time of the `limit` is up. Returns the reason if the pass is not proven to
 /// have seen every replica, and `None` if it is.
 async fn block_writes_and_copy_changes(
     rounds: &mut Rounds<'_>,
-    at_most: Duration,
-    began: Instant,
+    limit: &BlockLimit,
 ) -> Result<Option<Error>> {
-    let deadline = tokio::time::Instant::from_std(began) + at_most;
     let is_replicated = rounds.members.iter().any(|it| {
         it.member
             .source
@@ -467,30 +471,27 @@ async fn block_writes_and_copy_changes(
     loop {
         passes += 1;
         for source in &mut rounds.members {
-            // The deadline does not cut this request short, because an abandoned request could still block a shard
-            // later.
-            let policy = source.member.time_limited_retry_policy(at_most);
-            source.block_writes(&policy).await?;
+            // The limit does not cut this call short, because an abandoned request could still block a shard later.
+            let patience = limit.left().min(limit.at_most);
+            let policy = source.member.time_limited_retry_policy(patience);
+            source.block_writes(&policy, limit).await?;
         }
-        let Ok(handled) = tokio::time::timeout_at(deadline, rounds.run_one_round(true)).await
-        else {
-            return Err(block_time_limit_error(&format!(
-                "the last changes were not copied within {}",
-                format_in_whole_millis(at_most)
-            )));
-        };
+        let late = "the last changes were not copied";
+        let handled = limit.work(late, erased(rounds.run_one_round(true))).await?;
         // A replica may finish a write after the block, so only a pass without changes shows that none is left.
-        let is_final = handled? == 0 || !is_replicated;
+        let is_final = handled == 0 || !is_replicated;
         let mut is_exact = true;
         for source in &mut rounds.members {
             if is_final {
                 source.finish_compared_tenants();
             }
-            let policy = source.member.time_limited_retry_policy(at_most);
-            is_exact &= source.is_source_unchanged(&policy).await?;
+            let policy = source.member.time_limited_retry_policy(limit.at_most);
+            is_exact &= limit
+                .check(erased(source.is_source_unchanged(&policy)))
+                .await?;
         }
         if !is_exact {
-            activate_remainders(rounds, at_most).await?;
+            prepare_another_pass(rounds, limit).await?;
             continue;
         }
         if let Some(unproven) = rounds.members.iter_mut().find_map(|it| it.unproven.take()) {
@@ -675,14 +676,4 @@ impl CollectionCopy<'_> {
         folder.update_state(|state| PASSED.of_member(self.number).set(state, &text))?;
         Ok(())
     }
-}
-
-fn block_time_limit_error(what: &str) -> Error {
-    Error::new(Kind::Exhausted, format!("{what}, and --block-writes-at-most does not allow that"))
-        .with_kept(NOT_SWITCHED)
-        .with_hint("run the command again with --resume and a higher --block-writes-at-most, or when applications write less")
-}
-
-fn format_in_whole_millis(time: Duration) -> humantime::FormattedDuration {
-    humantime::format_duration(Duration::from_millis(whole_millis(time)))
 }

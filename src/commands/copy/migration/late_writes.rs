@@ -117,7 +117,7 @@ impl CollectionCopy<'_> {
         if !writable.is_empty() {
             self.record_writable_shards(facts, &BTreeSet::from_iter(writable))?;
             let policy = self.session.first_contact_retry_policy();
-            self.record_writable_shards(facts, &block.block_writable_shards(&policy).await?)?;
+            self.record_writable_shards(facts, &block.block_writable_shards(&policy, None).await?)?;
         }
         let now = self
             .compare_tenants(facts, &facts.followed_tenant_changes())

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::commands::live::obligations::block_limit::BlockLimit;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::session::Session;
@@ -49,13 +50,18 @@ impl WriteBlock<'_> {
     /// Blocks all writes to the collection, and records the changes so that they can be undone. On return, no shard
     /// accepts writes. Safe to repeat.
     pub async fn block_writes(&self, policy: &Policy) -> Result<()> {
-        self.block_writable_shards(policy).await.map(drop)
+        self.block_writable_shards(policy, None).await.map(drop)
     }
 
     /// Blocks all writes like [`Self::block_writes`], and returns the shards that have accepted writes until now.
-    pub async fn block_writable_shards(&self, policy: &Policy) -> Result<BTreeSet<String>> {
+    /// Fails when the time of the `limit` is up.
+    pub async fn block_writable_shards(
+        &self,
+        policy: &Policy,
+        limit: Option<&BlockLimit>,
+    ) -> Result<BTreeSet<String>> {
         let writable = Mutex::default();
-        let block = || self.make_shards_read_only(&writable);
+        let block = || self.make_shards_read_only(&writable, limit);
         if policy.run("block writes", block).await? {
             let mut all = self.property_names_at_block()?;
             let names = policy
@@ -80,7 +86,7 @@ impl WriteBlock<'_> {
         let was_blocked = client.is_blocked(name);
         self.folder
             .save_obligation(&self.obligation_for(tenants.to_vec(), Vec::new()))?;
-        let block = || erased(self.set_tenants_read_only(tenants));
+        let block = || erased(self.set_tenants_read_only(tenants, None));
         policy.run("block writes", block).await?;
         if !is_single {
             tokio::time::sleep(SECOND_PHASE_WAIT).await;
@@ -101,9 +107,20 @@ impl WriteBlock<'_> {
 
     /// Makes the shards of active tenants read-only. If a tenant has just been deactivated, that request loads its shard
     /// again, which then stays read-only through the next activation (Weaviate 1.39). So such a shard is set ready.
-    async fn set_tenants_read_only(&self, tenants: &[String]) -> Result<()> {
-        let set = self.client.set_shards(self.name, tenants, true).await;
+    async fn set_tenants_read_only(
+        &self,
+        tenants: &[String],
+        limit: Option<&BlockLimit>,
+    ) -> Result<()> {
+        let set = self.set_read_only(tenants, limit).await;
         set.and(self.set_ready_if(tenants, TenantStatus::Cold).await)
+    }
+
+    async fn set_read_only(&self, shards: &[String], limit: Option<&BlockLimit>) -> Result<()> {
+        match limit {
+            Some(limit) => limit.block_shards(self.client, self.name, shards).await,
+            None => self.client.set_shards(self.name, shards, true).await,
+        }
     }
 
     /// Lets the shards of those `tenants` accept writes that have this `status`.
@@ -114,7 +131,11 @@ impl WriteBlock<'_> {
 
     /// Makes all writable shards read-only and switches off the automatic creation and activation of tenants, in rounds
     /// until no shard accepts writes. Adds those shards to `writable`. Returns true if anything had to be changed.
-    async fn make_shards_read_only(&self, writable: &Mutex<BTreeSet<String>>) -> Result<bool> {
+    async fn make_shards_read_only(
+        &self,
+        writable: &Mutex<BTreeSet<String>>,
+        limit: Option<&BlockLimit>,
+    ) -> Result<bool> {
         let collection = self.client.collection(self.name).await?;
         let has_tenants = matches!(&collection, Collection::Found(it) if it.has_tenants()?);
         let mut on = match collection {
@@ -124,7 +145,11 @@ impl WriteBlock<'_> {
             _ => None,
         };
         for round in 0..MAX_BLOCK_ROUNDS {
-            let ready = self.fetch_writable_shard_names().await?;
+            let look = erased(self.fetch_writable_shard_names());
+            let ready = match limit {
+                Some(limit) => limit.check(look).await?,
+                None => look.await?,
+            };
             writable.lock().extend(ready.iter().cloned());
             let on = on.take().filter(|(on, _)| !on.is_empty());
             if ready.is_empty() && on.is_none() {
@@ -140,9 +165,9 @@ impl WriteBlock<'_> {
                 self.client.update(self.name, &body).await?;
             }
             if has_tenants {
-                erased(self.set_tenants_read_only(&ready)).await?;
+                erased(self.set_tenants_read_only(&ready, limit)).await?;
             } else {
-                self.client.set_shards(self.name, &ready, true).await?;
+                self.set_read_only(&ready, limit).await?;
             }
         }
         Err(Error::transient(format!(
@@ -194,9 +219,8 @@ impl WriteBlock<'_> {
     /// such as a killed job with another state directory.
     pub async fn warn_of_foreign_block(&self, policy: &Policy) -> Result<()> {
         let name = self.name;
-        let shards = ServerHandle::new(policy, self.client)
-            .shard_states(name)
-            .await?;
+        let look = || fetch_shard_states(self.folder, self.client, name);
+        let shards = policy.run("check the shards", look).await?;
         if shards.iter().any(|it| it.status == ShardStatus::ReadOnly)
             && !self.is_blocked_by_job()?
         {
@@ -211,11 +235,21 @@ impl WriteBlock<'_> {
 
     /// The names of the collection's shards that accept writes on some node.
     pub async fn fetch_writable_shard_names(&self) -> Result<Vec<String>> {
-        let shards = self.client.shard_states(self.name).await?.into_iter();
-        let ready = shards.filter(|shard| shard.status.accepts_writes());
-        let mut ready: BTreeSet<String> = ready.map(|shard| shard.name).collect();
+        let (client, name) = (self.client, self.name);
+        let on_nodes = erased(shards_of_migration(self.folder, client, name)).await?;
+        let are_replicas_listed = on_nodes.is_some();
+        let mut shards = match on_nodes {
+            Some(shards) => shards,
+            None => client.shard_states(name).await?,
+        };
+        shards.retain(|shard| shard.status.accepts_writes());
+        let mut ready = BTreeSet::from_iter(shards.into_iter().map(|shard| shard.name));
         if ready.is_empty() {
-            ready.extend(self.client.writable_on_other_nodes(self.name).await?);
+            ready.extend(
+                client
+                    .writable_on_other_nodes(name, are_replicas_listed)
+                    .await?,
+            );
         }
         Ok(ready.into_iter().collect())
     }
@@ -293,6 +327,37 @@ impl WriteBlock<'_> {
         }
         record_whether_blocks_outlast_job(self.folder, true)
     }
+}
+
+/// The states of a collection's shards, for the job in `folder`.
+pub(super) async fn fetch_shard_states(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<Vec<ShardState>> {
+    match erased(shards_of_migration(folder, client, name)).await? {
+        Some(shards) => Ok(shards),
+        None => client.shard_states(name).await,
+    }
+}
+
+/// The states of the shards from the list of nodes, if the job is a migration of a collection with tenants. Only such a
+/// job goes on while applications deactivate tenants, which makes the list of shards hold up the end of the block.
+async fn shards_of_migration(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<Option<Vec<ShardState>>> {
+    if is_migration(folder)?
+        && matches!(client.collection(name).await?, Collection::Found(it) if it.has_tenants()?)
+    {
+        return client.tenant_shards_on_nodes(name).await;
+    }
+    Ok(None)
+}
+
+pub(super) fn is_migration(folder: &JobFolder) -> Result<bool> {
+    Ok(folder.cached_state()?.spec.identity.kind == JobKind::Copy)
 }
 
 /// True if the schema has a quantizer that must be trained (PQ or SQ), which an update of the collection would train
@@ -395,60 +460,4 @@ fn record_whether_blocks_outlast_job(folder: &JobFolder, is_to_stay: bool) -> Re
         }
     }
     Ok(())
-}
-
-/// True if at least one of the given shards of a collection refuses writes. A lasting error counts as false, because
-/// the collection may be deleted.
-pub(super) async fn has_read_only_shard(
-    client: &Client,
-    name: &CollectionName,
-    shards: &[String],
-) -> Result<bool> {
-    match read_only_shards_among(client, name, shards).await {
-        Ok(blocked) => Ok(!blocked.is_empty()),
-        Err(error) if error.is_transient() => Err(error),
-        // The collection may be deleted.
-        Err(_) => Ok(false),
-    }
-}
-
-/// The names of those of the given shards that are read-only on at least one replica.
-async fn read_only_shards_among(
-    client: &Client,
-    name: &CollectionName,
-    shards: &[String],
-) -> Result<Vec<String>> {
-    if shards.is_empty() {
-        return Ok(Vec::new());
-    }
-    let ours: BTreeSet<&String> = shards.iter().collect();
-    let is_blocked = |shard: &ShardState| {
-        let is_set = matches!(shard.status, ShardStatus::ReadOnly | ShardStatus::Mixed);
-        is_set && ours.contains(&shard.name)
-    };
-    let states = client.shard_states(name).await?.into_iter();
-    let blocked = states.filter(is_blocked).map(|shard| shard.name);
-    Ok(blocked.collect())
-}
-
-/// Allows writes to the given shards again, and gives the automatic tenant settings their previous values, `flags`.
-/// Shards and settings that are already as before are not changed, because the API key may not have been allowed to
-/// change them in the first place.
-pub(super) async fn unblock_shards_and_restore_settings(
-    client: &Client,
-    (name, found): (&CollectionName, &Definition),
-    shards: &[String],
-    flags: &[(String, bool)],
-) -> Result<()> {
-    let blocked = read_only_shards_among(client, name, shards).await?;
-    client.set_shards(name, &blocked, false).await?;
-    client.repair_disputed(name).await;
-    let is_on = automation(found)?;
-    match flags
-        .iter()
-        .all(|(flag, value)| is_on.contains(flag) == *value)
-    {
-        true => Ok(()),
-        false => client.update(name, &with_automation(found, flags)?).await,
-    }
 }

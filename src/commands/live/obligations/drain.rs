@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use crate::commands::live::server::ServerHandle;
+use crate::commands::live::obligations::blocked_writes::fetch_shard_states;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, Note, Obligation};
@@ -113,9 +113,8 @@ async fn describe_lost_write_block(
             continue;
         };
         let name = CollectionName::parse(&collection)?;
-        let states = ServerHandle::new(&policy, source)
-            .shard_states(&name)
-            .await?;
+        let look = || fetch_shard_states(folder, source, &name);
+        let states = policy.run("check the shards", look).await?;
         let is_lost = |shard: &&ShardState| {
             shard.status.accepts_writes()
                 || shard.status != ShardStatus::ReadOnly && shards.contains(&shard.name)

@@ -6,9 +6,11 @@
 //! checked first. If it is another collection, the obligations stay recorded. Only a block of writes needs no such
 //! check, as long as one of its shards is still read-only.
 
+pub(crate) mod block_limit;
 pub(crate) mod blocked_writes;
 pub(crate) mod definition;
 pub(crate) mod drain;
+mod unblock;
 
 use std::collections::BTreeSet;
 
@@ -141,33 +143,51 @@ async fn release_write_blocks(
     changes: &[Obligation],
 ) -> Result<()> {
     let policy = session.first_contact_retry_policy();
-    let mut released = Vec::new();
-    for owed in changes {
-        let Obligation::BlockedWrites {
+    let mut due = Vec::new();
+    for block in unblock::join_blocks(changes) {
+        if let Obligation::BlockedWrites {
             url,
             collection,
             shards,
             ..
-        } = owed
-        else {
-            continue;
-        };
-        let name = CollectionName::parse(collection)?;
-        let look = || blocked_writes::has_read_only_shard(client, &name, shards);
-        if url != client.address() || !policy.run("check the shards", look).await? {
-            continue;
+        } = &block
+            && url == client.address()
+        {
+            let name = CollectionName::parse(collection)?;
+            let look = || unblock::has_read_only_shard(folder, client, &name, shards);
+            if policy.run("check the shards", look).await? {
+                due.push(block);
+            }
         }
-        if released.is_empty() {
-            drain::wait_before_unblocking_source(session, folder, client).await?;
-        }
-        let undone = policy
-            .run("allow writes", || undo_one_change(folder, client, owed))
-            .await?;
-        released.extend(undone.map(|note| (owed, note)));
     }
-    for (owed, note) in released {
-        remove_obligation_and_notify(session, folder, owed, &note)
-            .map_err(|error| error.within("writes are allowed again, but that is not recorded"))?;
+    if !due.is_empty() {
+        drain::wait_before_unblocking_source(session, folder, client).await?;
+    }
+    let (mut tries, mut released) = (policy.tries("allow writes"), Vec::new());
+    while !due.is_empty() {
+        // One collection that must wait for a node does not keep the others blocked.
+        let mut failure = None;
+        for block in std::mem::take(&mut due) {
+            match undo_one_change(folder, client, &block).await {
+                Ok(note) => released.push((block, note.unwrap_or_default())),
+                Err(error) => {
+                    failure.get_or_insert(error);
+                    due.push(block);
+                }
+            }
+        }
+        if let Some(error) = failure {
+            tries.pause(error).await?;
+        }
+    }
+    for (block, note) in released {
+        let is_part =
+            |it: &&Obligation| blocked_writes::is_write_block(it) && it.place() == block.place();
+        for owed in changes.iter().filter(is_part) {
+            remove_obligation_and_notify(session, folder, owed, &note).map_err(|error| {
+                error.within("writes are allowed again, but that is not recorded")
+            })?;
+        }
     }
     Ok(())
 }
@@ -430,7 +450,8 @@ async fn undo_one_change(
                     "collection `{name}` no longer exists; its writes were blocked"
                 )));
             };
-            blocked_writes::unblock_shards_and_restore_settings(
+            unblock::unblock_shards_and_restore_settings(
+                folder,
                 client,
                 (&name, &found),
                 shards,

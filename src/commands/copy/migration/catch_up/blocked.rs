@@ -5,6 +5,7 @@
 
 use super::{CatchUp, KeyRange};
 use crate::commands::copy::changes::{Changes, ChangesByTenant, Comparison};
+use crate::commands::live::obligations::block_limit::BlockLimit;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::error::Result;
 use crate::model::{Key, Tenant};
@@ -12,9 +13,9 @@ use crate::retry::Policy;
 
 impl CatchUp<'_> {
     /// Blocks writes to the source. The next pass compares each tenant that has accepted writes until now.
-    pub async fn block_writes(&mut self, policy: &Policy) -> Result<()> {
+    pub async fn block_writes(&mut self, policy: &Policy, limit: &BlockLimit) -> Result<()> {
         let block = self.member.source_write_blocker();
-        let writable = block.block_writable_shards(policy).await?;
+        let writable = block.block_writable_shards(policy, Some(limit)).await?;
         self.finished.retain(|it| !writable.contains(it.as_str()));
         Ok(())
     }

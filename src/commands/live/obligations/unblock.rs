@@ -1,0 +1,102 @@
+//! Allows the writes again that a job has blocked.
+//!
+//! A shard whose state is unknown counts as blocked. Its obligation stays until the server lists it as writable.
+
+use std::collections::BTreeSet;
+
+use crate::commands::live::obligations::blocked_writes::{fetch_shard_states, is_migration};
+use crate::count::some_of;
+use crate::error::{Error, Result};
+use crate::journal::{JobFolder, Obligation};
+use crate::model::{CollectionName, Definition};
+use crate::weaviate::{Client, ShardState, ShardStatus, automation, with_automation};
+
+/// Joins the blocks among `changes` into one for each collection, so that their end needs one list of its shards. A job
+/// records another block whenever a tenant wakes.
+pub(super) fn join_blocks(changes: &[Obligation]) -> Vec<Obligation> {
+    let mut joined: Vec<Obligation> = Vec::new();
+    for owed in changes {
+        let Obligation::BlockedWrites { shards, flags, .. } = owed else {
+            continue;
+        };
+        match joined.iter_mut().find(|it| it.place() == owed.place()) {
+            Some(Obligation::BlockedWrites {
+                shards: all_shards,
+                flags: all_flags,
+                ..
+            }) => {
+                all_shards.extend_from_slice(shards);
+                all_flags.extend_from_slice(flags);
+            }
+            _ => joined.push(owed.clone()),
+        }
+    }
+    joined
+}
+
+/// True if at least one of the given shards of a collection refuses writes. A lasting error counts as false, because
+/// the collection may be deleted.
+pub(super) async fn has_read_only_shard(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    shards: &[String],
+) -> Result<bool> {
+    match read_only_shards_among(folder, client, name, shards).await {
+        Ok(blocked) => Ok(!blocked.is_empty()),
+        Err(error) if error.is_transient() => Err(error),
+        Err(_) => Ok(false),
+    }
+}
+
+/// Those of the given shards that may be read-only on at least one replica.
+async fn read_only_shards_among(
+    folder: &JobFolder,
+    client: &Client,
+    name: &CollectionName,
+    shards: &[String],
+) -> Result<Vec<ShardState>> {
+    if shards.is_empty() {
+        return Ok(Vec::new());
+    }
+    let ours: BTreeSet<&String> = shards.iter().collect();
+    let mut states = fetch_shard_states(folder, client, name).await?;
+    states.retain(|shard| {
+        matches!(shard.status, ShardStatus::ReadOnly | ShardStatus::Mixed)
+            && ours.contains(&shard.name)
+    });
+    Ok(states)
+}
+
+/// Allows writes to the given shards again, and gives the automatic tenant settings their previous values, `flags`.
+/// Shards and settings that are already as before are not changed, because the API key may not have been allowed to
+/// change them in the first place.
+pub(super) async fn unblock_shards_and_restore_settings(
+    folder: &JobFolder,
+    client: &Client,
+    (name, found): (&CollectionName, &Definition),
+    shards: &[String],
+    flags: &[(String, bool)],
+) -> Result<()> {
+    let names = |shards: &[ShardState]| Vec::from_iter(shards.iter().map(|it| it.name.clone()));
+    let mut blocked = read_only_shards_among(folder, client, name, shards).await?;
+    client.set_shards(name, &names(&blocked), false).await?;
+    client.repair_disputed(name).await;
+    let is_on = automation(found)?;
+    let is_changed = |(flag, value): &(String, bool)| is_on.contains(flag) != *value;
+    if flags.iter().any(is_changed) {
+        client.update(name, &with_automation(found, flags)?).await?;
+    }
+    if !is_migration(folder)? {
+        return Ok(());
+    }
+    blocked.retain(|it| it.status == ShardStatus::Mixed);
+    let unknown = read_only_shards_among(folder, client, name, &names(&blocked)).await?;
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    let unknown = some_of(&Vec::from_iter(unknown.iter().map(|it| it.name.as_str())));
+    Err(Error::transient(format!(
+        "not every node shows that these shards of `{name}` accept writes again: {unknown}"
+    )))
+}

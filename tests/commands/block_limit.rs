@@ -1,0 +1,116 @@
+//! A live migration allows writes again soon after `--block-writes-at-most`, and trusts no shard that is not listed.
+
+use elysiactl::sandbox::Activity::{Cold, Hot};
+use elysiactl::sandbox::{Fault, Rule, When};
+use serde_json::json;
+use support::program::{Moment, World};
+
+use crate::sleeping_tenants::{
+    BLOCK, COPY, MOVE, NODES, assert_migrates, assert_says, at, copy, with_inactive,
+};
+
+/// On a real server, this request can hold up the end of a block.
+const SHARDS: (&str, &str) = ("GET", "/v1/schema/Article/shards");
+
+fn nodes_answer(when: When, status: u16, body: String) -> Rule {
+    let fault = Fault::Status {
+        status,
+        retry_after: None,
+        body,
+    };
+    Rule::new(NODES.0, NODES.1, when, fault)
+}
+
+fn node_times_out(when: When) -> Rule {
+    let body = json!({"nodes": [{"name": "node1", "status": "TIMEOUT", "shards": null}]});
+    nodes_answer(when, 200, body.to_string())
+}
+
+#[track_caller]
+fn assert_gave_up(world: &World) {
+    assert_eq!(world.store().read_only_shards("Article"), [""; 0]);
+    assert_eq!(world.store().aliases()["Live"], "Article");
+}
+
+#[test]
+fn only_a_key_that_may_not_list_the_nodes_makes_a_migration_list_the_shards() {
+    for is_forbidden in [false, true] {
+        let world = with_inactive(1);
+        if is_forbidden {
+            let refusal = nodes_answer(When::Always, 403, "{}".to_owned());
+            world.sandbox.faults().add(refusal);
+        }
+        world.run_killed(&format!("{COPY} {MOVE}"), 1, BLOCK, Moment::After);
+        assert_migrates(&world, MOVE);
+        assert_eq!(world.store().read_only_shards("Article"), [""; 0]);
+        assert_eq!(world.sandbox.count(SHARDS.0, SHARDS.1) > 0, is_forbidden);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_shard_that_a_node_leaves_out_proves_no_block() {
+    for (when, code) in [(When::Nth(1..=7), 0), (When::Always, 5)] {
+        let world = with_inactive(1);
+        let faults = world.sandbox.faults().clone();
+        at(&world, BLOCK, move |_| _ = faults.add(node_times_out(when)));
+        if code == 0 {
+            assert_migrates(&world, MOVE);
+        } else {
+            let flags = format!("{MOVE} --block-writes-at-most 1s --retry-for 500ms");
+            copy(&world, &flags).with(code);
+            assert_gave_up(&world);
+        }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_shard_that_a_node_leaves_out_is_unblocked_and_its_obligation_kept() {
+    let world = with_inactive(1);
+    world.run_killed(&format!("{COPY} {MOVE}"), 1, BLOCK, Moment::After);
+    world.sandbox.faults().add(node_times_out(When::Always));
+    let ended = copy(&world, &format!("{MOVE} --retry-for 500ms")).with(5);
+    assert_says(&ended, "not every node shows");
+    assert_gave_up(&world);
+
+    // The node has missed the request.
+    world.sandbox.faults().clear();
+    let body = json!({"status": "READONLY"}).to_string();
+    support::send(world.sandbox.addr(), BLOCK.0, BLOCK.1, &body);
+    let job = world.unfinished().unwrap();
+    world.run(&format!("jobs cancel {job}")).with(0);
+    assert_gave_up(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_limit_also_ends_a_check_that_follows_the_last_pass() {
+    let world = with_inactive(1);
+    let faults = world.sandbox.faults().clone();
+    // The first list proves the block, and the second follows the pass.
+    let stall = Rule::new(NODES.0, NODES.1, When::Nth(2..=2), Fault::Stall(None));
+    at(&world, BLOCK, move |_| _ = faults.add(stall));
+    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 2s")).with(5);
+    assert_says(&ended, "--block-writes-at-most does not allow that");
+    assert_gave_up(&world);
+    assert_migrates(&world, MOVE);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_migration_that_cannot_follow_the_tenants_gives_up_and_says_why() {
+    let world = with_inactive(1);
+    let store = world.store().clone();
+    // Whenever a pass reads the target's schema, the application puts `x` to sleep and wakes it, which ends its block.
+    world.sandbox.on_request(move |request| {
+        let is_pass = request.matches("GET", "/v1/schema/Copy");
+        if is_pass && store.read_only_shards("Article").contains(&"x".to_owned()) {
+            store.set_activity("Article", "x", Cold);
+            store.set_activity("Article", "x", Hot);
+        }
+    });
+    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 4s")).with(5);
+    assert_says(&ended, "because tenants were activated or deactivated");
+    assert_gave_up(&world);
+}
