@@ -22,6 +22,8 @@ pub(crate) enum Remedy {
     StartNode,
     /// Put back an archive that an unfinished job needs, or cancel that job.
     PutArchiveBack,
+    /// Bring gRPC back, or resume the job without it.
+    ResumeOverRest,
 }
 
 /// An option that a hint advises, and that not every kind of restore accepts.

@@ -4,6 +4,7 @@
 //! `calls` says which calls are repeated here. All other failures are left to the caller.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
 use tonic::{Code, Status};
@@ -63,6 +64,8 @@ pub(super) struct Grpc {
     proxy: Option<String>,
     /// The tunnel through the proxy, for cases that reqwest does not support.
     tunnel: Option<Tunnel>,
+    /// True from a call that has got no answer to the next one that succeeds.
+    is_failing: AtomicBool,
 }
 
 /// The gRPC methods that are used.
@@ -148,6 +151,7 @@ impl Grpc {
             network,
             proxy: proxy.map(|proxy| proxy.name()),
             tunnel,
+            is_failing: AtomicBool::new(false),
         })
     }
 

@@ -1,19 +1,25 @@
 //! Calls gRPC methods. A call is repeated if a limit has refused it, and once if its key is refused and there is a new one.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Remedy, Result};
 use crate::sync::erased;
-use crate::weaviate::grpc::status::{is_unauthorised, is_unrouted, limit_in};
+use crate::weaviate::grpc::status::{is_unanswered, is_unauthorised, is_unrouted, limit_in};
 use crate::weaviate::grpc::{Grpc, Method, Next, Pending};
+use crate::weaviate::hints::CHECK_GRPC_FLAG;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::{Patience, Transport};
 use crate::weaviate::http::text::is_read_only_mode;
 use crate::weaviate::wire::protobuf::Fields;
+
+/// How long each protocol gets to show that it works, after calls have failed.
+const PROBE_TIME: Duration = Duration::from_secs(2);
 
 /// A reply, and the call that was started after it.
 type Answer = Result<(Bytes, Option<Pending>), Status>;
@@ -83,7 +89,36 @@ impl Client {
     /// The error for a call with this message that has ended with this status.
     async fn error_for_grpc_status(&self, grpc: &Grpc, message: &[u8], status: &Status) -> Error {
         let error = self.recheck_error(self.refusal(grpc, status)).await;
-        self.explain_call(message, error).await
+        let error = self.explain_call(message, error).await;
+        // One lost call is routine, and worth no further requests.
+        let is_lasting = is_unanswered(status) && grpc.is_failing.swap(true, Ordering::Relaxed);
+        if !is_lasting || !erased(self.is_only_grpc_down(grpc)).await {
+            return error;
+        }
+        let how = match self.transport() {
+            Transport::Grpc => "with --transport rest",
+            _ => "over REST",
+        };
+        let message = format!(
+            "{}; only gRPC is down, so a resume can continue {how}",
+            error.message()
+        );
+        Error::new(error.kind(), message)
+            .with_reaction(error.reaction())
+            .with_remedy(Remedy::ResumeOverRest, CHECK_GRPC_FLAG)
+    }
+
+    /// True if the server says over REST that it is ready, and then does not answer over gRPC.
+    async fn is_only_grpc_down(&self, grpc: &Grpc) -> bool {
+        let ready = timeout(PROBE_TIME, self.get_unchecked(".well-known/ready")).await;
+        if !matches!(ready, Ok(Ok(reply)) if reply.status.is_success()) {
+            return false;
+        }
+        let health = grpc.begin(Method::Health, Bytes::new(), self.key());
+        match timeout(PROBE_TIME, grpc.finish(Method::Health, health, None)).await {
+            Ok(answer) => answer.is_err_and(|it| is_unanswered(&it)),
+            Err(_) => true,
+        }
     }
 
     async fn call_with_key(
@@ -112,6 +147,7 @@ impl Client {
                 erased(self.repeat_refused_call(grpc, method, message, key, status)).await?
             }
         };
+        grpc.is_failing.store(false, Ordering::Relaxed);
         self.shared.routes.mark_as_routed(method);
         certificates::note_served(&grpc.address);
         // The check of health needs no key.

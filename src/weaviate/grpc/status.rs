@@ -27,6 +27,12 @@ pub(super) fn limit_in(status: &Status) -> Option<Limit> {
     }
 }
 
+/// True if the call has not reached the server, or has got no answer in time.
+pub(super) fn is_unanswered(status: &Status) -> bool {
+    matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded)
+        && gateway_status(status) != Some(429)
+}
+
 /// True if a gateway has no route for the call. Some translate their 404, but only the server gives a reason.
 pub(super) fn is_unrouted(status: &Status) -> bool {
     status.code() == Code::Unimplemented
