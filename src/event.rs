@@ -239,6 +239,8 @@ pub enum Notice<'a> {
     GivesUpIn(Option<Duration>),
     /// An operation needs no more retries. Its last try began this long ago.
     Recovered(Duration),
+    /// A transfer that is under way has been without a byte for this long.
+    Silence(Duration),
     /// The warning with this text, which follows, must reach even a user who wants to hear only of failures.
     Alert(&'a str),
     /// `--verify` has compared a collection.

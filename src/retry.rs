@@ -5,9 +5,11 @@
 //! retried. `backoff` is used only as a sequence of delays, because its own retry loop has no time limit and cannot
 //! be seeded.
 
+mod silence;
 mod suspend;
 mod watch;
 
+pub(crate) use silence::{NOTABLE_SILENCE, Route, UnderWay, silence, silence_before_failure};
 pub(crate) use suspend::watch_for_suspends;
 pub(crate) use watch::Turn;
 
@@ -117,7 +119,7 @@ pub struct Policy {
 impl Default for Policy {
     fn default() -> Self {
         Policy {
-            first_delay: first_delay_of_tests().unwrap_or(Duration::from_millis(250)),
+            first_delay: time_of_tests("RETRY_DELAY").unwrap_or(Duration::from_millis(250)),
             longest_delay: Duration::from_secs(30),
             patience: Some(Duration::from_secs(15 * 60)),
             first_contact: None,
@@ -130,12 +132,17 @@ impl Default for Policy {
     }
 }
 
-/// The tests shorten the first delay of the programs that they start. A release build ignores the variable.
-fn first_delay_of_tests() -> Option<Duration> {
+/// The retry limit of this many seconds, for requests that no job depends on.
+pub(crate) fn short_limit(seconds: u64) -> Option<Duration> {
+    time_of_tests("SHORT_LIMIT").or(Some(Duration::from_secs(seconds)))
+}
+
+/// The tests shorten some times of the programs that they start. A release build ignores their variables.
+fn time_of_tests(name: &str) -> Option<Duration> {
     if !cfg!(debug_assertions) {
         return None;
     }
-    humantime::parse_duration(&std::env::var("ELYSIACTL_TEST_RETRY_DELAY").ok()?).ok()
+    humantime::parse_duration(&std::env::var(format!("ELYSIACTL_TEST_{name}")).ok()?).ok()
 }
 
 impl Policy {

@@ -202,13 +202,18 @@ impl Out {
 pub struct Clock {
     elapsed: Arc<dyn Fn() -> Duration + Send + Sync>,
     start: Timestamp,
+    /// True if the time of day is that of the system, which can jump.
+    is_of_system: bool,
 }
 
 impl Clock {
-    /// A clock that starts now. The time of day is the start plus the time of a monotonic clock.
+    /// A clock that starts now. The time of day is that of the system, and the elapsed time is monotonic.
     pub fn system() -> Self {
         let began = Instant::now();
-        Clock::new(Timestamp::now(), move || began.elapsed())
+        Clock {
+            is_of_system: true,
+            ..Clock::new(Timestamp::now(), move || began.elapsed())
+        }
     }
 
     /// A clock that started at `start`; `elapsed` returns the time since then.
@@ -216,6 +221,7 @@ impl Clock {
         Clock {
             elapsed: Arc::new(elapsed),
             start,
+            is_of_system: false,
         }
     }
 
@@ -226,8 +232,17 @@ impl Clock {
 
     /// The time of day, in UTC, to the millisecond.
     pub fn time(&self) -> Timestamp {
-        let now = self.start.checked_add(self.elapsed()).unwrap_or(self.start);
+        let now = if self.is_of_system {
+            Timestamp::now()
+        } else {
+            self.steady_time()
+        };
         Timestamp::from_millisecond(now.as_millisecond()).unwrap_or(now)
+    }
+
+    /// The start plus the elapsed time. It falls behind the time of day while the machine sleeps.
+    pub(crate) fn steady_time(&self) -> Timestamp {
+        self.start.checked_add(self.elapsed()).unwrap_or(self.start)
     }
 }
 
@@ -235,6 +250,14 @@ impl Clock {
 pub(crate) mod testing {
     use super::*;
     use std::sync::atomic::{AtomicU64, Ordering};
+
+    /// The clock of the system, which has jumped forward by this time since its start.
+    pub(crate) fn clock_after_sleep(time: Duration) -> Clock {
+        Clock {
+            start: Timestamp::now() - time,
+            ..Clock::system()
+        }
+    }
 
     /// Records everything written to an [`Out`].
     #[derive(Clone, Default)]

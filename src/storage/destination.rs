@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::append_only::AppendAware;
 use super::remote::Remote;
@@ -16,7 +15,7 @@ use super::remote::service::Service;
 use super::revisions::OldRevisions;
 use super::{Local, Storage};
 use crate::error::{Error, Kind, Result};
-use crate::retry::Policy;
+use crate::retry::{Policy, short_limit};
 use crate::sync::Mutex;
 
 /// These schemes are recognised even without `//`.
@@ -215,10 +214,10 @@ pub(crate) fn open_bare(
     Places::default().open_bare(place, policy, is_group_readable)
 }
 
-/// A policy with a short time limit, for requests during which the user sees no progress.
+/// A policy with a short time limit, for requests that no job depends on. It reports no outage, and ignores signals.
 pub fn hurried() -> Policy {
     Policy {
-        patience: Some(Duration::from_secs(30)),
+        patience: short_limit(30),
         ..Policy::default()
     }
 }

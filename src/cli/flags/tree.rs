@@ -5,7 +5,7 @@ use clap::{Parser, Subcommand};
 use super::backups::BackupsCommand;
 use super::collections::ColCommand;
 use super::globals::{ConnectionArgs, OutputArgs};
-use super::job::{JobFlags, MonitoringArgs};
+use super::job::{JobFlags, MonitoringArgs, TuningArgs};
 use super::job_commands::{JobsCommand, LaterRunFlags};
 use super::keys::{KeyCommand, KeySettings};
 use super::machines::CheckpointFlags;
@@ -166,13 +166,20 @@ impl Command {
         })
     }
 
+    /// The limits of the job; `None` if the command has no such flags.
+    pub fn tuning(&self) -> Option<&TuningArgs> {
+        match self {
+            Self::Backups(BackupsCommand::Drill(args)) => Some(&args.tuning),
+            _ => Some(&self.job()?.tuning),
+        }
+    }
+
     /// Who learns about the job; `None` if the command runs none.
     pub fn monitoring(&self) -> Option<MonitoringArgs> {
         match self {
             _ if self.is_dry_run() || self.lacks_job() => None,
             Self::Col(ColCommand::Check(args)) => args.repair.then(MonitoringArgs::default),
-            Self::Backups(BackupsCommand::Drill(args)) => Some(args.tuning.monitoring.clone()),
-            _ => Some(self.job()?.tuning.monitoring.clone()),
+            _ => Some(self.tuning()?.monitoring.clone()),
         }
     }
 

@@ -7,6 +7,7 @@ use crate::cli::listeners::activity::activity;
 use crate::cli::report::News;
 use crate::event::{Event, Load, Notice};
 use crate::job::{Identity, JobId, JobKind, Summary, Tally};
+use crate::retry::NOTABLE_SILENCE;
 
 /// The maximum number of rejected objects that are printed; `rejects.jsonl` has all.
 pub const SHOWN_REJECTS: u64 = 10;
@@ -135,6 +136,8 @@ pub struct RunState {
     pub(super) stage_began: Duration,
     /// When the current outage began.
     waits_since: Option<Duration>,
+    /// When a transfer that is under way has last moved a byte, if that is long ago.
+    silent_since: Option<Duration>,
     /// The running time of all attempts and the remarks about them, once the job is done.
     pub(super) account: Option<(Duration, Vec<String>)>,
     speed: Speed,
@@ -227,6 +230,9 @@ impl RunState {
                 self.gathered = objects;
                 self.speed.record(now, self.done());
             }
+            Notice::Silence(time) => {
+                self.silent_since = (time >= NOTABLE_SILENCE).then(|| now.saturating_sub(time))
+            }
             Notice::SchemaOnly => self.is_schema_only = true,
             Notice::UncountedTenants(count) => self.uncounted_tenants = count,
             // What was not committed is read again.
@@ -252,7 +258,8 @@ impl RunState {
     /// Records whether requests fail now.
     pub(crate) fn set_waiting(&mut self, is_waiting: bool, now: Duration) {
         if is_waiting {
-            self.waits_since.get_or_insert(now);
+            self.waits_since
+                .get_or_insert(self.silent_since.unwrap_or(now));
         } else if let Some(since) = self.waits_since.take()
             && now.saturating_sub(since) > FIRST_WINDOW
             && self.doing.is_none()
@@ -286,14 +293,17 @@ impl RunState {
         }
     }
 
-    /// How long the job has been waiting for an outage to end. One that still moves does not wait.
+    /// How long the job has been waiting for an outage or a silence to end. One that still moves does not wait.
     pub(super) fn outage_wait_time(&self, now: Duration) -> Option<Duration> {
         let moved = self
             .state_for_heading()
             .speed
             .last_time()
             .unwrap_or_default();
-        Some(now.saturating_sub(self.waits_since?.max(moved))).filter(|it| it.as_secs() > 0)
+        let waited = |since: Duration| now.saturating_sub(since.max(moved));
+        let outage = self.waits_since.map(waited).filter(|it| it.as_secs() > 0);
+        let silence = self.silent_since.map(waited);
+        outage.max(silence.filter(|it| *it >= NOTABLE_SILENCE))
     }
 
     /// The numbers that belong to the heading: those of the current stage if it has any, otherwise those of the job.

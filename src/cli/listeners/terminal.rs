@@ -303,6 +303,26 @@ mod tests {
     }
 
     #[test]
+    fn a_silent_transfer_replaces_the_speed_and_the_estimate_by_the_wait() {
+        let (terminal, screen, hands) = terminal(100);
+        start(&terminal, Some(1_000), 0);
+        let after = |seconds, silence| {
+            hands.forward(Duration::from_secs(seconds));
+            terminal.notice(Notice::Silence(Duration::from_secs(silence)));
+            drawn(&terminal, &screen)
+        };
+        after(1, 0);
+        commit(&terminal, 100);
+        // The count stands still for longer than the link.
+        assert!(after(20, 9).ends_with(" left"));
+        assert!(after(1, 10).ends_with("100/1,000  waiting for 10s"));
+        outage(&terminal);
+        assert!(after(5, 15).ends_with("100/1,000  waiting for 15s"));
+        commit(&terminal, 200);
+        assert!(after(0, 15).ends_with(" left"));
+    }
+
+    #[test]
     fn without_a_total_there_is_no_bar_and_the_stage_is_the_heading() {
         let (terminal, screen, hands) = terminal(80);
         start(&terminal, None, 0);

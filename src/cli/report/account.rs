@@ -109,7 +109,7 @@ pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
                 "outage",
                 format!(
                     "{}, {}, {}; {}",
-                    time(it.from),
+                    time(it.time_of_day()),
                     span(it.to - it.from),
                     retries(it.retries),
                     it.describe_cause()

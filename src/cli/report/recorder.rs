@@ -6,17 +6,21 @@ use crate::cli::listeners::Slots;
 use crate::cli::output::Clock;
 use crate::cli::report::account;
 use crate::engine::Memory;
-use crate::error::{Error, Kind};
+use crate::error::{Error, Kind, Remedy};
 use crate::event::{Event, Notice};
 use crate::job::JobId;
 use crate::journal::StateDir;
 use crate::journal::history::{AttemptEnd, AttemptRecord, CLOSE, History, MOVING, ShownPlan};
+use crate::retry::silence_before_failure;
 
 /// Each record of a checkpoint carries the history, so an attempt has only this many samples there.
 const SAMPLES_AT_CHECKPOINT: usize = 60;
 
 /// A first retry within this time is not announced: one lost connection is routine, and the result counts it.
 const SILENT_RETRY_WINDOW: Duration = Duration::from_secs(1);
+
+/// The cleanup after a job has given up retries for at most this many milliseconds, which is no news.
+const CLEANUP: i64 = 30_000;
 
 /// What the history has to say while the process runs. Times are in milliseconds.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,6 +44,8 @@ pub struct Recorder {
     /// The jobs that have started, in order.
     pub started: Vec<JobId>,
     clock: Clock,
+    /// The milliseconds by which the system's clock had jumped when the open attempts began.
+    earlier_jump: i64,
     slots: Slots<Slot>,
     news: Vec<News>,
 }
@@ -61,8 +67,25 @@ struct Attempt {
     /// The history of the job without this attempt.
     earlier: History,
     gives_up: Option<i64>,
-    /// True from the news of an outage to that of its end.
-    is_outage_told: bool,
+    /// Set from the news of an outage to that of its end.
+    told: Option<ToldOutage>,
+}
+
+/// What people have heard about an outage.
+#[derive(Clone, Copy)]
+struct ToldOutage {
+    gives_up: Option<i64>,
+    is_only_grpc: bool,
+}
+
+impl ToldOutage {
+    /// True if the `present` state needs a line of its own: the limit that was told has passed and the job waits on, or
+    /// REST has returned without gRPC.
+    fn is_outdated_by(self, present: ToldOutage, now: i64) -> bool {
+        let has_passed = self.gives_up.is_some_and(|it| it <= now);
+        let waits_on = present.gives_up.is_none_or(|it| it - now > CLEANUP);
+        has_passed && waits_on || present.is_only_grpc && !self.is_only_grpc
+    }
 }
 
 impl Attempt {
@@ -82,7 +105,7 @@ impl Attempt {
             .outages
             .last()
             .filter(|it| it.is_over && now - it.noticed >= CLOSE)?;
-        std::mem::take(&mut self.is_outage_told).then_some(News::Recovery {
+        self.told.take().map(|_| News::Recovery {
             millis: last.to - last.from,
             retries: last.retries,
         })
@@ -163,13 +186,27 @@ impl Recorder {
             jobs: None,
             started: Vec::new(),
             clock,
+            earlier_jump: 0,
             slots: Slots::default(),
             news: Vec::new(),
         }
     }
 
-    fn now(&self) -> i64 {
-        self.clock.time().as_millisecond()
+    /// The time of the history. It is monotonic while an attempt is open, because durations are its differences.
+    fn now(&mut self) -> i64 {
+        if self.slots.all().iter().all(|it| it.open.is_empty()) {
+            self.earlier_jump += self.clock_jump();
+        }
+        self.steady_time()
+    }
+
+    fn steady_time(&self) -> i64 {
+        self.clock.steady_time().as_millisecond() + self.earlier_jump
+    }
+
+    /// How far the system's clock is ahead of the time of the history, in milliseconds.
+    fn clock_jump(&self) -> i64 {
+        self.clock.time().as_millisecond() - self.steady_time()
     }
 
     /// The news since the last call.
@@ -178,7 +215,7 @@ impl Recorder {
     }
 
     pub fn event(&mut self, event: &Event<'_>) {
-        let (now, jobs) = (self.now(), self.jobs.as_ref());
+        let (now, jump, jobs) = (self.now(), self.clock_jump(), self.jobs.as_ref());
         let slot = self.slots.of(event);
         self.news.extend(slot.attempt(now).news_of_outage_end(now));
         match event {
@@ -219,15 +256,23 @@ impl Recorder {
                 attempt
                     .run
                     .record_retry(now, millis(*delay), doing, error.message());
+                let silence = millis(silence_before_failure());
+                attempt.run.date_new_outage(silence, jump);
                 attempt.save(jobs, now);
                 let is_lasting = *tries > 1 || *delay >= SILENT_RETRY_WINDOW;
-                if is_lasting && !std::mem::replace(&mut attempt.is_outage_told, true) {
+                let present = ToldOutage {
+                    gives_up: attempt.gives_up,
+                    is_only_grpc: error.remedy() == Some(&Remedy::ResumeOverRest),
+                };
+                let told = attempt.told;
+                if told.map_or(is_lasting, |it| it.is_outdated_by(present, now)) {
+                    attempt.told = Some(present);
                     // Before a job has started, the cause is often a wrong address.
                     let hint = error.hint().filter(|_| self.started.is_empty());
                     self.news.push(News::Outage {
                         cause: error.message().to_owned(),
                         hint: hint.map(str::to_owned),
-                        gives_up: attempt.gives_up,
+                        gives_up: attempt.gives_up.map(|it| it.saturating_add(jump)),
                     });
                 }
             }
@@ -255,7 +300,7 @@ impl Recorder {
             Notice::Gathered(_) => {}
             // The warning itself follows.
             Notice::Alert(_) => {}
-            Notice::SchemaOnly | Notice::UncountedTenants(_) => {}
+            Notice::SchemaOnly | Notice::UncountedTenants(_) | Notice::Silence(_) => {}
             Notice::GivesUpIn(left) => {
                 attempt.gives_up = left.map(|it| now.saturating_add(millis(it)))
             }
@@ -296,7 +341,7 @@ impl Recorder {
     }
 
     fn close(&mut self, attempt: &mut Attempt, error: Option<&Error>) {
-        let now = self.now();
+        let now = self.steady_time();
         match error {
             Some(error) => {
                 attempt.run.ending = Some(AttemptEnd::new(
@@ -306,7 +351,7 @@ impl Recorder {
             }
             None => attempt.run.record_retry_success(now, 0),
         }
-        if attempt.is_outage_told && error.is_some_and(|it| it.kind() == Kind::Exhausted) {
+        if attempt.told.is_some() && error.is_some_and(|it| it.kind() == Kind::Exhausted) {
             // The tries that were dropped at the end have not succeeded.
             attempt
                 .run
@@ -357,7 +402,7 @@ fn used_memory() -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::output::testing::ManualClock;
+    use crate::cli::output::testing::{ManualClock, clock_after_sleep};
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -408,6 +453,56 @@ mod tests {
         );
         recorder.end(None);
         assert_eq!(recorder.take_news(), []);
+    }
+
+    fn retry(recorder: &mut Recorder, left: Option<Duration>, error: &Error) -> Vec<News> {
+        recorder.notice(Notice::GivesUpIn(left));
+        recorder.event(&Event::Retry {
+            doing: "read",
+            error,
+            tries: 2,
+            delay: SECOND,
+        });
+        recorder.take_news()
+    }
+
+    #[test]
+    fn an_outage_is_told_again_if_its_line_is_no_longer_true() {
+        let hands = ManualClock::default();
+        let (mut recorder, error) = (Recorder::new(hands.clock()), Error::transient("refused"));
+        let of_grpc = Error::transient("refused").with_remedy(Remedy::ResumeOverRest, "");
+        for (left, error, lines) in [
+            (Some(30), &error, 1),
+            (Some(10), &error, 0),
+            (Some(30), &error, 0),
+            (None, &error, 1),
+            (None, &error, 0),
+            (None, &of_grpc, 1),
+            (None, &of_grpc, 0),
+        ] {
+            let news = retry(&mut recorder, left.map(Duration::from_secs), error);
+            assert_eq!(news.len(), lines, "{left:?} {news:?}");
+            hands.forward(20 * SECOND);
+        }
+    }
+
+    #[test]
+    fn a_sleep_of_the_machine_moves_times_of_day_and_no_duration() {
+        let mut recorder = Recorder::new(Clock::system());
+        recorder.notice(Notice::Moving);
+        let hour = 3_600_000;
+        // The attempt began an hour before the present time of day.
+        recorder.clock = clock_after_sleep(3_600 * SECOND);
+        recorder.slots.current_mut().open[0] = Attempt::starting(recorder.steady_time());
+        let before = jiff::Timestamp::now().as_millisecond();
+        let news = retry(&mut recorder, Some(60 * SECOND), &Error::transient("no"));
+        let is_soon = |it: i64| (before - 1_000..before + hour / 2).contains(&it);
+        assert!(matches!(news[..], [News::Outage { gives_up: Some(it), .. }] if is_soon(it)));
+        let run = &recorder.slots.current_mut().open[0].run;
+        assert!(is_soon(run.outages[0].time_of_day()));
+        assert!(run.outages[0].to - run.started < hour / 2);
+        recorder.end(None);
+        assert!(is_soon(recorder.now()));
     }
 
     #[test]

@@ -151,7 +151,7 @@ pub fn outages(history: &History) -> Markup {
     let more = all.len().saturating_sub(MAX_ROWS);
     let row = |outage: &&Outage| {
         vec![
-            format_time(outage.from),
+            format_time(outage.time_of_day()),
             span(outage.to - outage.from),
             grouped(outage.retries),
             clean(&outage.doing),

@@ -12,7 +12,7 @@ use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, USUAL_FOLDER, is_latest, is_path};
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
-    self, ArchiveChoice, ChosenArchives, Scope, WantedState, run_on_blocking_thread,
+    self, ArchiveChoice, ChosenArchives, Scope, Session, WantedState, run_on_blocking_thread,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
@@ -35,6 +35,17 @@ impl Run {
         words: &[String],
         from: Option<&str>,
     ) -> Result<Vec<String>> {
+        self.find_archives_in(|| self.choosing_session(), words, from)
+            .await
+    }
+
+    /// The same in this `session`, which is begun only if a word is an id.
+    pub(super) async fn find_archives_in(
+        &self,
+        session: impl FnOnce() -> Result<Session>,
+        words: &[String],
+        from: Option<&str>,
+    ) -> Result<Vec<String>> {
         let hint = self.hint_for_names(words, from);
         if let (Some(hint), None, [first, ..]) = (&hint, from, words) {
             return Err(
@@ -47,8 +58,7 @@ impl Run {
         let (Some(from), false) = (from, ids.is_empty()) else {
             return Ok(words.to_vec());
         };
-        let session = self.looking_session()?;
-        let from = destination(from)?;
+        let (session, from) = (session()?, destination(from)?);
         let found =
             run_on_blocking_thread(move || commands::find_archives(&session, &from, &ids)).await;
         let found = found.map_err(|error| match hint {
@@ -127,7 +137,7 @@ impl Run {
         let mut choice = self.choice(&args.files, &args.choice, from).await?;
         choice.flags_for_left_out =
             options.flags_for_other_collections(args.name_suffix.as_deref());
-        let (session, from) = (self.looking_session()?, destination(from)?);
+        let (session, from) = (self.choosing_session()?, destination(from)?);
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
                 .await;

@@ -42,7 +42,7 @@ async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
         moved: args.moved,
     });
     session.is_moved = args.moved;
-    run.look_first(&mut session, args.force || args.resume);
+    run.look_first(&mut session);
     let (all, unmatched) = options(&session, &ends, args).await?;
     let mut request = Request::new(Work::Repair(all), limits);
     request.left_out = unmatched;

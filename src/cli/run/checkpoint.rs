@@ -7,15 +7,23 @@ use std::time::Duration;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{Command, CommandLine, Environment};
-use crate::cli::run::{Run, connect};
+use crate::cli::run::{Run, connect, signals, waiting};
+use crate::cli::screen::{Screen, Settings, Streams};
 use crate::cli::usage::refused;
 use crate::commands::{self, JobOrRun};
+use crate::engine::Context;
 use crate::error::{Error, Result};
 use crate::journal::{Checkpoint, StateDir};
+use crate::retry::Policy;
+use crate::sync::Mutex;
 
 /// Where the jobs of a command are: in the state directory, or at a checkpoint.
 #[derive(Clone, Default)]
-pub(super) struct JobPlace(pub Option<Arc<Checkpoint>>);
+pub(super) struct JobPlace(
+    pub Option<Arc<Checkpoint>>,
+    /// The error with which [`JobPlace::fetch_early`] has stopped waiting. It ends the command.
+    Arc<Mutex<Option<Error>>>,
+);
 
 impl JobPlace {
     /// Sends no request.
@@ -23,7 +31,7 @@ impl JobPlace {
         let home = connect::state_dir(&line.globals, environment);
         let home = home.inspect(|it| StateDir::inherit_directory_owner(it));
         let Some(typed) = line.command.checkpoint() else {
-            return Ok(JobPlace(None));
+            return Ok(JobPlace::default());
         };
         let place = commands::absolute_path(&destination(typed)?)?;
         let home = home?;
@@ -32,7 +40,7 @@ impl JobPlace {
             false => home.join("scratch"),
         };
         let opened = Checkpoint::open(place.as_ref(), &home, &scratch);
-        let place = JobPlace(Some(opened?));
+        let place = JobPlace(Some(opened?), Arc::default());
         place.use_key(line, None)?;
         Ok(place)
     }
@@ -55,11 +63,41 @@ impl JobPlace {
         }
     }
 
+    /// As [`JobPlace::fetch`], before the command has its screen, whose settings the job may have recorded.
+    pub fn fetch_early(&self, line: &CommandLine) -> Result<Vec<Error>> {
+        if self.0.is_none() {
+            return Ok(Vec::new());
+        }
+        let settings = Settings {
+            log_file: None,
+            ..line.output.settings(false)
+        };
+        let streams = Streams::of_process(settings.color);
+        let screen = Arc::new(Screen::open(settings, streams)?);
+        let fetched = self.fetch(line, &screen);
+        screen.end_attempts(fetched.as_ref().err());
+        fetched.map_err(|error| {
+            let copy = Error::new(error.kind(), error.message());
+            *self.1.lock() = error.is_inconclusive().then_some(error);
+            copy
+        })
+    }
+
     /// Fetches the jobs that the command may need. Returns why some cannot be read, unless it names one that is among these.
-    pub fn fetch(&self, line: &CommandLine) -> Result<Vec<Error>> {
+    fn fetch(&self, line: &CommandLine, screen: &Arc<Screen>) -> Result<Vec<Error>> {
         let Some(checkpoint) = &self.0 else {
             return Ok(Vec::new());
         };
+        self.1.lock().take().map_or(Ok(()), Err)?;
+        if let Some(tuning) = waiting::limits_from_start(line) {
+            let policy = Policy {
+                patience: tuning.patience(),
+                ..Policy::default()
+            };
+            let stop = signals::new_stop(None)?;
+            let context = Context::new(screen.clone(), policy, stop, tuning.tuning());
+            checkpoint.set_retry_policy(&context.policy)?;
+        }
         let id = match &line.command {
             Command::Jobs(JobsCommand::Finish(args)) => {
                 checkpoint.fetch_log(&commands::whole_job_log_name(&args.run_id))?;
@@ -105,7 +143,7 @@ impl Run {
     }
 
     pub(super) fn fetch_jobs(&self) -> Result<()> {
-        for error in self.place.fetch(&self.line)? {
+        for error in self.place.fetch(&self.line, &self.screen)? {
             self.screen.warn(&error.to_string());
         }
         Ok(())

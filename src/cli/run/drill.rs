@@ -34,7 +34,7 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
         force_schema: args.force_schema,
         replication_factor: args.replication_factor.map(NonZeroU32::get),
     };
-    let session = run.looking_session()?;
+    let session = run.choosing_session()?;
     let mut from = destination(&args.scope.from)?;
     let mut names = args.scope.collections.clone();
     let mut cluster = args.scope.cluster_label.clone();

@@ -319,6 +319,8 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
         .replacement_archive_paths(&args.use_archive, None)
         .await?;
     if !replacements.is_empty() {
+        let limits = run.limits(&args.later.job, request.limits.clone())?;
+        let session = limits.session_with_limits(&session);
         commands::apply_use_archive_flag(&session, &recorded.main.id, request, &replacements)?;
     }
     if args.adds_verify {

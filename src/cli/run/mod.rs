@@ -37,9 +37,9 @@ mod status;
 mod surroundings;
 mod tools;
 mod unfinished;
+mod waiting;
 
 use std::ffi::OsString;
-use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -445,17 +445,9 @@ impl Run {
         let mut session = Session::new(state, self.screen.clone(), stop);
         session.store = connect::journal_store(&self.environment)?;
         session.is_dry_run = self.is_dry_run();
-        session.policy.patience = Some(Duration::from_secs(20));
+        session.policy.patience = crate::retry::short_limit(20);
         session.policy.wait_for_server = self.line.globals.connection.wait_for_server;
         Ok(session)
-    }
-
-    /// If a question will be asked, reports an unreachable server within seconds.
-    fn look_first(&self, session: &mut Session, force: bool) {
-        let no_input = self.line.output.no_input;
-        if !force && !no_input && std::io::stdin().is_terminal() {
-            session.policy.first_contact = Some(FIRST_LOOK);
-        }
     }
 }
 

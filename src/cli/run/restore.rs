@@ -60,7 +60,7 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
         };
         let ends = Connections::to(run.connect(purpose)?);
         let mut session = run.session(&args.job.tuning, &args.resume)?;
-        run.look_first(&mut session, args.force || !asks || args.resume.resume);
+        run.look_first(&mut session);
         Ok((ends, session))
     };
     let earlier = same_selection::unfinished_job(run, args)?;
@@ -184,7 +184,7 @@ fn name_archive(run: &Run, request: &RestoreOptions) {
 /// The options that depend on neither an archive nor the server.
 pub(super) fn options_of(run: &Run, args: &RestoreArgs) -> Result<RestoreOptions> {
     let definitions = match &args.schema {
-        Some(file) => commands::definitions_in(&run.looking_session()?, file)?,
+        Some(file) => commands::definitions_in(&run.choosing_session()?, file)?,
         None => Vec::new(),
     };
     Ok(RestoreOptions {
@@ -284,7 +284,7 @@ async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives>
     points.extend(replacements.iter().cloned());
     if !replacements.is_empty() {
         commands::substitute_user_chosen_archives(
-            &run.looking_session()?,
+            &run.choosing_session()?,
             paths.iter_mut().collect(),
             &replacements,
         )?;
@@ -297,7 +297,7 @@ async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives>
     let Some(from) = from.filter(|_| args.replace && !latest.is_empty()) else {
         return Ok(chosen);
     };
-    let (session, from) = (run.looking_session()?, destination(from)?);
+    let (session, from) = (run.choosing_session()?, destination(from)?);
     commands::run_on_blocking_thread(move || {
         chosen.note_older_copies(&session, &from, &latest)?;
         Ok(chosen)

@@ -137,7 +137,7 @@ async fn archives_of_unfinished_job(
         run.replacement_archive_paths(&args.choice.use_archive, Some(from))
             .await?,
     );
-    let session = run.looking_session()?;
+    let session = run.choosing_session()?;
     commands::substitute_user_chosen_archives(&session, paths.iter_mut().collect(), &replacements)
         .map_err(|error| {
             let id = &earlier.job.job;

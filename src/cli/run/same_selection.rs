@@ -51,7 +51,7 @@ pub(super) async fn resume_continues_job(
     // An archive that was found damaged is chosen again.
     let is_intact = earlier.archives_with_damage_state().all(|it| !it.2);
     if is_intact && args.choice.use_archive.is_empty() {
-        commands::refuse_missing_archive(&session.state, job)?;
+        commands::refuse_missing_archive(session, job)?;
     }
     Box::pin(mention_newer(run, args, earlier)).await;
     Ok(true)
@@ -191,13 +191,14 @@ async fn choose_silently(
     earlier: &EarlierRestore,
 ) -> Result<Vec<PathBuf>> {
     let from = args.choice.from.as_deref().unwrap_or_default();
+    let mut session = run.looking_session()?;
+    session.reporter = Arc::new(Silent);
     if !args.choice.is_by_collection() {
-        let found = run.find_archives(&args.files, Some(from)).await?;
-        return Ok(found.into_iter().map(PathBuf::from).collect());
+        let found = run.find_archives_in(|| Ok(session), &args.files, Some(from));
+        return Ok(found.await?.into_iter().map(PathBuf::from).collect());
     }
     let choice = run.choice(&args.files, &args.choice, from).await?;
-    let (mut session, from) = (run.looking_session()?, destination(from)?);
-    session.reporter = Arc::new(Silent);
+    let from = destination(from)?;
     let chosen =
         run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice)).await?;
     let all = chosen.collections.iter().zip(chosen.paths);

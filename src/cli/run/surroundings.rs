@@ -255,7 +255,7 @@ fn named_job(
     environment: &Environment,
 ) -> Result<Option<RecordedCommand>> {
     let jobs = || {
-        place.fetch(line)?;
+        place.fetch_early(line)?;
         place
             .path(line, environment)
             .map(|path| StateDir::look(&path))

@@ -45,7 +45,7 @@ pub(super) fn complete(
         if matches!(line.command, Command::Jobs(_)) && !may_guess(&line) {
             return None;
         }
-        place.fetch(&line).ok().filter(Vec::is_empty)?;
+        place.fetch_early(&line).ok().filter(Vec::is_empty)?;
         let jobs = StateDir::look(&place.path(&line, environment).ok()?);
         let (id, job) = if is_show {
             (job_to_show(&jobs).ok()??, None)

@@ -158,10 +158,11 @@ impl Screen {
         }
     }
 
-    /// Keeps the histories current while no event arrives, until the result is dropped.
+    /// Keeps the histories and the progress bar current while no event arrives, until the result is dropped.
     pub(crate) fn start_ticks(self: Arc<Self>) -> Option<Heartbeat> {
         let tick = move || {
             self.with_recorder(Recorder::tick);
+            self.people.notice(Notice::Silence(crate::retry::silence()));
             ControlFlow::Continue(())
         };
         Heartbeat::start("history", HISTORY_WRITE_INTERVAL, tick).ok()
@@ -172,9 +173,14 @@ impl Screen {
         self.recorder.lock().abandon(code.0);
     }
 
+    /// Ends the attempts that are still open, and tells the end of their outage unless `error` says that it lasts.
+    pub(crate) fn end_attempts(&self, error: Option<&Error>) {
+        self.with_recorder(|it| it.end(error));
+    }
+
     /// Writes the reports, if they were recorded, and returns their paths. `error` has ended the run.
     pub fn write_reports(&self, error: Option<&Error>) -> Vec<String> {
-        self.with_recorder(|it| it.end(error));
+        self.end_attempts(error);
         let Some(jobs) = self.reported.get() else {
             return Vec::new();
         };

@@ -1,12 +1,13 @@
 //! Stores roles, users and assignments as one file of a run at a destination. Only this module reads and writes its
 //! bytes.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
 use crate::archive::encryption::{Recipients, keyring};
 use crate::catalog::{AccessSummary, RunFiles, RunRecord};
-use crate::commands::inventory::read_archive_outline;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::request::EncryptTo;
 use crate::commands::session::Session;
@@ -28,7 +29,7 @@ struct AccessDocument<T> {
 /// Writes the file with the roles and users of `run`. Readers ignore the file until the record of the run is saved.
 pub(in crate::commands) fn write_rules_of_run(
     run: &mut RunRecord,
-    storage: &dyn Storage,
+    storage: &Arc<dyn Storage>,
     rules: &AccessRules,
     encrypt_to: Option<&EncryptTo>,
 ) -> Result<()> {
@@ -38,7 +39,7 @@ pub(in crate::commands) fn write_rules_of_run(
         access: rules,
     };
     let Some(EncryptTo { keys, .. }) = encrypt_to else {
-        return run.write_attachment(storage, FILE, &to_bytes(&document)?);
+        return run.write_attachment(&**storage, FILE, &to_bytes(&document)?);
     };
     let mut recipients = Recipients::of_new_passphrase();
     if !keys.is_empty() {
@@ -46,13 +47,13 @@ pub(in crate::commands) fn write_rules_of_run(
         // a rekey.
         let mut keys = keys.clone();
         for saved in run.collections.iter().filter_map(|it| it.archive.as_ref()) {
-            let outline = read_archive_outline(&storage.path(&saved.file))?;
-            keys.extend(outline.features.encryption.map(|it| it.key));
+            let archive = Archive::find_ours(storage, &saved.file)?;
+            keys.extend(archive.and_then(|it| Some(it.outline().features.encryption?.key)));
         }
         recipients = Recipients::of_keys(&keys)?;
     }
     run.write_attachment(
-        storage,
+        &**storage,
         ENCRYPTED,
         &recipients.encrypt(&to_bytes(&document)?)?,
     )

@@ -26,9 +26,13 @@ use crate::weaviate::Role;
 pub(super) use crate::commands::session::notes::DISCARDED;
 
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
-pub(super) fn discard_unfinished_backup(folder: JobFolder, state: &State) -> Result<()> {
+pub(super) fn discard_unfinished_backup(
+    session: &Session,
+    folder: JobFolder,
+    state: &State,
+) -> Result<()> {
     let identity = &state.spec.identity;
-    let storage = open_job_destination(identity)?;
+    let storage = open_job_destination(identity, &session.policy_before_job())?;
     // The state of a job whose own was damaged does not name the archive.
     let name = match ARCHIVE.of(state)? {
         None if DISCARDED.is_in(state) => {
@@ -63,7 +67,7 @@ pub(super) fn discard_backup_and_notify(
 ) -> Result<()> {
     let is_gone =
         !is_backup_to_pipe(state) && is_destination_gone(state.spec.identity.target.as_ref());
-    discard_unfinished_backup(folder, state)?;
+    discard_unfinished_backup(session, folder, state)?;
     let what = match ARCHIVE.is_in(state) {
         true if has_published_archive(state) => " is deleted; its finished archive is kept",
         true if has_append_only_destination(&state.spec.identity) => {
@@ -79,13 +83,17 @@ pub(super) fn discard_backup_and_notify(
 }
 
 /// The path of the unfinished archive of a job whose collection may be lost, if that archive is its only copy.
-pub(super) fn only_copy_of_job(folder: &JobFolder, state: &State) -> Result<Option<PathBuf>> {
+pub(super) fn only_copy_of_job(
+    session: &Session,
+    folder: &JobFolder,
+    state: &State,
+) -> Result<Option<PathBuf>> {
     let is_needless =
         has_published_archive(state) || DISCARDED.is_in(state) || is_backup_to_pipe(state);
     let Some(name) = ARCHIVE.of(state)?.filter(|_| !is_needless) else {
         return Ok(None);
     };
-    let storage = open_job_destination(&state.spec.identity)?;
+    let storage = open_job_destination(&state.spec.identity, &session.policy_before_job())?;
     let staging = Staging::of(&*storage, &name);
     // After a kill, the tally in the state is behind that in the journal.
     let is_empty = state.tally.accepted == 0
@@ -105,7 +113,7 @@ pub(super) fn discard_backup_of_lost_collection(
     folder: JobFolder,
     state: &State,
 ) -> Result<()> {
-    let Some(path) = only_copy_of_job(&folder, state)? else {
+    let Some(path) = only_copy_of_job(session, &folder, state)? else {
         return discard_backup_and_notify(session, folder, state);
     };
     only_copy::announce_kept(session, state.collection(), &path);

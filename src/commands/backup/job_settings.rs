@@ -15,6 +15,7 @@ use crate::commands::request::{EncryptTo, Labels};
 use crate::error::Result;
 use crate::job::{Identity, JobKind};
 use crate::journal::State;
+use crate::retry::Policy;
 use crate::storage::{self, Storage, Writing};
 
 /// The name of the setting in a job's identity that says that the Unix group may read the archive.
@@ -100,14 +101,16 @@ pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Resul
     Ok(subset.add_to_job_identity(identity))
 }
 
-/// Opens the destination of the job with this `identity`. It retries only briefly, because the user sees no progress
-/// meanwhile.
-pub(super) fn open_job_destination(identity: &Identity) -> Result<Arc<dyn Storage>> {
+/// Opens the destination of the job with this `identity`.
+pub(super) fn open_job_destination(
+    identity: &Identity,
+    policy: &Policy,
+) -> Result<Arc<dyn Storage>> {
     let writing = Writing {
         is_group_readable: identity.setting_value(READERS).is_some(),
         is_append_only: has_append_only_destination(identity),
     };
-    storage::open_for_backup(Path::new(&identity.target), &storage::hurried(), writing)
+    storage::open_for_backup(Path::new(&identity.target), policy, writing)
 }
 
 /// Writes `bytes` to the hidden file `.ARCHIVE.WHAT` beside the finished archive of a backup job, where its report also
@@ -121,7 +124,7 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
     let Some(name) = archive.and_then(Path::file_name).and_then(OsStr::to_str) else {
         return Ok(None);
     };
-    let storage = open_job_destination(identity)?;
+    let storage = open_job_destination(identity, &storage::hurried())?;
     // An archive for standard output is deleted at the end.
     if !storage.exists(name)? && !storage.is_folder(name)? {
         return Ok(None);

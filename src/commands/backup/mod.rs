@@ -250,10 +250,10 @@ fn recorded_archive_name(folder: &JobFolder) -> Result<String> {
 }
 
 /// Turns the error of a `checked` destination into the refusal to start a job. `flag` is the flag that names the
-/// destination. A full disk keeps its kind of error, because a resume can overcome it.
+/// destination. A full disk, an outage and a signal keep their kind of error, because a resume can overcome them.
 pub(super) fn map_destination_error<T>(checked: Result<T>, flag: &str) -> Result<T> {
     checked.map_err(|error| match error.kind() {
-        Kind::Exhausted | Kind::Unauthorised | Kind::Usage => error,
+        Kind::Exhausted | Kind::Interrupted | Kind::Unauthorised | Kind::Usage => error,
         _ => {
             let elsewhere = || format!("choose another folder with {flag}");
             let hint = error.hint().map_or_else(elsewhere, str::to_owned);

@@ -514,7 +514,9 @@ impl Operation for BackupOperation<'_> {
                 return Err(close_failed_pipe_job(&folder, error)?);
             }
             Err(error) => {
-                return Err(session.discard_refused_job(folder, error, discard_unfinished_backup));
+                return Err(session.discard_refused_job(folder, error, |folder, state| {
+                    discard_unfinished_backup(&session.with_short_retries(), folder, state)
+                }));
             }
         };
         ended?;
@@ -583,7 +585,8 @@ async fn take_lease(
         Ok(lease) => Ok((claimed, Some(lease))),
         Err(error) => {
             let folder = Arc::into_inner(claimed.folder).filter(|_| !claimed.is_resumed);
-            folder.map_or(Ok(()), |folder| discard_unfinished_backup(folder, state))?;
+            let session = &session.with_short_retries();
+            folder.map_or(Ok(()), |it| discard_unfinished_backup(session, it, state))?;
             Err(error)
         }
     }

@@ -19,9 +19,9 @@ use crate::commands::live::identity::{
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
 use crate::commands::live::source::{INACTIVE_SETTING, Inactive};
-use crate::commands::session::has_published_archive;
 use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, time_since};
 use crate::commands::session::shares::PLANNED;
+use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Error, Result};
 use crate::journal::State;
 use crate::model::Definition;
@@ -72,7 +72,7 @@ impl BackupOperation<'_> {
                     Resumption::PlanAgain
                 }
                 same => decide_whether_job_resumes(session, (state, client), same, true)
-                    .map_err(|error| mention_only_copy(error, earlier))?,
+                    .map_err(|error| mention_only_copy(session, error, earlier))?,
             };
             if next == Resumption::PlanAgain {
                 earlier.fate = replaced(format!(
@@ -279,8 +279,12 @@ impl BackupOperation<'_> {
 }
 
 /// Adds to the `error` of a job that has lost its collection that its archive, which a cancel deletes, is the only copy.
-fn mention_only_copy(error: Error, earlier: &Earlier) -> Error {
-    match only_copy_of_job(&earlier.folder, &earlier.state) {
+fn mention_only_copy(session: &Session, error: Error, earlier: &Earlier) -> Error {
+    match only_copy_of_job(
+        &session.with_short_retries(),
+        &earlier.folder,
+        &earlier.state,
+    ) {
         Ok(Some(path)) => error.with_further_hint(&format!(
             "the unfinished archive may be the only copy; {} first",
             salvage_advice(&path)

@@ -264,7 +264,7 @@ pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>>
         notes.iter().for_each(|note| session.warn(note));
         Ok(definition)
     };
-    let all = read_schemas_from_file(file)?.into_iter();
+    let all = read_schemas_from_file(session, file)?.into_iter();
     let all = all.map(|it| strip_exported_objects(session, it));
     all.collect::<Result<Vec<_>>>()?
         .into_iter()
@@ -292,7 +292,7 @@ fn strip_exported_objects(session: &Session, definition: Definition) -> Result<D
     Definition::parse(Value::from_iter(schema).to_string())
 }
 
-fn read_schemas_from_file(file: &Path) -> Result<Vec<Definition>> {
+fn read_schemas_from_file(session: &Session, file: &Path) -> Result<Vec<Definition>> {
     let text = if file.is_file() {
         read_text_if_small(file)?
     } else {
@@ -305,7 +305,7 @@ fn read_schemas_from_file(file: &Path) -> Result<Vec<Definition>> {
     if let Some(definitions) = text.as_deref().and_then(read) {
         return Ok(definitions);
     }
-    match Archive::open(file) {
+    match Archive::open_by(file, &session.context().policy) {
         // The file is too large to be read whole, and its first pass has found no more of the schema than the name.
         Ok(archive)
             if text.is_none() && archive.foreign().is_some_and(|it| it.lacks_definition) =>

@@ -117,7 +117,9 @@ impl ArchivesInUse {
     ) -> Result<bool> {
         match Reading::begin(storage, name, reader, kept) {
             Ok(reading) => self.readings.push(reading),
-            Err(error) if error.kind() == Kind::NotFound => return Err(error),
+            Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Interrupted) => {
+                return Err(error);
+            }
             Err(error) => {
                 self.warnings.push(format!(
                     "cannot protect `{}` from `backups prune`: {error}",

@@ -15,7 +15,6 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
 use crate::format::values::json::some_of;
 use crate::model::{CollectionName, Definition, Renames};
-use crate::storage::hurried;
 use crate::weaviate::with_names;
 
 /// The options that the user has given for all archives of one restore command.
@@ -51,7 +50,7 @@ impl CommonRestoreOptions<'_> {
         let mut archived = Vec::new();
         let mut files = Vec::new();
         for path in &chosen.paths {
-            files.extend(Archive::all_at(path, &hurried())?);
+            files.extend(Archive::all_at(path, &session.policy_before_job())?);
         }
         self.refuse_one_name_for_many(&files)?;
         let open = |file: &PathBuf| {

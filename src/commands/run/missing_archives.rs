@@ -1,15 +1,17 @@
 //! Finds the archives that unfinished jobs need and that are gone, so that errors and `status` can name a way on.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::recorded_request::RecordedCommand;
 use crate::archive::Archive;
 use crate::commands::backup::safety_archive::safety_archive_paths;
 use crate::commands::request::Work;
+use crate::commands::session::Session;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::JobKind;
 use crate::journal::{State, StateDir};
 use crate::printed;
+use crate::retry::Policy;
 use crate::storage::hurried;
 
 /// The archives that a restore or a drill reads; none for other jobs, and if the job's request is damaged.
@@ -24,24 +26,33 @@ pub(super) fn archives_read_by_job(jobs: &StateDir, job: &State) -> Vec<PathBuf>
     }
 }
 
-/// False if the archive exists, and if its storage does not answer.
-fn is_gone(archive: &std::path::Path) -> bool {
-    Archive::exists_at(archive, &hurried()).is_ok_and(|exists| !exists)
+/// The first of the `archives` that is gone. A refusal of the storage is left to the reader of the archive.
+fn first_gone(archives: Vec<PathBuf>, policy: &Policy) -> Result<Option<PathBuf>> {
+    for archive in archives {
+        match Archive::exists_at(&archive, policy) {
+            Ok(false) => return Ok(Some(archive)),
+            Err(error) if error.is_inconclusive() => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(None)
 }
 
 /// The first archive that the unfinished `job` reads, or has made with `--backup-to`, and that is gone.
 pub(in crate::commands) fn find_missing_archive(jobs: &StateDir, job: &State) -> Option<PathBuf> {
     let mut all = archives_read_by_job(jobs, job);
     all.extend(safety_archive_paths(job));
-    all.into_iter().find(|it| is_gone(it))
+    first_gone(all, &hurried()).ok()?
 }
 
 /// Fails if an archive that the unfinished restore `job` reads is gone.
-pub(crate) fn refuse_missing_archive(jobs: &StateDir, job: &State) -> Result<()> {
-    let all = archives_read_by_job(jobs, job);
-    let Some(path) = all.iter().find(|it| is_gone(it)) else {
-        return Ok(());
-    };
+pub(crate) fn refuse_missing_archive(session: &Session, job: &State) -> Result<()> {
+    let all = archives_read_by_job(&session.state, job);
+    let gone = first_gone(all, &session.policy_before_job())?;
+    gone.map_or(Ok(()), |path| Err(missing_archive_error(job, &path)))
+}
+
+fn missing_archive_error(job: &State, path: &Path) -> Error {
     let (id, path) = (&job.job, path.display());
     let mut hint = format!(
         "job {id} is unfinished and needs `{path}`: put it back and run `{}`, or end the job with `{}`",
@@ -52,7 +63,7 @@ pub(crate) fn refuse_missing_archive(jobs: &StateDir, job: &State) -> Result<()>
         hint = format!("{hint}; {}", printed::hint_for_moved_archive(id));
     }
     let error = Error::new(Kind::NotFound, format!("there is no archive `{path}`"));
-    Err(error.with_remedy(Remedy::PutArchiveBack, hint))
+    error.with_remedy(Remedy::PutArchiveBack, hint)
 }
 
 /// If a restore or a drill has not found something, adds to its `error` the way on for a stopped job whose archive is
@@ -61,7 +72,11 @@ pub(crate) fn mention_job_without_archive(jobs: &StateDir, error: Error) -> Erro
     if error.kind() != Kind::NotFound || error.remedy().is_some() {
         return error;
     }
-    match stopped_jobs(jobs).find_map(|job| refuse_missing_archive(jobs, &job).err()) {
+    let refusal = |job: State| {
+        let path = first_gone(archives_read_by_job(jobs, &job), &hurried()).ok()??;
+        Some(missing_archive_error(&job, &path))
+    };
+    match stopped_jobs(jobs).find_map(refusal) {
         Some(refusal) => {
             let hints = Vec::from_iter(refusal.hint().into_iter().chain(error.hint()));
             let hint = hints.join("; ");

@@ -159,7 +159,7 @@ impl<'a> RunRecorder<'a> {
         if let Some(rules) = rules {
             losses::mark_and_warn_lost_access(session, &*storage, &self.record, rules)?;
             let encrypt_to = self.options.encrypt_to.as_ref();
-            stored::write_rules_of_run(&mut self.record, &*storage, rules, encrypt_to)?;
+            stored::write_rules_of_run(&mut self.record, &storage, rules, encrypt_to)?;
         }
         self.record.save(&*storage)
     }

@@ -175,6 +175,15 @@ impl Session {
         session
     }
 
+    /// The retry policy for the requests to an object store that precede a job. It is the job's own, except in a dry run
+    /// and before a question, for which somebody waits.
+    pub(super) fn policy_before_job(&self) -> Policy {
+        if self.is_dry_run || self.policy.first_contact.is_some() {
+            return self.with_short_retries().context().policy;
+        }
+        self.context().policy
+    }
+
     /// The retry policy for the first contact with a server. Commands that change nothing wait only briefly, because
     /// the address may be wrong; `--wait-for-server` overrides that.
     pub(super) fn first_contact_retry_policy(&self) -> Policy {

@@ -162,6 +162,11 @@ impl Checkpoint {
         self.common.shelf.delete_unless_append_only(key)
     }
 
+    /// Sets the retry policy for the requests to its store before a job runs.
+    pub(crate) fn set_retry_policy(&self, policy: &Policy) -> Result<()> {
+        self.common.shelf.set_retry_policy(policy)
+    }
+
     /// Prepares the checkpoint for running jobs. It sets the retry policy for its store, the longest time that a write
     /// to a server may take, and the callback for a takeover. Only the first call sets the policy.
     pub fn set_retries_and_takeover_callback(

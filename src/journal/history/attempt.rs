@@ -54,7 +54,7 @@ pub struct Sample(pub i64, pub u64, pub Option<u64>);
 /// A period in which requests failed and were retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
-    /// When the first request of the outage failed, in Unix milliseconds.
+    /// When the first request of the outage failed, or the long silence before that began, in Unix milliseconds.
     pub from: i64,
     /// When the outage ended because a request succeeded again, or else the time of its last known retry, in Unix
     /// milliseconds.
@@ -72,6 +72,9 @@ pub struct Outage {
     /// When the end of the outage was noticed, in Unix milliseconds.
     #[serde(default)]
     pub noticed: i64,
+    /// How many milliseconds the system's clock was ahead of these times, which follow a monotonic clock.
+    #[serde(default)]
+    clock_jump: i64,
 }
 
 /// How an attempt has ended.
@@ -86,6 +89,11 @@ pub struct AttemptEnd {
 }
 
 impl Outage {
+    /// The time of day at which the outage began, in Unix milliseconds.
+    pub fn time_of_day(&self) -> i64 {
+        self.from.saturating_add(self.clock_jump)
+    }
+
     /// Describes the cause of the outage: its first error, followed by the last one if that differs.
     pub fn describe_cause(&self) -> String {
         match self.first_error.as_ref().filter(|it| **it != self.error) {
@@ -128,6 +136,7 @@ pub(super) fn merge_closest_outages(outages: &mut Vec<Outage>) {
     let joined = &mut outages[at];
     *joined = Outage {
         from: joined.from,
+        clock_jump: joined.clock_jump,
         first_error: joined.first_error.take(),
         retries: joined.retries + later.retries,
         ..later
@@ -238,12 +247,24 @@ impl AttemptRecord {
             retries: 1,
             first_error: Some(error.clone()),
             noticed: now,
+            clock_jump: 0,
             doing,
             error,
             is_over: false,
         });
         if self.outages.len() > MAX_OUTAGES {
             merge_closest_outages(&mut self.outages);
+        }
+    }
+
+    /// Dates an outage that its first retry has just started: it began with the `silence` before that retry, and the
+    /// system's clock has jumped by `clock_jump` during the attempt. Both are in milliseconds.
+    pub fn date_new_outage(&mut self, silence: i64, clock_jump: i64) {
+        let before = self.outages.iter().nth_back(1);
+        let earliest = before.map_or(self.started, |it| it.to);
+        if let Some(new) = self.outages.last_mut().filter(|it| it.retries == 1) {
+            new.from = (new.from - silence).max(earliest).min(new.from);
+            new.clock_jump = clock_jump;
         }
     }
 

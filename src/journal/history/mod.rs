@@ -199,6 +199,18 @@ mod tests {
     }
 
     #[test]
+    fn an_outage_begins_with_the_silence_before_it_but_not_before_the_last_one_has_ended() {
+        let mut run = AttemptRecord::starting_at(0);
+        for now in [60_000, 90_000] {
+            run.record_retry(now, 0, "read", "timed out");
+            run.date_new_outage(45_000, 0);
+            run.record_retry_success(now + 1_000, 0);
+        }
+        let spans = Vec::from_iter(run.outages.iter().map(|it| (it.from, it.to)));
+        assert_eq!(spans, [(15_000, 61_000), (61_000, 91_000)]);
+    }
+
+    #[test]
     fn a_job_that_is_resumed_for_weeks_keeps_a_small_history() {
         let mut history = History::default();
         for number in 0..1_000 {

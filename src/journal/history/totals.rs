@@ -74,7 +74,7 @@ impl History {
                 "is_killed": ending.is_none() && !(is_running && number == self.runs.len()),
             })
         };
-        let outage = |it: &Outage| json!({"started": time(it.from), "seconds": seconds(it.to - it.from), "retries": it.retries, "cause": it.describe_cause()});
+        let outage = |it: &Outage| json!({"started": time(it.time_of_day()), "seconds": seconds(it.to - it.from), "retries": it.retries, "cause": it.describe_cause()});
         let stage = |(name, millis)| json!({"stage": name, "seconds": seconds(millis)});
         [
             ("retries", self.retry_count().into()),

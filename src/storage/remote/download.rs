@@ -6,6 +6,8 @@ use futures_util::StreamExt as _;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, Result};
 
+use crate::retry::Route;
+
 /// A broken attempt with fewer bytes is a failure, so that it is repeated after a delay and not forever.
 const WORTH_KEEPING: usize = 16 << 10;
 /// Memory beyond this is taken only for bytes that have arrived.
@@ -53,9 +55,13 @@ pub(super) async fn attempt(
         .reserve_exact(end.saturating_sub(start).min(TAKEN_AT_ONCE) as usize);
     let may_continue = wanted.may_continue && download.tag.is_some();
     let mut pieces = found.into_stream();
+    let _under_way = Route::Store.begin_transfer();
     while let Some(piece) = pieces.next().await {
         match piece {
-            Ok(piece) => download.bytes.extend_from_slice(&piece),
+            Ok(piece) => {
+                Route::Store.note_data();
+                download.bytes.extend_from_slice(&piece);
+            }
             Err(_) if may_continue && download.bytes.len() >= WORTH_KEEPING => {
                 download.rest.start = start.saturating_add(download.bytes.len() as u64);
                 break;

@@ -175,7 +175,9 @@ fn unanswered(cause: Cause, doing: &str) -> Error {
         Cause::NotFound { .. } => Error::new(Kind::NotFound, format!("{doing}: not found")),
         _ if why.contains(WRONG_CERTIFICATE) => Error::new(Kind::Failed, message)
             .with_hint("set AWS_CA_BUNDLE to a file with the certificate of the store's authority"),
-        _ if is_of_the_network(&cause) => Error::transient(message),
+        _ if is_of_the_network(&cause) => {
+            Error::transient(message).with_hint("start the store or check its endpoint")
+        }
         _ => Error::new(Kind::Failed, message),
     };
     error.with_cause(cause)

@@ -24,6 +24,7 @@ use secrecy::ExposeSecret as _;
 use super::listing;
 use super::reply::Reply;
 use crate::proxy::{self, Proxy};
+use crate::retry::Route;
 use crate::sync::Mutex;
 
 /// The default time for a reply.
@@ -95,10 +96,12 @@ impl HttpService for Transport {
                 close_after_probe(&mut request);
             }
             let is_listing = listing::is_listing(&request);
+            let _under_way = Route::Store.begin_transfer();
             let mut response = match self.time_for(&request) {
                 Some(limit) => self.upload(request, limit).await?,
                 None => self.client_for(&request, false)?.execute(request).await?,
             };
+            Route::Store.note_data();
             if response.status() == StatusCode::MOVED_PERMANENTLY {
                 let region = text(response.headers(), "x-amz-bucket-region");
                 return Err(failed(Reply {

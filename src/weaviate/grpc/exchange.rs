@@ -13,6 +13,7 @@ use tonic::{Code, Status};
 use super::compression::{ENCODING, Link, unpack};
 use super::status::{GATEWAY_STATUS, limit_in};
 use crate::pipe::{Buffer, Buffers};
+use crate::retry::Route;
 use crate::weaviate::http::abandoned::Abandoned;
 use crate::weaviate::http::reply::{means_timed_out, means_unavailable};
 use crate::weaviate::http::text::innermost_cause;
@@ -83,7 +84,7 @@ impl Call {
             value.set_sensitive(true);
             request = request.header(AUTHORIZATION, value);
         }
-        let mut transfer = Transfer::new(self.patience);
+        let mut transfer = Transfer::new(Route::Grpc, self.patience);
         let (began, _sending) = (Instant::now(), self.link.sending());
         let response = transfer.send(request, &body).await;
         let answered = response.is_ok().then(|| began.elapsed());

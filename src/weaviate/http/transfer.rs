@@ -16,6 +16,7 @@ use http_body_util::BodyExt as _;
 use reqwest::{Body, RequestBuilder};
 use tokio::time::{Instant, timeout};
 
+use crate::retry::{Route, UnderWay};
 use crate::sync::Mutex;
 use crate::weaviate::http::text::innermost_cause;
 use crate::weaviate::http::tls::TlsProblem;
@@ -42,15 +43,17 @@ pub(in crate::weaviate) struct Transfer {
     bytes: usize,
     /// How long the connection needed to take the request.
     pub upload_time: Duration,
+    under_way: UnderWay,
 }
 
 impl Transfer {
     /// `patience` is the longest time in which no byte moves.
-    pub fn new(patience: Duration) -> Self {
+    pub fn new(route: Route, patience: Duration) -> Self {
         Transfer {
             patience,
             bytes: 0,
             upload_time: Duration::ZERO,
+            under_way: route.begin_transfer(),
         }
     }
 
@@ -70,6 +73,7 @@ impl Transfer {
             _ => request.body(Body::wrap(Upload {
                 parts: parts.iter().cloned().collect(),
                 moved: moved.clone(),
+                route: self.under_way.0,
             })),
         };
         let mut reply = pin!(request.send());
@@ -78,7 +82,11 @@ impl Transfer {
             let outcome = timeout(left, &mut reply).await;
             self.upload_time = *moved.lock() - began;
             match outcome {
-                Ok(reply) => return reply.map(Into::into).map_err(|cause| self.lost(cause)),
+                Ok(Ok(reply)) => {
+                    self.under_way.0.note_data();
+                    return Ok(reply.into());
+                }
+                Ok(Err(cause)) => return Err(self.lost(cause)),
                 Err(_) if left.is_zero() => return Err(Lost::Silent),
                 Err(_) => {}
             }
@@ -90,6 +98,7 @@ impl Transfer {
         let frame = timeout(self.patience, body.frame()).await;
         let frame = frame.map_err(|_| Lost::Silent)?.transpose();
         let frame = frame.map_err(|cause| self.lost(cause))?;
+        self.under_way.0.note_data();
         self.bytes += frame
             .as_ref()
             .and_then(Frame::data_ref)
@@ -113,6 +122,7 @@ impl Transfer {
 struct Upload {
     parts: VecDeque<Bytes>,
     moved: Arc<Mutex<Instant>>,
+    route: Route,
 }
 
 impl http_body::Body for Upload {
@@ -124,6 +134,7 @@ impl http_body::Body for Upload {
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         *self.moved.lock() = Instant::now();
+        self.route.note_data();
         let piece = match self.parts.front_mut() {
             Some(part) if part.len() > UPLOAD_CHUNK_BYTES => {
                 Some(part.split_to(UPLOAD_CHUNK_BYTES))

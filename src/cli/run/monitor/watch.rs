@@ -284,7 +284,7 @@ impl<'a> View<'a> {
         lines.extend(
             attempt
                 .and_then(AttemptRecord::current_outage)
-                .map(|it| format!("outage since {}", account::time(it.from))),
+                .map(|it| format!("outage since {}", account::time(it.time_of_day()))),
         );
         lines.extend(
             history

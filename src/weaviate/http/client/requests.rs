@@ -14,6 +14,7 @@ use reqwest::{Method, StatusCode, header};
 use super::round_trips::FAR;
 use super::{Client, absence};
 use crate::error::{Error, Reaction, Result};
+use crate::retry::Route;
 use crate::sync::erased;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::{Reply, SMALL_REPLY, parse_http_date, parse_retry_after};
@@ -179,7 +180,7 @@ impl Client {
         } else {
             longest_reply(path)
         };
-        let mut transfer = Transfer::new(silence);
+        let mut transfer = Transfer::new(Route::Rest, silence);
         let began = Instant::now();
         let send = erased(async move { (transfer.send(request, body.as_slice()).await, transfer) });
         let (response, transfer) = self.shared.abandoned.track(send).await;

@@ -1,0 +1,53 @@
+//! Decides how long a command waits for an object store or a server before its job has begun.
+//!
+//! A command that runs a job uses the job's retry limit from its first request. A dry run, and a command that will ask
+//! at a terminal, give up soon, because somebody waits for them and may have typed a wrong address.
+
+use std::io::IsTerminal as _;
+
+use super::Run;
+use crate::cli::flags::collections::ColCommand;
+use crate::cli::flags::job::TuningArgs;
+use crate::cli::flags::{Command, CommandLine};
+use crate::commands::{FIRST_LOOK, Session};
+use crate::error::Result;
+
+/// True if the command will ask for a confirmation at a terminal.
+fn will_ask(line: &CommandLine) -> bool {
+    let Command::Col(command) = &line.command else {
+        return false;
+    };
+    let needs_answer = match command {
+        ColCommand::Restore(it) => it.changes_existing() && !it.force && !it.resume.resume,
+        ColCommand::Copy(it) => it.write.merge && !it.force && !it.resume.resume,
+        ColCommand::Clear(it) => !it.force && !it.resume.resume,
+        ColCommand::Check(it) => it.repair && !it.force && !it.resume,
+        ColCommand::Rm(it) => !it.force,
+        _ => false,
+    };
+    needs_answer && !line.output.no_input && std::io::stdin().is_terminal()
+}
+
+/// The limits of the command's job, if they apply from its first request on.
+pub(super) fn limits_from_start(line: &CommandLine) -> Option<&TuningArgs> {
+    let is_watched = line.command.is_dry_run() || will_ask(line);
+    line.command.tuning().filter(|_| !is_watched)
+}
+
+impl Run {
+    /// A session for listing and choosing the archives of the command; a signal stops it at once.
+    pub(super) fn choosing_session(&self) -> Result<Session> {
+        let mut session = self.looking_session()?;
+        if let Some(tuning) = limits_from_start(&self.line) {
+            session.policy.patience = tuning.patience();
+        }
+        Ok(session)
+    }
+
+    /// If a question will be asked, reports an unreachable server within seconds.
+    pub(super) fn look_first(&self, session: &mut Session) {
+        if will_ask(&self.line) {
+            session.policy.first_contact = Some(FIRST_LOOK);
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Measures how long the transfers of this process have been without a byte, for the display and the history.
+//!
+//! No time-out depends on it. Each kind of link is measured alone, so that the answers of one do not hide the silence
+//! of another.
+
+use std::time::{Duration, Instant};
+
+use crate::sync::Mutex;
+
+/// A shorter silence is ordinary, and is not shown.
+pub(crate) const NOTABLE_SILENCE: Duration = Duration::from_secs(10);
+
+/// A silence lasts this long beyond its last transfer, so that the first retry continues it.
+const AFTER_TRANSFER: Duration = Duration::from_secs(3);
+
+/// The kinds of links, which can fail apart from each other.
+#[derive(Clone, Copy)]
+pub(crate) enum Route {
+    Rest,
+    Grpc,
+    Store,
+}
+
+static ROUTES: Mutex<[Traffic; 3]> = Mutex::new([Traffic::NONE; 3]);
+
+struct Traffic {
+    open: usize,
+    /// The time of the last byte, or the start of the first transfer after a rest.
+    moved: Option<Instant>,
+    /// When the last transfer ended.
+    ended: Option<Instant>,
+}
+
+impl Traffic {
+    const NONE: Traffic = Traffic {
+        open: 0,
+        moved: None,
+        ended: None,
+    };
+
+    fn has_just_ended(&self, now: Instant) -> bool {
+        self.ended.is_some_and(|it| now - it < AFTER_TRANSFER)
+    }
+
+    /// `None` while nothing is transferred.
+    fn silence(&self, now: Instant) -> Option<Duration> {
+        let is_busy = self.open > 0 || self.has_just_ended(now);
+        self.moved.filter(|_| is_busy).map(|it| now - it)
+    }
+
+    fn begin(&mut self, now: Instant) {
+        if self.silence(now).is_none() {
+            self.moved = Some(now);
+        }
+        self.open += 1;
+    }
+
+    fn end(&mut self, now: Instant) {
+        (self.open, self.ended) = (self.open - 1, Some(now));
+    }
+}
+
+/// A transfer, which is under way until this value is dropped.
+pub(crate) struct UnderWay(pub Route);
+
+impl Route {
+    pub fn begin_transfer(self) -> UnderWay {
+        ROUTES.lock()[self as usize].begin(Instant::now());
+        UnderWay(self)
+    }
+
+    /// Records that a byte was sent or received.
+    pub fn note_data(self) {
+        ROUTES.lock()[self as usize].moved = Some(Instant::now());
+    }
+}
+
+impl Drop for UnderWay {
+    fn drop(&mut self) {
+        ROUTES.lock()[self.0 as usize].end(Instant::now());
+    }
+}
+
+/// The longest time for which a link with a transfer under way has been silent.
+pub(crate) fn silence() -> Duration {
+    longest_silence(|_, _| true)
+}
+
+/// The silence that has led to the failure of a transfer just now; zero unless it is notable.
+pub(crate) fn silence_before_failure() -> Duration {
+    let silence = longest_silence(Traffic::has_just_ended);
+    if silence < NOTABLE_SILENCE {
+        return Duration::ZERO;
+    }
+    silence
+}
+
+fn longest_silence(counts: impl Fn(&Traffic, Instant) -> bool) -> Duration {
+    let (routes, now) = (ROUTES.lock(), Instant::now());
+    let counted = routes.iter().filter(|it| counts(it, now));
+    let longest = counted.filter_map(|it| it.silence(now)).max();
+    longest.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silence_lasts_through_a_retry_but_not_through_a_rest() {
+        let (mut traffic, start) = (Traffic::NONE, Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let silence = |it: &Traffic, second| it.silence(at(second)).map(|it| it.as_secs());
+        assert_eq!(silence(&traffic, 5), None);
+        traffic.begin(at(5));
+        traffic.end(at(50));
+        traffic.begin(at(50));
+        assert_eq!(silence(&traffic, 60), Some(55));
+        traffic.end(at(60));
+        assert_eq!(silence(&traffic, 70), None);
+        traffic.begin(at(80));
+        assert_eq!(silence(&traffic, 82), Some(2));
+    }
+}
