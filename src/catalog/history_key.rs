@@ -61,6 +61,16 @@ pub(super) fn are_different_clusters(one: &str, other: &str) -> bool {
     !counts_for_cluster(one, other) && !counts_for_cluster(other, one)
 }
 
+/// What a message calls several names of clusters. Only labels tell clusters apart, because one cluster may have several
+/// addresses.
+pub(crate) fn noun_for_clusters(names: &[&str]) -> &'static str {
+    if names.iter().all(|it| it.contains("://")) {
+        "addresses"
+    } else {
+        "clusters"
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -77,7 +77,7 @@ pub(crate) use hidden_file::{
     ACCEPTED, ENCRYPTED_ENDING, HiddenFile, REJECTS, REPEATED, REPORT, SUMMARY, hidden_file_name,
     hidden_prefix,
 };
-pub(crate) use history_key::{HistoryKey, counts_for_cluster};
+pub(crate) use history_key::{HistoryKey, counts_for_cluster, noun_for_clusters};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use loss_onset::TenantsByArchive;
 pub(crate) use losses::OpenLoss;

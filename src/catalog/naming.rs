@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::choice::{Choice, CollectionChoice, choose_archives_for_each_server};
 use super::entry::Entry;
-use super::history_key::are_different_clusters;
+use super::history_key::{are_different_clusters, noun_for_clusters};
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
@@ -130,8 +130,10 @@ pub(crate) fn find_latest_archive<'c, 'a>(
         Some(other) => Err(Error::new(
             Kind::Usage,
             format!(
-                "`{name}` was backed up from several clusters: {} and {}",
-                own.cluster, other.cluster
+                "`{name}` was backed up from several {}: {} and {}",
+                noun_for_clusters(&[&own.cluster, &other.cluster]),
+                own.cluster,
+                other.cluster
             ),
         )
         .with_hint(format!(

@@ -342,7 +342,8 @@ fn archive_nearest_to_run(choice: &Choice<'_>, run: &RunRecord, name: &str) -> O
 }
 
 fn several_clusters_error(last: &str, other: &str) -> Error {
-    let message = format!("there are runs of several clusters: {last} and {other}");
+    let noun = catalog::noun_for_clusters(&[last, other]);
+    let message = format!("there are runs from several {noun}: {last} and {other}");
     Error::new(Kind::Usage, message).with_hint(cluster_choice_hint(last, other))
 }
 

@@ -207,11 +207,13 @@ impl DestinationContents {
         let others =
             BTreeSet::from_iter(clusters.filter(|it| !catalog::counts_for_cluster(it, own)));
         let first = quoted(others.first()?);
+        let others = Vec::from_iter(others);
         Some(format!(
-            "the archives of other clusters are neither counted nor deleted: {}; if this server \
+            "the archives from other {} are neither counted nor deleted: {}; if this server \
              has taken the place of one, adopt its archives with `--cluster-label {first}`, or \
              with `cluster_label` in the profile",
-            some_of(&Vec::from_iter(others))
+            catalog::noun_for_clusters(&others),
+            some_of(&others)
         ))
     }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle};
+use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle, noun_for_clusters};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected_error};
 use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::loss::Shrinkage;
@@ -136,7 +136,8 @@ impl<'a> Chooser<'a> {
         }));
         let names = Vec::from_iter(all.iter().map(|it| it.1.server));
         let message = format!(
-            "there are archives of several clusters: {}",
+            "there are archives from several {}: {}",
+            noun_for_clusters(&names),
             some_of(&names)
         );
         Err(Error::new(Kind::Usage, message)
