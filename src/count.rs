@@ -19,6 +19,12 @@ pub fn counted(number: u64, noun: &str) -> String {
     format!("{} {noun}{plural}", grouped(number))
 }
 
+/// `1 retry` or `6 retries`.
+pub(crate) fn retries(count: u64) -> String {
+    let noun = if count == 1 { "retry" } else { "retries" };
+    format!("{} {noun}", grouped(count))
+}
+
 /// `900 of 2,000 objects`, or `900 objects` if the total is unknown or has turned out too low.
 pub fn counted_of(number: u64, total: Option<u64>, noun: &str) -> String {
     match total.filter(|total| number <= *total) {

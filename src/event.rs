@@ -249,6 +249,10 @@ pub enum Notice<'a> {
     SchemaOnly,
     /// The job has also deleted the objects of this many inactive tenants, without counting them.
     UncountedTenants(u64),
+    /// The job is a differential backup, whose archive also holds this many unchanged objects of its base.
+    Unchanged(u64),
+    /// A note that only `-v` shows.
+    Detail(&'a str),
     /// The job is done, and its report is written next.
     Judged(&'a JobId, &'a Summary),
     /// The attempt ends before its job: with an error, or because other processes do the rest.

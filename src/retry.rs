@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use backoff::backoff::Backoff as _;
 use tokio_util::sync::CancellationToken;
 
-use crate::count::counted;
+use crate::count::retries;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::sync::Mutex;
 use watch::{NextTry, Watch};
@@ -272,19 +272,19 @@ impl Tries<'_> {
 fn interrupted(error: Error) -> Error {
     Error::new(
         Kind::Interrupted,
-        "interrupted while waiting for the next attempt",
+        "interrupted while waiting for the next retry",
     )
     .with_cause(error)
 }
 
-/// Changes "cannot reach X: refused" to "cannot reach X after 9 attempts in 2m 5s: refused".
+/// Changes "cannot reach X: refused" to "cannot reach X after 8 retries in 2m 5s: refused".
 fn exhausted(error: Error, tries: u32, elapsed: Duration) -> Error {
     // A key that was not renewed in time is a refused key.
     let cause = std::error::Error::source(&error).and_then(|it| it.downcast_ref::<Error>());
     let refusal = cause.filter(|it| it.kind() == Kind::Unauthorised);
     let (kind, error) = refusal.map_or((Kind::Exhausted, &error), |it| (it.kind(), it));
     let elapsed = humantime::format_duration(Duration::from_secs(elapsed.as_secs().max(1)));
-    let tries = counted(tries.into(), "attempt");
+    let tries = retries(tries.saturating_sub(1).into());
     let message = match error.message().split_once(": ") {
         Some((what, why)) => format!("{what} after {tries} in {elapsed}: {why}"),
         None => format!("{} after {tries} in {elapsed}", error.message()),
@@ -369,7 +369,7 @@ mod tests {
             (error.kind(), error.message()),
             (
                 Kind::Exhausted,
-                "cannot reach X after 1 attempt in 1s: refused"
+                "cannot reach X after 0 retries in 1s: refused"
             )
         );
     }

@@ -19,7 +19,7 @@ use crate::job::{Identity, JobKind, Summary, Tally, Verdict};
 /// An error as the user sees it, without a line end.
 ///
 /// ```text
-/// error: cannot reach Weaviate at http://localhost:8080 after 9 tries in 2m 05s: connection refused
+/// error: cannot reach Weaviate at http://localhost:8080 after 9 retries in 2m 05s: connection refused
 ///   kept: 41,300 of 120,000 objects of `Article` are in the archive
 ///   hint: start the server, then run `elysiactl jobs resume 7f3c9a1b`
 ///   caused by: tcp connect error
@@ -175,16 +175,23 @@ pub fn render_summary(
     render_result(
         &kind.to_string(),
         subject,
-        objects_of_result(kept, summary),
+        objects_of_result(summary.tally.accepted, kept),
+        size_of_result(kind, summary.tally.bytes),
         summary,
         (took, &[]),
         paint,
     )
 }
 
+/// The size that the result of a job shows. Only a backup has one: other jobs count the bytes that they have sent, which
+/// would read as the size of the data.
+pub(crate) fn size_of_result(kind: JobKind, bytes: u64) -> Option<String> {
+    (kind == JobKind::Backup && bytes > 0).then(|| numbers::bytes(bytes))
+}
+
 /// The objects of a finished job, of which earlier attempts have `kept` some.
-pub(crate) fn objects_of_result(kept: &Tally, summary: &Summary) -> String {
-    let all = counted(summary.tally.accepted, "object");
+pub(crate) fn objects_of_result(objects: u64, kept: &Tally) -> String {
+    let all = counted(objects, "object");
     match kept.accepted {
         0 => all,
         earlier => format!("{all} ({} in earlier attempts)", grouped(earlier)),
@@ -196,6 +203,7 @@ pub(crate) fn render_result(
     kind: &str,
     subject: &str,
     objects: String,
+    size: Option<String>,
     summary: &Summary,
     (took, remarks): (Duration, &[String]),
     paint: Paint,
@@ -211,9 +219,7 @@ pub(crate) fn render_result(
     if summary.tally.rejected > 0 {
         parts.push(format!("{} rejected", grouped(summary.tally.rejected)));
     }
-    if summary.tally.bytes > 0 {
-        parts.push(numbers::bytes(summary.tally.bytes));
-    }
+    parts.extend(size);
     parts.push(numbers::duration(took));
     parts.extend_from_slice(remarks);
     let mut lines = vec![format!(
@@ -245,13 +251,13 @@ mod tests {
     fn an_error_has_lines_for_kept_data_and_a_hint() {
         let error = Error::new(
             Kind::Exhausted,
-            "cannot reach Weaviate at http://localhost:8080 after 9 tries in 2m 05s: connection refused",
+            "cannot reach Weaviate at http://localhost:8080 after 9 retries in 2m 05s: connection refused",
         )
         .with_kept("41,300 of 120,000 objects of `Article` are in the archive")
         .with_hint("start the server, then run `elysiactl jobs resume 7f3c9a1b`");
         assert_eq!(
             render_error(&error, Paint::OFF),
-            "error: cannot reach Weaviate at http://localhost:8080 after 9 tries in 2m 05s: connection refused\n  \
+            "error: cannot reach Weaviate at http://localhost:8080 after 9 retries in 2m 05s: connection refused\n  \
              kept: 41,300 of 120,000 objects of `Article` are in the archive\n  \
              hint: start the server, then run `elysiactl jobs resume 7f3c9a1b`"
         );

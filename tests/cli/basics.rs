@@ -76,7 +76,7 @@ fn progress_is_printed_as_plain_lines_in_a_pipe() {
             .any(|it| it.ends_with("Z started: backup of `Article`, 25 objects"))
     );
     assert!(
-        lines[lines.len() - 1].starts_with("done: backup of `Article`: 25 objects, "),
+        lines[lines.len() - 1].contains("Z done: backup of `Article`: 25 objects, "),
         "{ended:#?}"
     );
     assert!(!ended.stderr.contains(['\r', '\u{1b}']), "{ended:#?}");

@@ -69,14 +69,14 @@ const ROWS: [Row; 19] = [
             assert_eq!(world.jobs().len(), 0, "no job was begun");
             (world, ended)
         },
-        says: "error: cannot reach Weaviate at http://127.0.0.1:1 after * at* in *: connection refused\n  \
+        says: "error: cannot reach Weaviate at http://127.0.0.1:1 after * retr* in *: connection refused\n  \
                hint: start the server or check --url, then resume\n",
     },
     Row {
         code: 5,
         how: "a server that goes away",
         reach: server_gone,
-        says: "error: * is not available after * at* in *: connection reset\n  \
+        says: "error: * is not available after * retr* in *: connection reset\n  \
                kept: 0 of 230 objects in the unfinished archive\n  \
                hint: start the server or check --grpc-url, then resume; to continue, run `elysiactl jobs resume JOB --state-dir STATE`\n",
     },
@@ -177,7 +177,7 @@ fn every_exit_code_is_reached_with_its_error_text() {
         assert_eq!(ended.code, Some(row.code), "{how}");
         let text = named(&world, &ended.stderr);
         let (first, _) = row.says.split_once(": ").unwrap_or_default();
-        // The output before that tells the running task and the number of attempts, which differ from run to run.
+        // The output before that tells the running task and the number of retries, which differ from run to run.
         let said = text.find(first).map_or("", |at| &text[at..]);
         assert!(is_like(said, row.says), "{how}");
     }

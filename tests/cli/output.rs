@@ -1,6 +1,7 @@
 //! `--json`, `-q` and `--log-file`: the output that scripts rely on.
 
 mod one_story;
+mod results;
 
 use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::Value;
@@ -370,7 +371,7 @@ fn a_command_over_many_collections_prints_a_line_for_each_and_a_refusal_once() {
     let said = world.run("col backup A B C -o out --verify").with(0).stderr;
     assert_eq!(said.matches("done: backup of").count(), 3, "{said}");
     assert!(
-        said.contains("\ntotal: 3 jobs done, 15 objects, "),
+        said.contains("Z total: 3 jobs done, 15 objects, "),
         "{said}"
     );
 

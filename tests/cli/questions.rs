@@ -44,6 +44,25 @@ fn the_full_name_confirms_the_plan() {
 }
 
 #[test]
+fn details_precede_a_question_only_with_verbose() {
+    let world = World::with(3);
+    world.run("col backup Article").with(0);
+    for (words, details, risks) in [
+        ("col clear Article", "reason", "downtime"),
+        ("col restore latest --merge", "other writers", "conflicts"),
+    ] {
+        for (flag, is_verbose) in [("", false), ("-v", true)] {
+            let said = world.run(&format!("{words} {flag}")).with(15).stderr;
+            let has = |name: &str| said.contains(&format!("\n  {name}  "));
+            for name in ["exists", "protocol", "vectors", details] {
+                assert_eq!(has(name), is_verbose, "{name}: {said}");
+            }
+            assert!(has("server") && has("objects") && has(risks), "{said}");
+        }
+    }
+}
+
+#[test]
 #[ignore = "thorough"]
 fn any_other_answer_changes_nothing() {
     let world = World::with(12);

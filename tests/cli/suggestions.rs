@@ -69,7 +69,7 @@ fn only_a_variable_near_a_known_one_gets_a_warning() {
 fn the_first_retry_has_the_hint() {
     let world = World::with(1);
     world.sandbox.refuse_connections(Duration::from_secs(3600));
-    let said = world.start("col backup Article -v").says("attempt 3");
+    let said = world.start("col backup Article -v").says("; retry 2 in");
     assert_eq!(
         said.matches("hint: start the server or check --url")
             .count(),

@@ -1,4 +1,6 @@
 //! Plain lines for a pipe or a file: a line for each job, problems, a total, and the progress of whatever takes long.
+//!
+//! Progress, outages, results and the error that ends a job begin with the time.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -7,6 +9,7 @@ use std::time::Duration;
 use crate::cli::listeners::total::Total;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState, Slots};
 use crate::cli::output::{Clock, Out};
+use crate::cli::render::render_error;
 use crate::cli::report::News;
 use crate::count::counted;
 use crate::error::Result;
@@ -138,16 +141,17 @@ impl Reporter for Lines {
         if self.shows_progress && matches!(event, Event::Started { .. } | Event::Stage { .. }) {
             self.start_ticks();
         }
-        self.total.lock().update(event);
         let mut slots = self.state.lock();
         let state = slots.of(event);
         state.run.update(event, now);
+        self.total.lock().update(event, &state.run);
         if self.shows_progress {
             self.print_dated(self.progress(event, state, now));
         }
-        for line in self.detail.tell(event, &state.run, now) {
-            self.out.line(&line);
-        }
+        let mut lines = self.detail.tell(event, &state.run, now);
+        let result = lines.pop_if(|_| matches!(event, Event::Finished { .. }));
+        lines.iter().for_each(|it| self.out.line(it));
+        self.print_dated(result);
     }
 
     fn notice(&self, notice: Notice<'_>) {
@@ -191,12 +195,18 @@ impl Listener for Lines {
 
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         drop(self.ticks.lock().take());
-        if let Some(line) = self.total.lock().line(self.clock.elapsed()) {
-            self.out.line(&line);
-        }
-        let state = self.state.lock();
+        self.print_dated(self.total.lock().line(self.clock.elapsed()));
+        let mut state = self.state.lock();
+        // A command that is refused at once writes no log.
+        let has_worked = |it: &Progress| it.run.job.is_some() || it.run.retries > 0;
+        let is_log = state.all().iter().any(has_worked);
+        let error = ending.error.map(|it| render_error(it, self.detail.paint));
         for line in self.detail.final_lines(ending, &state.current().run) {
-            self.out.line(&line);
+            if is_log && error.as_ref() == Some(&line) {
+                self.print_dated(Some(line));
+            } else {
+                self.out.line(&line);
+            }
         }
         Ok(())
     }
@@ -281,7 +291,7 @@ mod tests {
              2026-02-01T10:30:24Z outage: refused; retrying until 2026-02-01 10:45:00 UTC\n\
              warning: gRPC is not reachable at localhost:50051; REST is used\n\
              note: 2 objects were added meanwhile\n\
-             done: backup of `Article`: 120,000 objects, 1.2 GB, 24s\n"
+             2026-02-01T10:30:24Z done: backup of `Article`: 120,000 objects, 1.2 GB, 24s\n"
         );
     }
 
@@ -300,10 +310,10 @@ mod tests {
         lines.end(&ending).unwrap();
         assert_eq!(
             captured.text(),
-            "done: backup of `Article`: 100 objects, 1.0 MB, 9s\n\
+            "2026-02-01T10:30:09Z done: backup of `Article`: 100 objects, 1.0 MB, 9s\n\
              2026-02-01T10:30:19Z waiting for the index\n\
-             incomplete: backup of `Article`: 100 objects, 1.0 MB, 10s\n\
-             total: 1 job done, 1 incomplete or different, 200 objects, 2.0 MB, 19s\n"
+             2026-02-01T10:30:19Z incomplete: backup of `Article`: 100 objects, 1.0 MB, 10s\n\
+             2026-02-01T10:30:19Z total: 1 job done, 1 incomplete or different, 200 objects, 2.0 MB, 19s\n"
         );
     }
 
@@ -320,7 +330,7 @@ mod tests {
             captured.text(),
             "resumed: backup of `Article`, 41,300 of 120,000 objects done\n\
              stopping: waiting for running requests; a second signal exits at once\n\
-             error: stopped by SIGINT\n  kept: 41,300 of 120,000 objects of `Article` are in the archive\n  \
+             2026-02-01T10:30:00Z error: stopped by SIGINT\n  kept: 41,300 of 120,000 objects of `Article` are in the archive\n  \
              hint: to continue, run `elysiactl jobs resume 7f3c9a1b`\n"
         );
     }
@@ -349,7 +359,7 @@ mod tests {
         assert!(
             captured
                 .text()
-                .ends_with("… and 2 more in rejects.jsonl\nerror: x\n")
+                .ends_with("… and 2 more in rejects.jsonl\n2026-02-01T10:30:00Z error: x\n")
         );
     }
 

@@ -8,7 +8,7 @@ use crate::cli::output::{Clock, Out};
 use crate::cli::report::News;
 use crate::count::counted;
 use crate::error::Result;
-use crate::event::{Event, Reporter};
+use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
 
 /// The maximum number of lines that are kept, the latest ones, because a run may produce warnings for hours.
@@ -64,6 +64,11 @@ impl Reporter for Quiet {
         for line in self.detail.tell(event, run, now) {
             held.keep(line);
         }
+    }
+
+    fn notice(&self, notice: Notice<'_>) {
+        let mut held = self.held.lock();
+        held.runs.current_mut().notice(notice, self.clock.elapsed());
     }
 }
 

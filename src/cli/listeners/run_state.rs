@@ -123,6 +123,8 @@ pub struct RunState {
     pub(super) is_schema_only: bool,
     /// The number of inactive tenants whose objects a clear has deleted without counting them.
     pub(super) uncounted_tenants: u64,
+    /// The number of objects that a differential backup has left in its base.
+    pub(super) unchanged: u64,
     /// Set by the plan of a drill or a repair.
     own_noun: Option<&'static str>,
     /// The rejected objects that were printed, in the words of the summary.
@@ -235,6 +237,7 @@ impl RunState {
             }
             Notice::SchemaOnly => self.is_schema_only = true,
             Notice::UncountedTenants(count) => self.uncounted_tenants = count,
+            Notice::Unchanged(count) => self.unchanged = count,
             // What was not committed is read again.
             Notice::Left(..) => self.gathered = 0,
             _ => {}

@@ -168,10 +168,10 @@ impl Terminal {
 impl Reporter for Terminal {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
-        self.total.lock().update(event);
         let lines = {
             let mut run = self.run.lock();
             run.update(event, now);
+            self.total.lock().update(event, &run);
             self.detail.tell(event, &run, now)
         };
         if matches!(event, Event::Finished { .. }) {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use crate::cli::listeners::RunState;
 use crate::cli::numbers;
+use crate::cli::render::size_of_result;
 use crate::count::counted;
 use crate::event::Event;
 use crate::job::{JobKind, Verdict};
@@ -19,7 +21,8 @@ pub(super) struct Total {
 }
 
 impl Total {
-    pub fn update(&mut self, event: &Event<'_>) {
+    /// Adds an event of the job whose state is `run`.
+    pub fn update(&mut self, event: &Event<'_>, run: &RunState) {
         if let Event::Started { kind, .. } = event
             && !self.kinds.contains(kind)
         {
@@ -30,7 +33,7 @@ impl Total {
                 Verdict::Complete => self.done += 1,
                 Verdict::Incomplete | Verdict::Different => self.not_done += 1,
             }
-            self.objects += summary.tally.accepted;
+            self.objects += summary.tally.accepted + run.unchanged;
             self.bytes += summary.tally.bytes;
         }
     }
@@ -41,9 +44,9 @@ impl Total {
         if self.not_done > 0 {
             parts.push(format!("{} incomplete or different", self.not_done));
         }
-        if self.kinds.len() == 1 {
+        if let [kind] = self.kinds[..] {
             parts.push(counted(self.objects, "object"));
-            parts.extend((self.bytes > 0).then(|| numbers::bytes(self.bytes)));
+            parts.extend(size_of_result(kind, self.bytes));
         }
         parts.push(numbers::duration(took));
         (self.done + self.not_done > 1).then(|| format!("total: {}", parts.join(", ")))

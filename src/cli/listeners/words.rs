@@ -7,9 +7,10 @@ use crate::cli::numbers;
 use crate::cli::output::Paint;
 use crate::cli::render::{
     clean, objects_of_result, render_error, render_plan, render_result, render_table,
+    size_of_result,
 };
 use crate::cli::report::{News, account};
-use crate::count::{counted, counted_of, grouped};
+use crate::count::{self, counted, counted_of, grouped};
 use crate::event::Event;
 
 /// The amount of output.
@@ -33,11 +34,10 @@ impl Detail {
                 tries,
                 delay,
             } if self.verbosity > 0 => vec![format!(
-                "{} {}: {}; attempt {} in {}",
+                "{} {}: {}; retry {tries} in {}",
                 self.paint.doubtful("retry:"),
                 clean(doing),
                 clean(error.message()),
-                tries + 1,
                 numbers::duration(*delay)
             )],
             Event::Reject { key, reason } if run.rejects <= SHOWN_REJECTS => {
@@ -89,7 +89,7 @@ impl Detail {
                 "{} after {} and {}",
                 self.paint.good("recovered:"),
                 account::span(*millis),
-                account::retries(*retries)
+                count::retries(*retries)
             )),
             News::Done { .. } => None,
         }
@@ -138,7 +138,7 @@ impl Detail {
         let mut lines: Vec<String> = more_rejects(run).into_iter().collect();
         if let (Some(kind), Some(summary)) = (run.kind, &run.summary_to_print()) {
             let (took, remarks) = run.account.clone().unwrap_or((run.took(now), Vec::new()));
-            let mut objects = objects_of_result(&run.kept, summary);
+            let mut objects = objects_of_result(summary.tally.accepted + run.unchanged, &run.kept);
             if run.is_schema_only {
                 objects = "schema only".to_owned();
             } else if run.uncounted_tenants > 0 {
@@ -151,6 +151,7 @@ impl Detail {
                 &run.job_noun(kind),
                 &run.subject,
                 objects,
+                size_of_result(kind, summary.tally.bytes),
                 summary,
                 (took, &remarks),
                 self.paint,

@@ -8,7 +8,7 @@ use crate::cli::exit::ExitCode;
 use crate::cli::listeners::activity;
 use crate::cli::numbers;
 use crate::cli::render::clean;
-use crate::count::{counted, grouped};
+use crate::count::{counted, retries};
 use crate::event::Plan;
 use crate::job::Verdict;
 use crate::journal::history::{AttemptEnd, History};
@@ -22,14 +22,6 @@ pub fn span(millis: i64) -> String {
 
 pub fn time(millis: i64) -> String {
     Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), numbers::time)
-}
-
-pub fn retries(count: u64) -> String {
-    format!(
-        "{} {}",
-        grouped(count),
-        if count == 1 { "retry" } else { "retries" }
-    )
 }
 
 pub fn ended(ending: Option<&AttemptEnd>) -> String {

@@ -3,6 +3,7 @@
 
 use crate::cli::exit::ExitCode;
 use crate::cli::numbers;
+use crate::cli::render::size_of_result;
 use crate::cli::report::account;
 use crate::commands;
 use crate::count::{counted, counted_of, grouped};
@@ -67,9 +68,13 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
     };
     let tally = &state.tally;
     let total = state.total.filter(|_| !state.is_done);
-    let mut parts = vec![counted_of(tally.accepted, total, "object")];
+    let mut parts = vec![counted_of(
+        tally.accepted + history.unchanged,
+        total,
+        "object",
+    )];
     parts.extend((tally.rejected > 0).then(|| format!("{} rejected", grouped(tally.rejected))));
-    parts.extend((tally.bytes > 0).then(|| numbers::bytes(tally.bytes)));
+    parts.extend(size_of_result(state.spec.identity.kind, tally.bytes));
     parts.extend((!history.runs.is_empty()).then(|| account::span(history.running_time_millis())));
     parts.extend(account::remarks(history));
     plan.words(

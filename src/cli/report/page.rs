@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::cli::exit::ExitCode;
 use crate::cli::numbers;
-use crate::cli::render::clean;
+use crate::cli::render::{clean, size_of_result};
 use crate::cli::report::{account, plot, tables};
 use crate::commands;
 use crate::count::grouped;
@@ -173,18 +173,19 @@ fn render_figures(facts: &Facts<'_>) -> Markup {
         Some(total) if !state.is_done => {
             format!("{} of {}", grouped(tally.accepted), grouped(total))
         }
-        _ => grouped(tally.accepted),
+        _ => grouped(tally.accepted + history.unchanged),
     };
     let memory = facts.report["peak_memory_bytes"].as_u64();
     let mut figures = vec![
         ("objects", objects),
         ("rejected", grouped(tally.rejected)),
-        ("data", numbers::bytes(tally.bytes)),
         ("running time", account::span(history.running_time_millis())),
         ("attempts", grouped(history.attempt_count())),
         ("retries", grouped(history.retry_count())),
         ("repeated batches", grouped(state.repeats)),
     ];
+    let size = size_of_result(state.spec.identity.kind, tally.bytes);
+    figures.extend(size.map(|size| ("data", size)));
     figures.extend(memory.map(|memory| ("highest memory", numbers::bytes(memory))));
     html! {
         dl.figures {

@@ -300,7 +300,11 @@ impl Recorder {
             Notice::Gathered(_) => {}
             // The warning itself follows.
             Notice::Alert(_) => {}
-            Notice::SchemaOnly | Notice::UncountedTenants(_) | Notice::Silence(_) => {}
+            Notice::SchemaOnly
+            | Notice::UncountedTenants(_)
+            | Notice::Silence(_)
+            | Notice::Detail(_) => {}
+            Notice::Unchanged(count) => attempt.earlier.unchanged = count,
             Notice::GivesUpIn(left) => {
                 attempt.gives_up = left.map(|it| now.saturating_add(millis(it)))
             }
@@ -329,6 +333,11 @@ impl Recorder {
                     millis: history.running_time_millis(),
                     remarks: account::remarks(&history),
                 });
+            }
+            Notice::Left(job, Some(error)) if is_refusal(error) && !self.started.contains(job) => {
+                if let (Some(jobs), Some(refused)) = (jobs, slot.take(Some(job))) {
+                    jobs.write_history(job, &refused.earlier);
+                }
             }
             Notice::Left(job, error) => {
                 if let Some(mut attempt) = slot.take(Some(job)) {
@@ -388,6 +397,11 @@ impl Recorder {
             self.close(&mut attempt, error);
         }
     }
+}
+
+/// True if the error refuses the command itself. Before the job has started, such a command is no attempt.
+fn is_refusal(error: &Error) -> bool {
+    matches!(error.kind(), Kind::Usage | Kind::Mismatch | Kind::Declined)
 }
 
 fn millis(time: Duration) -> i64 {

@@ -128,7 +128,8 @@ fn row(jobs: &StateDir, listed: &Listed, is_narrow: bool) -> Vec<String> {
     let mut row = vec![dash(); HEADING.len()];
     (row[0], row[3]) = (listed.id.to_string(), status);
     if let Ok(state) = &listed.state {
-        let done = state.tally.accepted + state.tally.rejected;
+        let history = jobs.read_history(&listed.id);
+        let done = state.tally.accepted + state.tally.rejected + history.unchanged;
         row[1] = state.spec.identity.noun_for_messages();
         row[2] = state.collection().to_owned();
         row[2].extend(commands::partitioned_run_id(state).map(|id| format!(" ({id})")));
@@ -145,7 +146,6 @@ fn row(jobs: &StateDir, listed: &Listed, is_narrow: bool) -> Vec<String> {
             .last_exit_code()
             .map_or_else(dash, |code| code.to_string());
         row[6] = state.started_at().map_or_else(|_| dash(), format_to_minute);
-        let history = jobs.read_history(&listed.id);
         if !history.runs.is_empty() {
             row[7] = account::span(history.running_time_millis());
         }

@@ -213,7 +213,7 @@ pub(super) struct Asker {
 impl Asker {
     /// Asks for the name of a collection whose data is deleted.
     pub async fn destroy(&self, plan: &Plan, name: &str) -> Result<()> {
-        let (plan, name) = (self.screen.with_origin(plan), name.to_owned());
+        let (plan, name) = (self.screen.before_question(plan), name.to_owned());
         self.ask(!self.answers.force, move |confirmer| {
             confirmer.destroy(&plan, &name)
         })
@@ -222,7 +222,7 @@ impl Asker {
 
     /// Asks for a yes; `flag` confirms in advance.
     pub async fn agree(&self, plan: &Plan, question: String, flag: &'static str) -> Result<()> {
-        let plan = self.screen.with_origin(plan);
+        let plan = self.screen.before_question(plan);
         self.ask(true, move |confirmer| {
             confirmer.agree(&plan, &question, flag)
         })

@@ -32,7 +32,7 @@ use crate::journal::StateDir;
 use crate::sync::{Heartbeat, Mutex};
 use failures::Failures;
 use names::Names;
-use plans::render_plans;
+use plans::{bears_on_answer, render_plans};
 pub use streams::{Settings, Streams};
 
 /// The time between two writes of a history.
@@ -235,6 +235,15 @@ impl Screen {
             }
         }
         self.names.in_plan(&mut plan);
+        plan
+    }
+
+    /// The plan as it stands before a question.
+    pub(crate) fn before_question(&self, plan: &Plan) -> Plan {
+        let mut plan = self.with_origin(plan);
+        if self.settings.verbosity == 0 {
+            plan.fields.retain(bears_on_answer);
+        }
         plan
     }
 
@@ -455,6 +464,11 @@ impl Reporter for Slot {
 
 impl Reporter for Screen {
     fn notice(&self, notice: Notice<'_>) {
+        if let Notice::Detail(text) = notice
+            && self.settings.verbosity > 0
+        {
+            self.event(&Event::Note(text));
+        }
         if let Notice::Alert(text) = notice
             && self.settings.quiet
             && self.warnings.lock().insert(text.to_owned())

@@ -1,4 +1,5 @@
-//! The result of a dry run over many collections: what their plans share, a line for each, and a total.
+//! Shortens plans. Before a question, a plan has only what bears on the answer. A dry run over many collections shows
+//! what their plans share, a line for each, and a total.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +17,15 @@ const SIZE: &str = "size estimate";
 const DETAIL_FIELDS: [&str; 3] = ["properties", "vectors", "requests"];
 
 type Field = (String, String);
+
+/// False for a field that only `--dry-run` and `-v` show. An unusual value stays, such as an address from a variable.
+pub(super) fn bears_on_answer((name, value): &Field) -> bool {
+    match name.as_str() {
+        "protocol" | "vectors" | "reason" | "other writers" => false,
+        "exists" => value != "yes",
+        name => !(name.starts_with("address ") && value == "default"),
+    }
+}
 
 /// Apart from the details, every field of every plan is shown: once if most plans have it, and otherwise below its plan.
 pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
@@ -84,6 +94,21 @@ fn shortened(plan: &Plan, usual: &[Field]) -> Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_question_is_preceded_by_unusual_values_and_risks() {
+        for (name, value, is_shown) in [
+            ("address from", "default", false),
+            ("address from", "environment WEAVIATE_URL", true),
+            ("exists", "yes", false),
+            ("exists", "no, but an alias has this name", true),
+            ("vectors of objects", "left out", true),
+            ("downtime", "about 0.2 s", true),
+        ] {
+            let field = (name.to_owned(), value.to_owned());
+            assert_eq!(bears_on_answer(&field), is_shown, "{field:?}");
+        }
+    }
 
     #[test]
     fn a_plan_shows_only_what_differs_from_most_others() {

@@ -64,7 +64,7 @@ fn stdout_has_only_the_path_and_messages_are_on_stderr() {
     assert_eq!(run.stdout.text(), "./backups/A.json\n");
     assert_eq!(
         run.stderr.text(),
-        "warning: careful\ndone: backup of `A`: 0 objects, 0ms\n"
+        "warning: careful\n2026-02-01T10:30:00Z done: backup of `A`: 0 objects, 0ms\n"
     );
 }
 
@@ -87,7 +87,7 @@ fn with_json_stdout_is_json_and_ends_with_the_summary() {
     );
     assert_eq!(
         run.stderr.text(),
-        "warning: careful\ndone: backup of `A`: 0 objects, 0ms\n"
+        "warning: careful\n2026-02-01T10:30:00Z done: backup of `A`: 0 objects, 0ms\n"
     );
 }
 

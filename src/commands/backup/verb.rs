@@ -142,11 +142,11 @@ impl Verb for Backup<'_> {
             .clone()
             .unwrap_or_else(|| self.tenant_states_at_start());
         let missing_tenants = self.describe_missing_tenants(&tenants, &mut notes);
+        let changes = self.change_counts_if_differential()?;
+        let unchanged = changes.map_or(0, |it| it.unchanged);
+        self.session.reporter.notice(Notice::Unchanged(unchanged));
         let whole = Tally {
-            accepted: job.tally.accepted
-                + self
-                    .change_counts_if_differential()?
-                    .map_or(0, |it| it.unchanged),
+            accepted: job.tally.accepted + unchanged,
             ..job.tally
         };
         notes.extend(

@@ -322,7 +322,7 @@ impl Verb for Repair<'_> {
             });
         }
         report.mended = mended;
-        let summary = Some(repair_summary(&report, self.mending.rewritten.note()?));
+        let summary = Some(repair_summary(&report, self.mending.rewritten.note(0)?));
         // Changes may be left to undo, because a tenant may have been deactivated between the two writes of an object.
         undo_temporary_changes(self.session, &self.plan.client, &self.mending.folder).await?;
         Ok(RepairFacts { summary })

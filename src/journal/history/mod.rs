@@ -55,6 +55,9 @@ pub struct History {
     /// The worst result that `--verify` had for any collection of the job.
     #[serde(default)]
     pub verification: Option<Verdict>,
+    /// The number of objects that a finished differential backup has left in its base.
+    #[serde(default)]
+    pub unchanged: u64,
 }
 
 /// The plan of a job, as it was shown to the user and is kept in the job's history.
@@ -107,6 +110,7 @@ impl History {
         };
         is_count(self.dropped_runs)
             && is_count(self.dropped_retries)
+            && is_count(self.unchanged)
             && is_time(self.dropped_millis)
             && self.runs.len() <= MAX_RUNS
             && self.runs.iter().all(is_run)

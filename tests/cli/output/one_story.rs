@@ -197,7 +197,7 @@ fn a_single_lost_connection_is_no_news() {
     let said = world.run("col backup Article").with(0).stderr;
     assert_eq!(world.sandbox.faults().struck(rule), 1);
     assert!(
-        said.starts_with("done: ") && said.lines().count() == 1,
+        said.contains("Z done: ") && said.lines().count() == 1,
         "{said}"
     );
 }

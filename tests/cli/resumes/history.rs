@@ -21,7 +21,7 @@ fn all_views_have_the_attempts_the_outages_and_the_verification() {
     let (world, job) = killed(&format!("{RESTORE} --verify"));
     fail_writes(&world, u64::MAX);
     let running = world.start("col restore --resume -v");
-    running.says("attempt 3");
+    running.says("; retry 2 in");
     running.signal(rustix::process::Signal::INT);
     let retries = running.wait().with(4).stderr.matches("retry:").count() + 2;
     fail_writes(&world, 2);
@@ -84,4 +84,15 @@ fn a_history_that_cannot_be_written_fails_no_job() {
         "{said}"
     );
     world.run(&format!("jobs show {job}")).with(0);
+}
+
+#[test]
+fn a_refused_command_is_no_attempt() {
+    let (world, job) = killed(RESTORE);
+    world.run(&RESTORE.replace(" --resume", "")).with(8);
+    world.run(&format!("{RESTORE} --skip-vectors")).with(8);
+    let said = world.run(RESTORE).with(0).stderr;
+    assert!(said.contains(", 2 attempts"), "{said}");
+    let shown = world.run(&format!("jobs show {job} --json")).json();
+    assert_eq!(shown[0]["attempts"].as_array().unwrap().len(), 2);
 }

@@ -67,12 +67,10 @@ fn a_disturbed_restore_repairs_an_island_that_hides_objects_of_earlier_batches()
     disturb(&world, &ids, 20..25, false);
     let ended = world.run(&format!("{restore} --batch-size 10")).with(0);
     assert_has_no_island(&world, "Copy", &ids);
-    assert_says(&ended, "because searches did not find them: 5 objects");
-    assert_says(
-        &ended,
-        "round 1 of the search in `Copy`: 5 objects missed, 0 still missed",
-    );
-    assert_says(&ended, "round 2 of the search in `Copy`: no object missed");
+    assert_says(&ended, "; searches had missed 5\n");
+    let repeated = ["indexed again", "written again", "of the search"];
+    let counts = repeated.map(|it| ended.stderr.matches(it).count());
+    assert_eq!(counts, [1, 0, 0], "{ended:#?}");
     assert_counts_rewrites(&world, &ended);
     assert!(!says(&ended, UNCHECKED), "{ended:#?}");
     world.assert_equal("Article", "Copy");
@@ -99,7 +97,11 @@ fn a_check_counts_the_objects_that_an_island_hides_and_repairs_the_island() {
     store.advance_clock(Duration::from_mins(2));
     let ended = world.run("col check Article").with(13);
     assert_says(&ended, "not reached by a search: 5 objects");
-    let ended = world.run("col check Article --repair --force").with(0);
+    let ended = world.run("col check Article --repair --force -v").with(0);
+    assert_says(
+        &ended,
+        "round 1 of the search in `Article`: 5 objects missed, 0 still missed",
+    );
     assert_says(
         &ended,
         "round 2 of the search in `Article`: no object missed",

@@ -82,7 +82,7 @@ fn the_first_signal_waits_for_running_requests_and_names_the_command_that_resume
             let last: Vec<&str> = ended.stderr[begin..].lines().collect();
             let job = world.unfinished().unwrap();
             assert_eq!(last.len(), 3, "{ended:#?}");
-            assert_eq!(last[0], "error: interrupted");
+            assert!(last[0].ends_with("Z error: interrupted"), "{last:?}");
             assert!(last[1].starts_with("  kept: ") && last[1].ends_with(kept));
             assert!(
                 !last[1].contains(" 0 of"),

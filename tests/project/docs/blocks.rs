@@ -64,11 +64,22 @@ fn steps(text: &str) -> Vec<Step> {
     steps
 }
 
+/// The time in the name of the first full archive in a text, such as `20260201_103000`.
+fn time_of_archive(text: &str) -> Option<&str> {
+    let time = text.split_once("_full_")?.1.get(..15)?;
+    let is_time = time.chars().all(|it| it.is_ascii_digit() || it == '_');
+    is_time.then_some(time)
+}
+
 /// Runs the steps in one shell and returns the output of each with its exit code.
 fn run(scene: &Scene, steps: &[Step]) -> Vec<(String, i32)> {
     let mut script = String::new();
     for step in steps {
-        let command = step.command.clone();
+        // The time in the name of an archive differs in each run.
+        let command = match time_of_archive(&step.command) {
+            Some(time) => step.command.replace(time, "*"),
+            None => step.command.clone(),
+        };
         let command = match step.shown {
             Some(_) => command,
             None => format!("set -e\n{command}\nset +e"),
@@ -129,11 +140,13 @@ fn lasting(line: &str) -> String {
     text
 }
 
-/// The shell reports a killed command with the name and the line of the script, which are removed.
-fn as_shown(output: &str) -> Vec<String> {
+/// The shell reports a killed command with the name and the line of the script, which are removed. A page shows
+/// a terminal, where lines have no time, unless it prints a log.
+fn as_shown(output: &str, is_log: bool) -> Vec<String> {
     let line = |line: &str| match line.contains(" Killed ") && line.contains(": line ") {
         true => "Killed".to_owned(),
-        false => line.trim_end().to_owned(),
+        false if is_log => line.trim_end().to_owned(),
+        false => undated(line).trim_end().to_owned(),
     };
     // A slow machine prints more progress lines, and announces more stages, such as "checking the archive".
     let is_stage = |line: &str| {
@@ -163,7 +176,7 @@ fn check(page: &Path) {
     }
     let outputs = run(&Scene::of(page), &steps);
     let mut written = text.lines().map(str::to_owned).collect::<Vec<_>>();
-    for (step, (output, code)) in steps.iter().zip(&outputs).rev() {
+    for (at, (step, (output, code))) in steps.iter().zip(&outputs).enumerate().rev() {
         let place = format!("{}:{}: {}", page.display(), step.line, step.command);
         let expected = step
             .command
@@ -173,9 +186,17 @@ fn check(page: &Path) {
         let Some(shown) = &step.shown else {
             continue;
         };
-        let output = as_shown(output);
+        let output = as_shown(output, step.command.ends_with(".log"));
         if std::env::var_os("UPDATE_DOCS").is_some() {
             written.splice(step.line..step.line + shown.len(), output);
+            // A command names the archive that was printed last.
+            let printed = outputs[..at]
+                .iter()
+                .rev()
+                .find_map(|it| time_of_archive(&it.0));
+            if let (Some(old), Some(new)) = (time_of_archive(&step.command), printed) {
+                written[step.line - 1] = written[step.line - 1].replace(old, new);
+            }
             continue;
         }
         let lasting = |lines: &[String]| lines.iter().map(|line| lasting(line)).collect::<Vec<_>>();

@@ -67,8 +67,11 @@ async fn verify_one(run: &Run, args: &VerifyArgs, file: &str) -> Result<ExitCode
     shown
         .field("archive", path.display())
         .number("objects", verdict.object_count)
-        .number("missing objects", verdict.lost)
-        .words("checked frames", grouped(verdict.frames))
+        .number("missing objects", verdict.lost);
+    if run.line.output.verbose > 0 {
+        shown.words("checked frames", grouped(verdict.frames));
+    }
+    shown
         .member("checked_blocks", verdict.frames)
         .field("digest", verdict.digest)
         .field("verdict", word)

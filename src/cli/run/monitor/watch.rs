@@ -335,7 +335,7 @@ fn result(state: &State, ending: &AttemptEnd, history: &History) -> String {
         state.collection()
     );
     let done = [
-        vec![counted(state.tally.accepted, "object")],
+        vec![counted(state.tally.accepted + history.unchanged, "object")],
         account::remarks(history),
     ]
     .concat()

@@ -311,7 +311,8 @@ impl IndexCheck<'_> {
         let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
         let mut found = BTreeSet::new();
         let keys = if graphs.is_empty() { &[] } else { keys };
-        let mut counter = self.start_progress_counter("search for single objects", keys.len());
+        let mut counter =
+            self.start_progress_counter("check that searches reach each object", keys.len());
         for page in split_into_search_pages(keys)
             .into_iter()
             .flat_map(|it| it.chunks(OBJECTS_PER_PROGRESS_STEP))

@@ -100,7 +100,7 @@ pub(crate) struct RepairRounds {
 }
 
 impl RepairRounds {
-    /// Tells the user that a round has ended, how many objects it has `mended`, and how many are `left` that searches
+    /// Tells a user with `-v` that a round has ended, how many objects it has `mended`, and how many are `left` that searches
     /// still miss. A first round that finds every object is the usual case, and is not shown.
     pub fn show(&mut self, session: &Session, name: &CollectionName, mended: u64, left: u64) {
         self.ended += 1;
@@ -113,10 +113,8 @@ impl RepairRounds {
                 grouped(left)
             ),
         };
-        session.emit_note(&format!(
-            "round {} of the search in `{name}`: {found}",
-            self.ended
-        ));
+        let text = format!("round {} of the search in `{name}`: {found}", self.ended);
+        session.reporter.notice(Notice::Detail(&text));
     }
 
     /// Records a round that has mended this many objects, and returns true if another round of checking and mending is

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
-use crate::count::counted;
+use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::job::Member;
 use crate::journal::{JobFolder, Note, StateDir};
@@ -50,13 +50,17 @@ impl RewrittenObjects {
         Ok(())
     }
 
-    /// The sentence for the result of the job; `None` if no object was written again.
-    pub fn note(&self) -> Result<Option<String>> {
-        let count = self.count()?;
+    /// The sentence for the result of a job that has repaired this many `missed` objects; `None` if no object was written
+    /// again.
+    pub fn note(&self, missed: u64) -> Result<Option<String>> {
+        // Jobs of earlier releases have counted only the missed objects.
+        let count = Some(self.count()?).filter(|it| *it > 0).unwrap_or(missed);
+        let cause = (missed > 0).then(|| format!("; searches had missed {}", grouped(missed)));
         Ok((count > 0).then(|| {
             format!(
-                "written again to repair the indexes, with the same content and a new update time: {}",
-                counted(count, "object")
+                "indexed again, with a new update time: {}{}",
+                counted(count, "object"),
+                cause.unwrap_or_default()
             )
         }))
     }

@@ -179,10 +179,6 @@ impl Target<'_> {
         }
         for (count, what) in [
             (
-                found.mended,
-                "indexed again, because searches did not find them",
-            ),
-            (
                 found.lost,
                 "written again, because the server had lost them or another program had deleted \
                  them",
@@ -195,7 +191,7 @@ impl Target<'_> {
         ] {
             notes.extend((count > 0).then(|| format!("{what}: {}", counted(count, "object"))));
         }
-        notes.extend(self.rewritten_objects().note()?);
+        notes.extend(self.rewritten_objects().note(found.mended)?);
         if let Some(queued) = found.queued {
             let count = if queued > 0 {
                 grouped(queued)

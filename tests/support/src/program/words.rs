@@ -2,7 +2,8 @@
 
 use super::{Ended, World};
 
-/// Replaces the address by URL, the state folder by STATE, the folder by DIR, and job ids by JOB.
+/// Replaces the address by URL, the state folder by STATE, the folder by DIR, and job ids by JOB. Removes the time in
+/// front of an error.
 pub fn named(world: &World, text: &str) -> String {
     let flag = format!("--state-dir {}", world.state_dir().display());
     let mut text = text
@@ -12,7 +13,12 @@ pub fn named(world: &World, text: &str) -> String {
     for job in world.jobs() {
         text = text.replace(job.job.as_str(), "JOB");
     }
-    text
+    let lines = text.split_inclusive('\n');
+    let lines = lines.map(|line| match line.split_once("Z error: ") {
+        Some((time, _)) if !time.contains(' ') => &line[time.len() + 2..],
+        _ => line,
+    });
+    lines.collect()
 }
 
 /// Requires that the command fails with this exit code and error text, prints nothing, and changes nothing on the

@@ -1,0 +1,104 @@
+//! Results and errors say only what is true, and nothing that reads like a loss.
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{Rule, When};
+use support::program::World;
+
+#[test]
+fn a_differential_has_the_count_of_its_collection() {
+    let world = World::with(7);
+    world.store().fill("Other", 4, 4, 1);
+    world.store().advance_clock(Duration::from_secs(5));
+    let night = "col backup Article Other --differential";
+    world.run(night).with(0);
+    let ended = world.run(night).with(0);
+    for part in [
+        "0 objects stored",
+        "done: backup of `Article`: 7 objects",
+        "total: 2 jobs done, 11 objects",
+    ] {
+        assert!(ended.stderr.contains(part), "{part}: {ended:#?}");
+    }
+    for job in world.jobs().iter().filter(|it| it.tally.accepted == 0) {
+        let shown = world.run(&format!("jobs show {}", job.job)).stdout;
+        assert!(!shown.contains("  0 objects"), "{shown}");
+    }
+    let listed = world.run("jobs ls").stdout;
+    let counts = listed.lines().filter(|it| it.contains(" backup "));
+    let mut counts = Vec::from_iter(counts.filter_map(|it| it.split_whitespace().nth(4)));
+    counts.sort_unstable();
+    assert_eq!(counts, ["4", "4", "7", "7"], "{listed}");
+}
+
+#[test]
+fn only_the_result_of_a_backup_has_a_size() {
+    let world = World::with(7);
+    world.store().fill("Other", 4, 4, 1);
+    let has_size = |text: &str| text.contains("B, ");
+    assert!(has_size(&world.run("col backup --all").with(0).stderr));
+    for words in [
+        "col restore --latest --name-suffix Back",
+        "col copy Article Copy",
+    ] {
+        let said = world.run(words).with(0).stderr;
+        assert!(said.contains(": 7 objects") && !has_size(&said), "{said}");
+    }
+    let jobs = world.jobs();
+    let copy = jobs.iter().find(|it| it.spec.identity.target == "Copy");
+    let shown = world.run(&format!("jobs show {}", copy.unwrap().job));
+    assert!(!has_size(&shown.stdout), "{shown:#?}");
+}
+
+#[test]
+fn the_end_of_a_job_has_a_time_in_a_log_and_counts_retries() {
+    let world = World::with(3);
+    let said = world.run("col backup Article").with(0).stderr;
+    assert!(said.contains("Z done: "), "{said}");
+    let said = world.run("col backup Missing").with(10).stderr;
+    assert!(said.starts_with("error: "), "{said}");
+
+    let always = When::Nth(1..=u64::MAX);
+    let rule = Rule::new("POST", "/v1/batch/objects", always, support::unavailable());
+    world.sandbox.faults().add(rule);
+    let restore = "col restore latest --name Copy --retry-for 1ms";
+    let said = world.run(restore).with(5).stderr;
+    let (_, error) = said.split_once("Z error: ").expect(&said);
+    let line = error.lines().next().unwrap();
+    assert!(
+        line.contains(" retr") && !line.contains("attempt"),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_verification_shows_its_frames_only_with_verbose() {
+    let world = World::with(3);
+    world.run("col backup Article").with(0);
+    for (flag, is_shown) in [("", false), ("-v", true)] {
+        let ended = world.run(&format!("col verify latest {flag}")).with(0);
+        assert_eq!(ended.stdout.contains("frames"), is_shown, "{ended:#?}");
+    }
+    let lines = world.run("col verify latest --json").with(0).json();
+    assert!(lines[0]["checked_blocks"].is_u64(), "{lines:?}");
+}
+
+#[test]
+fn only_labels_are_called_clusters() {
+    let (one, other) = (World::with(3), World::with(3));
+    for (noun, labels) in [
+        ("addresses", ["", ""]),
+        ("clusters", ["--cluster-label a", "--cluster-label b"]),
+    ] {
+        let folder = one.at(noun);
+        for (world, label) in [&one, &other].into_iter().zip(labels) {
+            let backup = format!("col backup Article -o {folder} {label}");
+            world.run(&backup).with(0);
+        }
+        for choice in ["--latest Article --name Copy", "--all"] {
+            let restore = format!("col restore --from {folder} {choice}");
+            let said = one.run(&restore).with(2).stderr;
+            assert!(said.contains(&format!("from several {noun}: ")), "{said}");
+        }
+    }
+}
