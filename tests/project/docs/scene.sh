@@ -89,6 +89,15 @@ knowledge_bases() {
   elysiactl col copy Article Vector_index_1_Node
 }
 
+# The backups of the page must also work with a second collection, which has an inactive tenant.
+inactive_tenant() {
+  shop_with_a_tenant
+  python3 - << 'END'
+from urllib.request import Request, urlopen
+urlopen(Request("http://localhost:8080/v1/schema/Shop/tenants", b'[{"name": "north", "activityStatus": "COLD"}]', {"Content-Type": "application/json"}, method="PUT"))
+END
+}
+
 shop_with_a_tenant() {
   elysiactl col copy Article Shop --tenant-for-all north
 }
