@@ -21,6 +21,11 @@ const MARK: &str = ".append-only";
 const WHY: &[u8] =
     b"Backups only create objects here. Later contents of the hidden files are in .revisions.\n";
 
+/// True if a backup with `--append-only` has written to this destination, whatever the flags of this run are.
+pub(super) fn has_append_only_mark(storage: &dyn Storage) -> Result<bool> {
+    storage.has_file(MARK)
+}
+
 /// Wraps the storage of any destination.
 pub(super) struct AppendAware {
     inner: Arc<dyn Storage>,

@@ -6,6 +6,7 @@
 //! On append-only storage there is no marker: a folder is unfinished until it has its manifest.
 
 use super::Storage;
+use super::append_only::has_append_only_mark;
 use crate::disk::hidden_name;
 use crate::error::{Kind, Result};
 
@@ -65,6 +66,12 @@ impl<'a> Staging<'a> {
                 read => read.and_then(|_| Ok(!self.was_finished()?)),
             },
         }
+    }
+
+    /// True if a backup with `--append-only` has begun the archive, and has not written its manifest. A run without that
+    /// flag cannot learn this from [`Staging::is_unfinished`].
+    pub(crate) fn is_being_appended(&self) -> Result<bool> {
+        Ok(has_append_only_mark(self.storage)? && self.lacks_manifest()?)
     }
 
     /// True if it has the marker file, whether a report overrules that or not.

@@ -405,6 +405,12 @@ impl Storage for Remote {
     }
 
     fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
+        // These begin names, but are no names themselves. MinIO refuses a dot as the last segment even of a prefix.
+        if matches!(start, "" | "." | "..") {
+            let mut entries = self.list("")?;
+            entries.retain(|(name, _)| name.starts_with(start));
+            return Ok(entries);
+        }
         let (client, start) = (self.client.clone(), self.location(start)?.to_string());
         self.ask(Action::List, "", move |_, location| {
             let (bucket, start) = (client.bucket(), start.clone());

@@ -7,6 +7,7 @@ mod conformance;
 mod desk;
 mod faults;
 mod foreign_keys;
+mod marks;
 mod official_tools;
 mod probe;
 mod recovery;

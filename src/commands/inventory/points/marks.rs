@@ -127,16 +127,19 @@ pub(in crate::commands) fn has_unfinished_archive(
     };
     let start = format!("{}_", short_name(collection));
     let hidden = BTreeMap::from_iter(storage.list_starting(&format!(".{start}"))?);
-    if storage.can_rename() {
-        let mut staged = hidden
-            .keys()
-            .filter_map(|it| it.strip_prefix('.')?.strip_suffix(".partial"));
-        return Ok(staged.any(is_own));
+    let mut staged = hidden
+        .keys()
+        .filter_map(|it| it.strip_prefix('.')?.strip_suffix(".partial"));
+    if storage.can_rename() && staged.any(is_own) {
+        return Ok(true);
     }
     for (name, _) in storage.list_starting(&start)? {
         let staging = Staging::of(storage, &name);
         let has_report = staging.reports().iter().any(|it| hidden.contains_key(it));
-        if is_own(&name) && !has_report && staging.is_unfinished()? {
+        if is_own(&name)
+            && !has_report
+            && (staging.is_unfinished()? || staging.is_being_appended()?)
+        {
             return Ok(true);
         }
     }
