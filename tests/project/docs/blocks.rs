@@ -2,12 +2,13 @@
 //!
 //! A block marked `sh` must succeed. A block marked `console` shows commands after `$ ` with their real output, which
 //! is compared without numbers, ids and times. Such a command must succeed unless it ends in `# exits with N`.
+//! No command may print a warning that `warnings.rs` does not expect on its page.
 //! A block that cannot run here is marked `sh,ignore`, with the reason above it.
 
 use std::path::Path;
 
-use crate::docs::pages;
 use crate::docs::scene::Scene;
+use crate::docs::{pages, warnings};
 
 /// The maximum number of blocks that are not run, because they need another program.
 const MOST_IGNORED: usize = 6;
@@ -183,6 +184,7 @@ fn check(page: &Path) {
             .split_once("# exits with ")
             .map_or("0", |it| it.1);
         assert_eq!(code.to_string(), expected, "{place}\n{output}");
+        warnings::assert_only(&warnings::expected_on(page), output, &place);
         let Some(shown) = &step.shown else {
             continue;
         };

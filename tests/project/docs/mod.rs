@@ -13,3 +13,4 @@ mod link;
 mod pages;
 mod recipes;
 mod scene;
+mod warnings;

@@ -10,7 +10,7 @@ use elysiactl::sandbox::{Activity, Fault, Rule, When, sample_definition};
 use rustix::process::{Pid, Signal, kill_process_group};
 use support::program::{Moment, Running, World, start};
 
-use crate::docs::pages;
+use crate::docs::{pages, warnings};
 
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article");
 const SLURM: &str = "deploy/slurm/backup.sbatch";
@@ -28,13 +28,13 @@ struct Recipe {
     profile: String,
 }
 
-fn read(path: &str) -> String {
+pub fn read(path: &str) -> String {
     std::fs::read_to_string(pages::root().join(path)).unwrap()
 }
 
 /// The rest of the first line that starts with `start`.
 #[track_caller]
-fn after<'a>(text: &'a str, start: &str) -> &'a str {
+pub fn after<'a>(text: &'a str, start: &str) -> &'a str {
     let mut lines = text.lines();
     let found = lines.find_map(|line| line.trim_start().strip_prefix(start));
     found.unwrap_or_else(|| panic!("no line starts with `{start}`"))
@@ -129,7 +129,11 @@ impl Recipe {
             if !self.keeps_state && world.state_dir().exists() {
                 std::fs::remove_dir_all(world.state_dir()).unwrap();
             }
-            codes.push(start(shell(world, &self.line)).wait().code.unwrap());
+            let ended = start(shell(world, &self.line)).wait();
+            if ended.code == Some(0) {
+                warnings::assert_only(&[], &ended.stderr, &self.line);
+            }
+            codes.push(ended.code.unwrap());
         }
         codes
     }
@@ -422,7 +426,7 @@ fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_
         if !keeps_state {
             std::fs::remove_dir_all(second.state_dir()).unwrap();
         }
-        start(drill()).wait().with(0);
+        warnings::assert_only(&[], &start(drill()).wait().with(0).stderr, line);
         assert_eq!(second.store().collections(), [""; 0], "{line}");
         first.run(check).with(0);
     }

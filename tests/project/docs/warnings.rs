@@ -1,0 +1,118 @@
+//! A healthy command prints no warning. The manual's commands may print only the true ones that are declared here.
+
+use std::path::Path;
+
+use elysiactl::sandbox::{Activity, Settings, Store, sample_definition};
+use serde_json::json;
+use support::object_store::{BUCKET, ObjectStore};
+use support::program::{World, start};
+
+use crate::docs::recipes::{after, read};
+
+/// Each true warning of the manual's commands: the page, and a part of the text.
+const EXPECTED: &[(&str, &str)] = &[("other-files.md", "has no checksums")];
+
+pub fn expected_on(page: &Path) -> Vec<&'static str> {
+    let own = EXPECTED.iter().filter(|it| page.ends_with(it.0));
+    own.map(|it| it.1).collect()
+}
+
+/// The lines of `output` with a warning, as text or in a JSON summary, that contain none of the `expected` texts.
+fn unexpected<'a>(expected: &[&str], output: &'a str) -> Vec<&'a str> {
+    let is_warning = |line: &&str| line.contains("warning: ") || line.contains(r#""warnings":[""#);
+    let is_unexpected = |line: &&str| !expected.iter().any(|it| line.contains(it));
+    let warnings = output.lines().filter(is_warning);
+    warnings.filter(is_unexpected).collect()
+}
+
+#[track_caller]
+pub fn assert_only(expected: &[&str], output: &str, command: &str) {
+    let found = unexpected(expected, output);
+    assert!(
+        found.is_empty(),
+        "{command}\nfix these warnings, or declare them as expected if they are true: {found:#?}"
+    );
+}
+
+#[test]
+fn a_warning_is_found_with_a_time_and_in_a_summary_unless_it_is_expected() {
+    let lines = [
+        "warning: one",
+        "2026-02-03T09:00:00Z warning: two",
+        r#"{"warnings":["three"]}"#,
+        r#"{"warnings":[]}"#,
+        "warning: true",
+    ];
+    assert_eq!(unexpected(&["true"], &lines.join("\n")), lines[..3]);
+}
+
+/// Runs the nights, the checks and the recovery of the manual, with roles and an inactive tenant. The servers
+/// have this `version`, and a node for each of the `replicas`.
+fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str, replicas: usize) {
+    let server = || {
+        let settings = Settings {
+            version: version.to_owned(),
+            ..Settings::default()
+        };
+        let world = World::over(settings, Store::cluster(replicas));
+        world.store().enable_roles();
+        world
+    };
+    let (main, spare, bucket) = (server(), server(), ObjectStore::start());
+    for (name, has_tenants) in [("Article", false), ("Shop", true)] {
+        let mut definition = sample_definition(name);
+        definition["multiTenancyConfig"] = json!({"enabled": has_tenants});
+        definition["replicationConfig"] = json!({"factor": replicas});
+        main.store().create(&definition).unwrap();
+        for tenant in ["north", "south"] {
+            main.store().add_tenant(name, tenant, Activity::Hot);
+        }
+        main.store().fill(name, 20, 4, 1);
+    }
+    main.store().set_activity("Shop", "south", Activity::Cold);
+
+    let folder = main.at("backups");
+    let destination = destination.replace("FOLDER", &folder);
+    let run = |world: &World, words: &str| {
+        let mut command = world.command("");
+        let place = |word: &str| word.replace("s3://my-bucket/weaviate", &destination);
+        command.args(words.split_whitespace().map(place));
+        command.envs(bucket.environment());
+        let ended = start(command).wait().with(0);
+        assert_only(expected, &(ended.stdout + &ended.stderr), words);
+    };
+    let runbook = read("docs/howto/runbook.md");
+    let line = |verb: &str| format!("{verb}{}", after(&runbook, &format!("elysiactl {verb}")));
+
+    run(&main, &line("col backup"));
+    run(&main, "config init --output s3://my-bucket/weaviate");
+    main.store().fill("Article", 5, 4, 2);
+    run(&main, "col backup");
+    let prune = "backups prune --from s3://my-bucket/weaviate --keep-last 1 --force";
+    run(&main, prune);
+    run(&spare, "backups drill --from s3://my-bucket/weaviate");
+    run(&main, "status --max-drill-age 8d");
+    run(&spare, &line("col restore"));
+    for name in ["Article", "Shop"] {
+        assert_eq!(spare.store().dump(name), main.store().dump(name));
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_routine_in_a_folder_has_no_warning() {
+    assert_routine_warns_only(&[], "FOLDER", "1.40.0", 1);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_routine_in_a_bucket_has_no_warning() {
+    assert_routine_warns_only(&[], &format!("s3://{BUCKET}/weaviate"), "1.40.0", 1);
+}
+
+/// An old server cannot prove a read of its replicas through one address.
+#[test]
+#[ignore = "thorough"]
+fn the_routine_on_an_old_cluster_warns_only_of_the_unproven_read() {
+    assert_routine_warns_only(&["it is not proven"], "FOLDER", "1.32.0", 3);
+}
