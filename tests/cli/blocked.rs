@@ -78,17 +78,16 @@ fn a_clear_archives_what_was_written_after_its_plan() {
 #[test]
 #[ignore = "thorough"]
 fn a_clear_that_is_killed_at_any_point_continues_or_can_be_cancelled() {
-    for (row, (number, kind, moment)) in [
+    let endings = [false, true];
+    let kills = [
         (1, SHARDS, Moment::After),
         (3, LISTING, Moment::After),
         (1, ("POST", "/v1/schema"), Moment::Before),
         (1, DELETION, Moment::Before),
         (1, DELETION, Moment::After),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        for is_cancelled in sample::of_row(row, 2, [false, true]) {
+    ];
+    for ((number, kind, moment), endings) in sample::table(2, kills, endings) {
+        for is_cancelled in endings {
             let world = with_tenants();
             let before = world.store().definition("Article");
             let ended = world.run_killed(CLEAR, number, kind, moment);

@@ -152,11 +152,10 @@ fn a_repair_needs_consent() {
 #[test]
 #[ignore = "thorough"]
 fn a_killed_repair_leaves_no_changed_vector_however_it_continues() {
-    for (row, (number, moment)) in [(1, Moment::After), (3, Moment::Before), (4, Moment::After)]
-        .into_iter()
-        .enumerate()
-    {
-        for next in sample::of_row(row, 2, ["resume", "cancel", "--resume", "--restart"]) {
+    let ways = ["resume", "cancel", "--resume", "--restart"];
+    let kills = [(1, Moment::After), (3, Moment::Before), (4, Moment::After)];
+    for ((number, moment), ways) in sample::table(2, kills, ways) {
+        for next in ways {
             let world = damaged(10);
             let before = world.store().dump("Article");
             world.run_killed(REPAIR, number, PATCH, moment);

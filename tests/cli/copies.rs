@@ -6,7 +6,6 @@ use std::time::Duration;
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition, sample_id};
 use serde_json::json;
 use support::program::{Ended, Moment, World};
-use support::sample;
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const LAST_PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article");
@@ -96,17 +95,14 @@ fn a_killed_copy_continues_and_repeats_at_most_one_batch() {
 #[test]
 #[ignore = "thorough"]
 fn a_copy_killed_before_or_after_its_first_write_continues() {
-    for (kind, moment) in sample::one_in(
-        2,
-        [
-            (("POST", "/v1/schema"), Moment::Before),
-            (("POST", "/v1/schema"), Moment::After),
-            (("POST", "/v1/schema/Article/tenants"), Moment::Before),
-            (("POST", "/v1/schema/Article/tenants"), Moment::After),
-            (BATCH, Moment::Before),
-            (BATCH, Moment::After),
-        ],
-    ) {
+    for (kind, moment) in [
+        (("POST", "/v1/schema"), Moment::Before),
+        (("POST", "/v1/schema"), Moment::After),
+        (("POST", "/v1/schema/Article/tenants"), Moment::Before),
+        (("POST", "/v1/schema/Article/tenants"), Moment::After),
+        (BATCH, Moment::Before),
+        (BATCH, Moment::After),
+    ] {
         let (world, other) = (with_tenants(), empty());
         let words = to(&other, "--activate-tenants --resume");
         other.kill_command(world.command(&words), 1, kind, moment);

@@ -396,7 +396,8 @@ fn the_flags_of_a_clear_are_resumed() {
 /// Reports every case that fails.
 fn walk(verb: &str, cases: &[Case]) {
     let inputs = archives();
-    let sampled: Vec<&Case> = sample::one_in(5, cases).collect();
+    // Every case is killed and resumed. Only the further checks are a sample.
+    let sampled = Vec::from_iter(sample::one_in(5, 0..cases.len()).map(|at| &cases[at]));
     let fails = |case: &&Case| {
         let is_sampled = sampled.contains(case);
         catch_unwind(AssertUnwindSafe(|| check(&inputs, verb, case, is_sampled))).is_err()
@@ -421,7 +422,7 @@ fn check(inputs: &World, verb: &str, (words, flags): &Case, is_sampled: bool) {
     }
     let is_unseen =
         |flag: &&&str| Stage::new(inputs, &without(flag)).run().effects == whole.effects;
-    let left_out = sample::one_in(flags.len().min(4), flags.iter());
+    let left_out = sample::one_in(4, 0..flags.len()).map(|at| &flags[at]);
     let unseen: Vec<&&str> = left_out.filter(is_unseen).collect();
     assert!(unseen.is_empty(), "{line}: no effect of {unseen:?} is seen");
 }

@@ -19,8 +19,9 @@ fn time(value: &Value) -> Timestamp {
 #[test]
 #[ignore = "thorough"]
 fn collections_with_names_as_long_as_the_server_allows_are_backed_up_and_restored() {
-    for (row, length) in [180, 181, 210, 230, 255].into_iter().enumerate() {
-        for flags in sample::of_row(row, 3, ["", "--format jsonl", "--schema-only"]) {
+    let variants = ["", "--format jsonl", "--schema-only"];
+    for (length, variants) in sample::table(3, [180, 181, 210, 230, 255], variants) {
+        for flags in variants {
             let name = format!("N{}", "n".repeat(length - 1));
             let world = World::with(0);
             world.store().create(&sample_definition(&name)).unwrap();

@@ -3,7 +3,6 @@
 use elysiactl::sandbox::{Activity, Fault, Rule, When, sample_id};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
-use support::sample;
 
 use crate::copies::{empty, request};
 
@@ -130,17 +129,14 @@ fn a_cycle_is_copied_to_another_server() {
 #[ignore = "thorough"]
 fn a_killed_group_continues_by_its_id() {
     let create = ("POST", "/v1/schema");
-    for (number, kind) in sample::one_in(
-        2,
-        [
-            (1, create),
-            (3, create),
-            (2, BATCH),
-            (6, BATCH),
-            (1, APPEND),
-            (4, APPEND),
-        ],
-    ) {
+    for (number, kind) in [
+        (1, create),
+        (3, create),
+        (2, BATCH),
+        (6, BATCH),
+        (1, APPEND),
+        (4, APPEND),
+    ] {
         let world = library();
         let killed = world.run_killed(COPY, number, kind, Moment::After);
         assert_eq!(killed.signal, Some(9), "{kind:?}");

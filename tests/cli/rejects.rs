@@ -4,7 +4,6 @@ use elysiactl::job::JobKind;
 use elysiactl::sandbox::{ObjectFault, sample_id};
 use serde_json::json;
 use support::program::{Moment, World};
-use support::sample;
 
 use crate::groups;
 
@@ -96,7 +95,7 @@ fn an_object_that_another_program_has_written_since_is_kept_and_counted() {
 #[test]
 #[ignore = "thorough"]
 fn a_killed_retry_continues() {
-    for moment in sample::one_in(2, [Moment::Before, Moment::After]) {
+    for moment in [Moment::Before, Moment::After] {
         let world = World::with(100);
         let job = rejected(&world, 60);
         let words = format!("col restore --retry-rejects {job} --batch-size 20 --workers 1");

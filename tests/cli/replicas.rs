@@ -40,16 +40,16 @@ const USUAL: Setup = Setup {
     factor: 3,
 };
 
-/// Each strategy with and without tenants.
+/// Each strategy, with or without tenants. The whole sweep has each strategy with both.
 fn setups() -> impl Iterator<Item = Setup> {
-    let of = |strategy| {
-        [false, true].map(|has_tenants| Setup {
+    let table = sample::table(2, STRATEGIES, [false, true]).into_iter();
+    table.flat_map(|(strategy, tenancies)| {
+        tenancies.into_iter().map(move |has_tenants| Setup {
             strategy,
             has_tenants,
             ..USUAL
         })
-    };
-    STRATEGIES.into_iter().flat_map(of)
+    })
 }
 
 /// Three nodes with 60 objects in `Article`. The program talks to the third node, or to a balancer.
@@ -184,8 +184,8 @@ fn assert_says(ended: &Ended, words: &str) {
 #[test]
 #[ignore = "thorough"]
 fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object() {
-    for (row, setup) in sample::of_row(0, 2, setups()).enumerate() {
-        for transport in sample::of_row(row, 2, ["rest", "grpc"]) {
+    for (setup, transports) in sample::table(2, setups(), ["rest", "grpc"]) {
+        for transport in transports {
             let cluster = Cluster::stale(setup, 0);
             let truth = cluster.store().dump("Article");
             let ended = cluster
@@ -204,7 +204,7 @@ fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object()
 #[test]
 #[ignore = "thorough"]
 fn objects_that_the_answering_replica_lacks_rule_out_success() {
-    for setup in sample::one_in(3, setups()) {
+    for setup in setups() {
         // As many insertions as deletions: the stale replica has the right number of objects.
         let cluster = Cluster::stale(setup, 4);
         let truth = cluster.store().dump("Article");
@@ -232,7 +232,7 @@ fn objects_that_the_answering_replica_lacks_rule_out_success() {
 #[test]
 #[ignore = "thorough"]
 fn a_backup_and_a_copy_wait_for_the_repair_and_read_what_they_have_missed() {
-    for setup in sample::one_in(3, setups()) {
+    for setup in setups() {
         let cluster = Cluster::stale(setup, 7);
         cluster.run_until_repaired("col backup Article").with(0);
         assert!(
@@ -307,9 +307,9 @@ fn an_inactive_tenant_is_not_read_from_a_stale_replica() {
 #[test]
 #[ignore = "thorough"]
 fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
-    for (row, setup) in sample::of_row(1, 2, setups()).enumerate() {
-        for (version, is_balanced) in sample::of_row(row, 2, [("1.40.0", true), ("1.32.0", false)])
-        {
+    let servers = [("1.40.0", true), ("1.32.0", false)];
+    for (setup, servers) in sample::table(2, setups(), servers) {
+        for (version, is_balanced) in servers {
             let cluster = Cluster::stale(
                 Setup {
                     version,
@@ -521,13 +521,13 @@ fn what_cannot_be_proven_is_refused_before_any_change() {
 #[test]
 #[ignore = "thorough"]
 fn a_move_has_the_writes_that_its_node_missed_while_the_block_arrived() {
-    for (row, setup) in sample::of_row(0, 2, setups()).enumerate() {
+    for setup in setups() {
         let other = if setup.has_tenants {
             ("1.40.0", true)
         } else {
             ("1.32.0", false)
         };
-        for (version, is_balanced) in sample::of_row(row, 2, [("1.40.0", false), other]) {
+        for (version, is_balanced) in [("1.40.0", false), other] {
             let cluster = Cluster::new(Setup {
                 version,
                 is_balanced,
@@ -605,7 +605,7 @@ fn a_move_that_is_killed_at_any_request_of_the_block_loses_no_write() {
         (2, BATCH),
         (1, ("PUT", "/v1/aliases/")),
     ];
-    for (number, kind) in sample::one_in(2, points) {
+    for (number, kind) in points {
         let cluster = Cluster::new(USUAL);
         cluster.store().add_alias("Current", "Article");
         cluster.write_during_block(2);
@@ -626,8 +626,8 @@ fn a_move_that_is_killed_at_any_request_of_the_block_loses_no_write() {
 #[test]
 #[ignore = "thorough"]
 fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
-    for (row, setup) in sample::of_row(1, 2, setups()).enumerate() {
-        for node in sample::of_row(row, 2, [1, STALE]) {
+    for (setup, nodes) in sample::table(2, setups(), [1, STALE]) {
+        for node in nodes {
             let cluster = Cluster::new(setup);
             cluster.world.run("col backup Article").with(0);
             for (name, words) in [
@@ -671,7 +671,7 @@ fn a_restore_does_not_succeed_while_a_node_is_down() {
 #[test]
 #[ignore = "thorough"]
 fn random_failures_never_make_a_wrong_backup_succeed() {
-    for (seed, setup) in sample::one_in(2, (0..).zip(setups())) {
+    for (seed, setup) in (0..).zip(setups()) {
         let cluster = Cluster::stale(
             Setup {
                 is_balanced: true,

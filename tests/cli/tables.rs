@@ -16,7 +16,6 @@ use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
 use serde_json::{Value, json};
 use support::program::{Ended, World};
-use support::sample;
 
 const ID: &str = "00000000-0000-4000-8000-00000000000a";
 
@@ -676,7 +675,7 @@ fn a_file_is_read_at_most_three_times() {
             text("t.json")
         ),
     );
-    for name in sample::one_in(2, ["a.json", "a.jsonl", "a.csv", "a.parquet", "all"]) {
+    for name in ["a.json", "a.jsonl", "a.csv", "a.parquet", "all"] {
         for flags in ["--schema t.json", "--name T --merge --force"] {
             let mut command = world.command(&format!("col restore ./{name} {flags}"));
             let hook = "/bin/sh -c 'read -r _ bytes < /proc/$PPID/io; echo $bytes > read'";

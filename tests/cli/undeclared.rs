@@ -3,7 +3,6 @@
 use elysiactl::sandbox::{Object, Settings, sample_definition};
 use serde_json::{Value, json};
 use support::program::World;
-use support::sample;
 
 /// `Article` has 40 objects and a nested property, so it is read over REST.
 fn world() -> World {
@@ -105,9 +104,7 @@ fn a_declared_property_with_the_name_of_a_time_stamp_is_data() {
 
 #[test]
 fn other_undeclared_members_are_announced_and_then_left_out() {
-    for (format, reshape) in
-        sample::one_in(3, [("json", ""), ("jsonl", "--shards 1"), ("parquet", "")])
-    {
+    for (format, reshape) in [("json", ""), ("jsonl", "--shards 1"), ("parquet", "")] {
         let world = world();
         add_members(&world, 3, &json!({"meta": {"source": "a"}}));
         let clean = properties(&world, "Article");

@@ -127,8 +127,9 @@ fn a_copy_switches_only_if_nothing_was_written_since_any_of_its_late_requests() 
         let words = format!("{MOVE} {flags}");
         let listings = count_requests(plain(), &words, LIST_COPY);
         assert!(listings > 2, "{listings}");
-        let points = (1..listings).flat_map(|it| [(it, true), (it, false)]);
-        for (number, is_killed) in sample::one_in(4, points) {
+        let points =
+            |row, is_killed| sample::of_row(row, 4, 1..listings).map(move |it| (it, is_killed));
+        for (number, is_killed) in points(0, true).chain(points(1, false)) {
             let world = plain();
             let store = world.store().clone();
             if is_killed {
@@ -439,7 +440,7 @@ fn a_pending_switch_is_verified_again() {
 #[ignore = "thorough"]
 fn a_resume_checks_a_re_created_tenant_again_and_says_how_many_it_has_not() {
     let copy = "col copy Article Copy --activate-tenants --resume";
-    for words in sample::one_in(2, [RESTORE, copy]) {
+    for words in [RESTORE, copy] {
         let words = format!("{words} --verify");
         let killed = || killed_after_checks(&words);
         let world = killed();
@@ -545,7 +546,7 @@ fn a_restore_of_only_inactive_tenants_ends_after_a_kill_at_its_last_requests() {
     };
     let words = format!("{RESTORE} --switch-alias Live");
     let all = count_requests(world(), &words, ANY);
-    for number in sample::one_in(2, (all - 9..=all).step_by(3)) {
+    for number in sample::one_in(5, all - 9..=all) {
         let world = world();
         world.run_killed(&words, number, ANY, Moment::Before);
         world.run(&words).with(0);

@@ -25,3 +25,23 @@ fn a_sample_of_points_starts_early_and_leaves_no_gap_above_its_step() {
         assert!(gaps.all(|it| (1..=step).contains(&it)), "{points:?}");
     }
 }
+
+#[test]
+fn a_sample_of_a_product_has_every_entry_of_both_lists() {
+    for (rows, columns) in (1..8).flat_map(|rows| (1..8).map(move |columns| (rows, columns))) {
+        for step in 1..10 {
+            let table = sample::table(step, 0..rows, 0..columns);
+            assert!(table.iter().map(|it| it.0).eq(0..rows), "{table:?}");
+            assert!(table.iter().all(|it| !it.1.is_empty()), "{table:?}");
+            let is_taken = |column| table.iter().any(|it| it.1.contains(&column));
+            assert!((0..columns).all(is_taken), "{table:?}");
+        }
+    }
+}
+
+#[test]
+fn a_sample_of_a_short_range_is_not_empty() {
+    for step in 1..20 {
+        assert!(sample::one_in(step, 2..4).count() > 0);
+    }
+}

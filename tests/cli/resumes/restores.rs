@@ -4,7 +4,6 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::Value;
 use support::program::{Moment, World};
-use support::sample;
 
 pub const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
 pub const RESTORE: &str = "col restore --latest Article --batch-size 10 --resume --name Copy";
@@ -84,7 +83,7 @@ fn a_job_that_is_foreign_or_old_or_one_of_several_is_only_listed() {
 #[test]
 #[ignore = "thorough"]
 fn the_same_selection_keeps_its_archive_and_another_one_never_continues_the_job() {
-    for selection in sample::one_in(3, ["--latest Article", "latest:Article", "--run latest"]) {
+    for selection in ["--latest Article", "latest:Article", "--run latest"] {
         let with = |selection: &str| RESTORE.replace("--latest Article", selection);
         let (world, job) = killed(&with(selection));
         kill(&world, "col restore --resume");

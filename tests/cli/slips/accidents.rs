@@ -3,7 +3,6 @@
 use elysiactl::sandbox::Activity;
 use serde_json::json;
 use support::program::{Moment, World};
-use support::sample;
 
 use super::{filled, printed, says, send, use_profile};
 
@@ -67,7 +66,7 @@ fn a_restore_and_a_copy_with_a_damaged_state_are_cancelled_and_keep_their_target
 
 #[test]
 fn a_merge_continues_without_a_collection_that_is_not_loaded() {
-    for is_lazy in sample::one_in(2, [false, true]) {
+    for is_lazy in [false, true] {
         let world = filled(&["Lamps", "Orders"]);
         world.run("col backup --all -o n").with(0);
         world.run("col clear Orders --force").with(0);

@@ -121,7 +121,7 @@ fn a_killed_replacement_that_has_overwritten_all_witnesses_continues() {
 
 #[test]
 fn a_killed_replacement_of_inactive_tenants_continues() {
-    for request in sample::one_in(2, [2, 3]) {
+    for request in [2, 3] {
         let world = with_spoilt_tenants(&["Doc"], &["x", "y"]);
         for tenant in ["x", "y"] {
             world.store().set_activity("Doc", tenant, Activity::Cold);

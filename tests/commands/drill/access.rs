@@ -143,8 +143,8 @@ fn no_key_is_lost_with_a_kill_or_a_reply() {
     let source = source();
     let restore = format!("{} --new-keys-to keys.json", restore(&source));
     for (path, requests) in [("/v1/users/db/", 3), ("/v1/authz/roles", 2)] {
-        for (row, number) in (1..=requests).enumerate() {
-            for moment in sample::of_row(row, 2, [Moment::Before, Moment::After]) {
+        for (number, moments) in sample::table(2, 1..=requests, [Moment::Before, Moment::After]) {
+            for moment in moments {
                 let target = with_roles();
                 target.run_killed(&restore, number, ("POST", path), moment);
                 let job = target.unfinished().unwrap();

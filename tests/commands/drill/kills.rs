@@ -25,14 +25,18 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
             (it.method.clone(), last)
         };
         let is_whole = support::sample::is_whole();
-        let (mut seen, mut with_scratch) = (Vec::new(), 0);
+        let (mut seen, mut numbers, mut with_scratch) = (Vec::new(), Vec::new(), 0);
         for (number, pair) in (2..).zip(requests.windows(2)) {
             let step = (kind(&pair[0]), kind(&pair[1]));
             if seen.contains(&step) && !is_whole {
                 continue;
             }
             seen.push(step);
-            for verb in support::sample::of_row(seen.len(), 4, ["resume", "cancel"]) {
+            numbers.push(number);
+        }
+        let numbers = support::sample::one_in(2, 0..numbers.len()).map(|at| numbers[at]);
+        for (number, verbs) in support::sample::table(2, numbers, ["resume", "cancel"]) {
+            for verb in verbs {
                 let (world, _) = spare(&source);
                 world.run_killed(&drill, number, ("", "/v1"), Moment::After);
                 with_scratch += usize::from(!world.store().collections().is_empty());

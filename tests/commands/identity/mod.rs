@@ -18,13 +18,39 @@ const AT_ONCE: usize = 6;
 #[ignore = "thorough"]
 async fn no_verb_continues_with_another_collection() {
     let (mut wrong, mut count) = (Vec::new(), 0);
+    let table = support::sample::table(Situation::ALL.len(), rows(), Situation::ALL);
     let expected = |cell: &Cell| {
+        let (_, situations) = table
+            .iter()
+            .find(|it| it.0 == (cell.verb, cell.way, cell.kind))?;
         cell.expected()
-            .filter(|_| support::sample::is_chosen(format!("{cell:?}"), 8))
+            .filter(|_| situations.contains(&cell.situation))
     };
     let all = rows()
         .flat_map(cells)
         .filter(|cell| expected(cell).is_some());
+    let all = Vec::from_iter(all);
+    // Some cells of the table do not exist, so the sampler alone cannot promise this.
+    assert!(
+        Verb::ALL
+            .iter()
+            .all(|it| all.iter().any(|cell| cell.verb == *it))
+    );
+    assert!(
+        Way::ALL
+            .iter()
+            .all(|it| all.iter().any(|cell| cell.way == *it))
+    );
+    assert!(
+        Kind::ALL
+            .iter()
+            .all(|it| all.iter().any(|cell| cell.kind == *it))
+    );
+    assert!(
+        Situation::ALL
+            .iter()
+            .all(|it| all.iter().any(|cell| cell.situation == *it))
+    );
     let played = futures_util::stream::iter(all).map(|cell| tokio::spawn(cell.play()));
     let mut played = played.buffered(AT_ONCE);
     for row in rows() {
@@ -58,7 +84,7 @@ async fn no_verb_continues_with_another_collection() {
     println!("{} of {count} cells", count - wrong.len());
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     // Guards against a table that lost most of its cells.
-    assert!(count >= support::sample::size(80, 750), "{count}");
+    assert!(count >= support::sample::size(70, 750), "{count}");
 }
 
 type Row = (Verb, Way, Kind);

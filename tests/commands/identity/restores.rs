@@ -6,7 +6,6 @@ use elysiactl::sandbox::{Activity, Dumped, Fault, RequestInfo, Rule, Store, When
 use elysiactl::weaviate::Connection;
 use support::api;
 use support::rest;
-use support::sample;
 
 use crate::identity::world::{Kind, NAME, OBJECTS, Situation, World, create};
 
@@ -56,7 +55,7 @@ const OTHER_COLLECTIONS: [Situation; 5] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "thorough"]
 async fn a_finished_restore_is_not_done_for_another_collection() {
-    for kind in sample::one_in(2, Kind::ALL) {
+    for kind in Kind::ALL {
         let world = archived(kind).await;
         let (here, there) = (rest(&world.here), rest(&world.there));
         assert_eq!(restore(&world, &here).await, 0, "{kind:?}");
@@ -91,7 +90,7 @@ async fn a_finished_restore_is_not_done_for_another_collection() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "thorough"]
 async fn a_restore_killed_before_its_first_batch_overwrites_no_other_data() {
-    for kind in sample::one_in(2, Kind::ALL) {
+    for kind in Kind::ALL {
         let world = archived(kind).await;
         let here = rest(&world.here);
         refuse_batch(&world, When::Nth(1..=1));

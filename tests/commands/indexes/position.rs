@@ -64,9 +64,10 @@ fn killed_in_the_check(is_copy: bool, hole: usize) -> (World, String) {
 #[test]
 #[ignore = "thorough"]
 fn the_check_continues_after_a_kill() {
-    for (row, is_copy) in [false, true].into_iter().enumerate() {
-        // The first step has 4,000 objects, and is not repeated.
-        for (hole, left) in sample::of_row(row, 2, [(3_999, 1), (4_000, 0)]) {
+    // The first step has 4,000 objects, and is not repeated.
+    let holes = [(3_999, 1), (4_000, 0)];
+    for (is_copy, holes) in sample::table(2, [false, true], holes) {
+        for (hole, left) in holes {
             let (world, words) = killed_in_the_check(is_copy, hole);
             world.run(&words).with(0);
             let missed = world.store().unfindable("Copy");

@@ -72,15 +72,11 @@ fn assert_like_source(world: &World) {
 #[test]
 #[ignore = "thorough"]
 fn the_target_is_trained_only_if_the_source_was() {
-    for (row, (limit, was_trained)) in [(20, false), (1_000, false), (1_000, true)]
-        .into_iter()
-        .enumerate()
+    let ways = [None, Some(""), Some("--format jsonl --differential")];
+    for ((limit, was_trained), ways) in
+        sample::table(2, [(20, false), (1_000, false), (1_000, true)], ways)
     {
-        for flags in sample::of_row(
-            row,
-            2,
-            [None, Some(""), Some("--format jsonl --differential")],
-        ) {
+        for flags in ways {
             let world = source(limit, was_trained);
             let words = flags.map_or(COPY.to_owned(), |it| back_up(&world, it));
             let ended = world.run(&format!("{words} {SMALL}")).with(0);
@@ -174,15 +170,13 @@ fn an_alias_that_has_outlived_its_collection_does_not_prevent_the_training() {
 fn each_tenant_is_trained_as_in_the_source() {
     let many = Vec::from_iter((0..20).map(|at| format!("i{at:02}{}", ["t", "u"][at % 2])));
     let many = Vec::from_iter(many.iter().map(String::as_str).chain(["a", "zt"]));
-    for (row, tenants) in [&["a", "bt", "c", "di", "eit", "ft"][..], &many]
-        .into_iter()
-        .enumerate()
-    {
-        for (limit, is_copy) in sample::of_row(
-            row,
-            2,
-            [(20, false), (20, true), (1_000, false), (1_000, true)],
-        ) {
+    let variants = [(20, false), (20, true), (1_000, false), (1_000, true)];
+    for (tenants, variants) in sample::table(
+        2,
+        [&["a", "bt", "c", "di", "eit", "ft"][..], &many],
+        variants,
+    ) {
+        for (limit, is_copy) in variants {
             let world = with_tenants(limit, tenants);
             let words = if is_copy {
                 format!("{COPY} --activate-tenants")
@@ -200,10 +194,9 @@ fn each_tenant_is_trained_as_in_the_source() {
 #[ignore = "thorough"]
 fn a_kill_during_the_training_leaves_no_tenant_inactive_or_wrongly_trained() {
     // The prefix matches the pause of the other tenants, the update, and the end of the pause.
-    for (row, number) in (1..=3).enumerate() {
-        for (limit, next) in
-            sample::of_row(row, 3, [(20, "resume"), (1_000, "resume"), (20, "cancel")])
-        {
+    let variants = [(20, "resume"), (1_000, "resume"), (20, "cancel")];
+    for (number, variants) in sample::table(3, 1..=3, variants) {
+        for (limit, next) in variants {
             let world = with_tenants(limit, &["a", "b", "c", "dt"]);
             let words = format!("{} {SMALL}", back_up(&world, ""));
             let moment = if number == 3 {

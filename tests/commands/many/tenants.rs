@@ -9,7 +9,6 @@ use elysiactl::archive::Archive;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
 use serde_json::json;
 use support::program::World;
-use support::sample;
 
 const NAME: &str = "Article";
 const BACKUP: &str = "col backup Article -o b --activate-tenants --verify";
@@ -96,7 +95,7 @@ fn listings(world: &World) -> usize {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_backup_takes_less_than_a_round_trip_for_each_tenant_and_pass() {
-    for transport in sample::one_in(2, ["auto", "rest"]) {
+    for transport in ["auto", "rest"] {
         let world = world_with(MANY, 0);
         world.store().set_activity(NAME, &tenant(0), Activity::Hot);
         let (before, costs) = (world.store().tenants(NAME), watch(&world, NAME));

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Fault, Rule, When};
 use support::program::{Ended, World};
-use support::sample;
 
 use super::{NIGHT, assert_says, file, orchard, output};
 
@@ -183,7 +182,7 @@ fn a_copy_continues_with_the_collections_that_need_no_broken_one() {
 #[test]
 fn a_sync_updates_the_intact_standby_and_leaves_the_others_as_they_are() {
     let sync = format!("col copy Apple Crate Grower --to : --name-suffix Copy --sync {BRIEFLY}");
-    for (suffix, is_lazy) in sample::one_in(3, [("", false), ("", true), ("Copy", false)]) {
+    for (suffix, is_lazy) in [("", false), ("", true), ("Copy", false)] {
         let world = orchard("apples growers crates");
         world.run(&sync).with(0);
         world.store().advance_clock(Duration::from_secs(2));

@@ -2,7 +2,6 @@
 
 use elysiactl::sandbox::Activity;
 use support::program::{Moment, World};
-use support::sample;
 
 use super::shop::{NIGHT, assert_says, contents, counts, new_machine, plain, shop};
 
@@ -52,7 +51,7 @@ fn everything_that_still_differs_is_named() {
 #[test]
 #[ignore = "thorough"]
 fn a_changed_schema_stops_only_the_linked_collections() {
-    for (changed, linked) in sample::one_in(2, [("Customer", "Order"), ("Order", "Customer")]) {
+    for (changed, linked) in [("Customer", "Order"), ("Order", "Customer")] {
         let world = shop();
         let own_backup = world.store().snapshot();
         add_property(&world, changed);

@@ -1,7 +1,6 @@
 //! A restore that finds damage is finished by the one command that it prints.
 
 use support::program::{Moment, World};
-use support::sample;
 
 use crate::recovery::shop::{
     NIGHT, assert_says, column, contents, counts, damage, flip, follow_hint, lines, listed_runs,
@@ -26,7 +25,7 @@ fn statuses(world: &World, name: &str) -> String {
 #[test]
 #[ignore = "thorough"]
 fn the_printed_command_finishes_the_job_whichever_archives_are_damaged() {
-    for damaged in sample::one_in(3, [&["Order"][..], &["Customer"], &["Note", "Order"]]) {
+    for damaged in [&["Order"][..], &["Customer"], &["Note", "Order"]] {
         let world = after_two_nights(shop());
         damaged.iter().for_each(|name| damage(&world, name));
         let new = new_machine(&world);

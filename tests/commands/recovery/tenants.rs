@@ -3,7 +3,6 @@
 use elysiactl::sandbox::Activity::{Cold, Frozen, Hot};
 
 use support::program::Moment;
-use support::sample;
 
 use super::shop::{
     archives, assert_says, contents, counts, fix, lines, new_machine, recover_by_status, saved,
@@ -86,7 +85,7 @@ fn the_first_backup_without_some_tenants_is_completed_by_the_one_before_it() {
 #[test]
 #[ignore = "thorough"]
 fn retention_works_while_other_tenants_are_skipped_each_night() {
-    for flags in sample::one_in(2, ["", "--encrypt-to KEY"]) {
+    for flags in ["", "--encrypt-to KEY"] {
         let world = tenanted(&["a", "b", "c", "d", "e", "f"]);
         let flags = flags.replace("KEY", &world.run("key new key").with(0).stdout);
         for skipped in ["a", "b", "cf", "df", "ef", "af"] {

@@ -60,12 +60,9 @@ fn inactive_tenants_are_counted_saved_and_put_back() {
 #[test]
 #[ignore = "thorough"]
 fn after_a_kill_every_way_on_deactivates_the_tenant() {
-    for (row, request) in [SET_TENANTS, WRITE].into_iter().enumerate() {
-        for way in sample::of_row(
-            row,
-            2,
-            ["jobs resume ID", "jobs cancel ID --force", "SAME --restart"],
-        ) {
+    let ways = ["jobs resume ID", "jobs cancel ID --force", "SAME --restart"];
+    for (request, ways) in sample::table(2, [SET_TENANTS, WRITE], ways) {
+        for way in ways {
             let world = with_tenants();
             let (restore, expected) = spoil(&world, &["a"]);
             let (restore, states) = (

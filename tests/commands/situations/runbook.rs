@@ -6,7 +6,6 @@ use elysiactl::sandbox::{Activity, Fault, Object, Rule, Store, When, sample_defi
 use rustix::process::Signal;
 use serde_json::json;
 use support::program::{Ended, Moment, World};
-use support::sample;
 
 use super::scene::{Scene, Verb, WRITE, assert_says, document};
 
@@ -149,8 +148,8 @@ fn a_later_verify_excuses_only_the_writes_after_the_restore() {
 #[test]
 #[ignore = "thorough"]
 fn a_later_verify_is_incomplete_for_tenants_that_nobody_has_compared() {
-    for (row, (first, code)) in [(UNVERIFIED, 3), (RUNBOOK, 0)].into_iter().enumerate() {
-        for has_holder in sample::of_row(row, 2, [false, true]) {
+    for (first, code) in [(UNVERIFIED, 3), (RUNBOOK, 0)] {
+        for has_holder in [false, true] {
             let scene = Scene::new(Verb::Copy);
             let world = &scene.world;
             scene.set_b(super::Cold);

@@ -141,17 +141,15 @@ fn verify_fails_if_the_target_stores_something_else() {
 #[test]
 #[ignore = "thorough"]
 fn verify_accepts_a_computed_vector_only_where_the_original_has_none() {
-    for (row, (vector, code)) in [(None, 0), (Some([9.0; 4]), 13)].into_iter().enumerate() {
-        for words in sample::of_row(
-            row,
-            2,
-            [
-                None,
-                Some("col copy Bed Copy --verify"),
-                Some(MOVE),
-                Some(SYNC),
-            ],
-        ) {
+    let commands = [
+        None,
+        Some("col copy Bed Copy --verify"),
+        Some(MOVE),
+        Some(SYNC),
+    ];
+    for ((vector, code), commands) in sample::table(2, [(None, 0), (Some([9.0; 4]), 13)], commands)
+    {
+        for words in commands {
             let world = garden();
             set_vector(&world, vector);
             let words = words.map_or_else(|| restore(&world) + " --verify", str::to_owned);

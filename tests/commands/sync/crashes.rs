@@ -45,8 +45,9 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
     let batches = (1..)
         .zip(&log)
         .filter(|(_, it)| it.method == "POST" && it.path.starts_with("/v1/batch/objects"));
-    let points = (1..=requests).flat_map(|it| [(it, Moment::Before), (it, Moment::After)]);
-    let points: Vec<_> = sample::one_in(EVERY, points)
+    let points = |row, moment| sample::of_row(row, EVERY, 1..=requests).map(move |it| (it, moment));
+    let points: Vec<_> = points(0, Moment::Before)
+        .chain(points(EVERY / 2, Moment::After))
         .chain(
             batches
                 .filter(|_| !sample::is_whole())

@@ -93,7 +93,13 @@ fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
         ),
         (|it| it.store().remove_tenant("Article", "b"), "was deleted"),
     ];
-    for (row, (write, words)) in writes.into_iter().enumerate() {
+    let variants = [
+        "--dry-run",
+        "",
+        "--force --moved --max-deletes 100%",
+        "--restart",
+    ];
+    for ((write, words), variants) in sample::table(2, writes, variants) {
         let sites = Sites::synced(30, &["a", "b"]);
         add_property(&sites.source, "rank");
         sites
@@ -102,16 +108,7 @@ fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
             .add_tenant("Article", "c", Activity::Hot);
         sites.source.store().fill("Article", 9, 4, 2);
         write(&sites.standby);
-        for flags in sample::of_row(
-            row,
-            2,
-            [
-                "--dry-run",
-                "",
-                "--force --moved --max-deletes 100%",
-                "--restart",
-            ],
-        ) {
+        for flags in variants {
             sites.sync_without_writes(flags, 8, words);
         }
     }

@@ -280,5 +280,6 @@ pub fn copy_all(from: &Path, to: &Path) {
 
 /// The pictures to resume from, with their numbers.
 pub fn sample(pictures: &[Picture]) -> Vec<(usize, &Picture)> {
-    support::sample::one_in(20, pictures.iter().enumerate()).collect()
+    let numbers = support::sample::one_in(20, 0..pictures.len());
+    numbers.map(|it| (it, &pictures[it])).collect()
 }

@@ -231,7 +231,8 @@ async fn a_group_that_moves_has_the_same_result_from_every_moment() {
     let scene = Scene::new(Deed::GroupMigration(&COLLECTIONS), StoreKind::File, 4);
     let (outcome, pictures) = scene.photographed(&sandbox).await;
     assert_eq!(outcome.unwrap().exit_code, 0);
-    let chosen = Vec::from_iter(support::sample::one_in(60, &pictures));
+    let numbers = support::sample::one_in(60, 0..pictures.len());
+    let chosen = Vec::from_iter(numbers.map(|it| &pictures[it]));
     for picture in &chosen {
         let (sandbox, moment) = (scene.put_back(picture).await, &picture.moment);
         let outcome = scene.run_silently(&sandbox.connection()).await;

@@ -121,8 +121,9 @@ fn survive(case: &Case, snapshot: &Snapshot, kills: u64, seed: u64) {
 /// Kills the run at each request of a sample.
 fn survive_all(case: &Case, snapshot: &Snapshot) {
     let requests = requests_of(case, snapshot);
-    for number in support::sample::one_in(2, 1..=requests) {
-        for moment in support::sample::of_row(number as usize, 2, [Moment::Before, Moment::After]) {
+    let numbers = support::sample::one_in(2, 1..=requests);
+    for (number, moments) in support::sample::table(2, numbers, [Moment::Before, Moment::After]) {
+        for moment in moments {
             kill_and_resume(case, snapshot, number, moment, number % 2 == 0);
         }
     }

@@ -337,7 +337,7 @@ fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
         (Data::InactiveTenants, &[SAVE][..], RESTORE),
         (Data::MoreTenants, &[], COPY),
     ];
-    for (data, prepare, words) in sample::one_in(2, jobs) {
+    for (data, prepare, words) in jobs {
         let spoil = |world: &World, number: usize| {
             if number == 1 {
                 spoil_first_object(world, "Copy");

@@ -163,7 +163,7 @@ fn a_hangup_is_ignored_under_nohup() {
 #[ignore = "thorough"]
 fn a_job_can_be_resumed_after_reaching_the_limit_on_file_sizes() {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
-    for flags in support::sample::one_in(2, ["", "--compression zstd"]) {
+    for flags in ["", "--compression zstd"] {
         let world = World::new(elysiactl::sandbox::Settings::default());
         world.store().fill("Article", 6_000, 64, 1);
         let words = format!("col backup Article -o out --batch-size 40 --workers 1 {flags}");

@@ -16,7 +16,7 @@ fn has_record_of_version(site: &Site, version: u8) -> bool {
 #[test]
 #[ignore = "thorough"]
 fn a_restore_of_many_collections_continues_on_any_machine() {
-    for (key, version) in support::sample::one_in(2, [("", 3), ("--index-key a.key", 4)]) {
+    for (key, version) in [("", 3), ("--index-key a.key", 4)] {
         let site = Site::of(World::new(Settings::default()));
         let store = site.world.store();
         for number in 0..COLLECTIONS {

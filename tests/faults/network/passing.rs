@@ -91,17 +91,19 @@ const CASES: [Case; 19] = [
     (SHORT_PAGES, || Fault::ShortPage(7), Some((When::Always, None)), Some((When::Always, None))),
 ];
 
-/// Runs a verb with a sample of the faults that exist for this protocol.
+/// Runs a verb with each fault that exists for this protocol.
 async fn under_each(wire: Wire, is_backup: bool) {
-    for (row, (name, fault, over_rest, over_grpc)) in sample::one_in(2, CASES.iter()).enumerate() {
-        let struck = match wire {
-            Wire::Rest => over_rest,
-            Wire::Grpc => over_grpc,
-        };
-        let (Some((when, why)), true) = (struck, is_backup || *name != SHORT_PAGES) else {
-            continue;
-        };
-        for workers in sample::of_row(row, 2, [1, 4]) {
+    let cases = CASES
+        .iter()
+        .filter_map(|(name, fault, over_rest, over_grpc)| {
+            let struck = match wire {
+                Wire::Rest => over_rest,
+                Wire::Grpc => over_grpc,
+            };
+            (is_backup || *name != SHORT_PAGES).then_some((name, fault, struck.as_ref()?))
+        });
+    for ((name, fault, (when, why)), worker_counts) in sample::table(2, cases, [1, 4]) {
+        for workers in worker_counts {
             let what = format!("{name} over {wire:?} with {workers} workers");
             let mut fixture = Fixture::with_objects(400)
                 .workers(workers)

@@ -47,8 +47,9 @@ async fn unreadable_objects_are_skipped_and_reported_at_any_position() {
             vec![ids[0], ids[49], ids[50], ids[ids.len() - 1]]
         }),
     ];
-    for (row, (what, choose)) in places.into_iter().enumerate() {
-        for workers in support::sample::of_row(row, 2, [1, 4]) {
+    let worker_counts = [1, 4];
+    for ((what, choose), worker_counts) in support::sample::table(2, places, worker_counts) {
+        for workers in worker_counts {
             let fixture = Fixture::with_objects(250).workers(workers).start().await;
             let unreadable = choose(&fixture.ids());
             assert_passed_over(&fixture, &unreadable, &format!("{what}, {workers} workers")).await;

@@ -251,9 +251,9 @@ async fn comes_back_over(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "thorough"]
 async fn every_kind_of_collection_is_restored_equal_in_every_layout() {
-    for (row, (what, kind)) in kinds().into_iter().enumerate() {
+    for ((what, kind), layouts) in support::sample::table(LAYOUTS.len(), kinds(), LAYOUTS) {
         let sandbox = sandbox_of(&kind).await;
-        for layout in support::sample::of_row(row, LAYOUTS.len(), LAYOUTS) {
+        for layout in layouts {
             comes_back(what, &sandbox, layout).await;
         }
         comes_back_over(Transport::Rest, what, &sandbox, LAYOUTS[2]).await;

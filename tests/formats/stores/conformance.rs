@@ -7,6 +7,7 @@ use crate::stores::desk::Desk;
 use crate::stores::object_store::ObjectStore;
 
 const OBJECTS: usize = 230;
+const CODECS: [&str; 4] = ["none", "gzip", "zstd", "lz4"];
 
 /// Backup, kill and resume, verify, restore, diff and new checksums, by one layout at one destination.
 fn conforms(desk: &Desk, destination: &str, format: &str, codec: &str) {
@@ -31,10 +32,11 @@ fn conforms(desk: &Desk, destination: &str, format: &str, codec: &str) {
     desk.run("col rm Copy --force").with(0);
 }
 
-/// A row of the table: one layout at one kind of destination, by every compression.
-fn row(format: &str, destination: &str) {
+/// A row of the table: one layout at one kind of destination, by its `own` compression. The whole sweep
+/// takes every compression.
+fn row(format: &str, own: &str, destination: &str) {
     let desk = Desk::with(OBJECTS);
-    for codec in support::sample::one_in(4, ["none", "gzip", "zstd", "lz4"]) {
+    for codec in support::sample::size(&[own][..], &CODECS) {
         conforms(&desk, destination, format, codec);
     }
     let left = desk.store.keys();
@@ -46,58 +48,50 @@ fn row(format: &str, destination: &str) {
 }
 
 macro_rules! table {
-    ($($(#[$mark:meta])* $name:ident: $format:literal at $destination:literal;)*) => {
+    ($($(#[$mark:meta])* $name:ident: $format:literal by $codec:literal at $destination:literal;)*) => {
         $(#[test]
         $(#[$mark])*
         fn $name() {
-            row($format, $destination);
+            row($format, $codec, $destination);
         })*
     };
 }
 
 table! {
-    json_conforms_on_a_local_disk: "json" at "out";
-    jsonl_conforms_on_a_local_disk: "jsonl" at "out";
-    parquet_conforms_on_a_local_disk: "parquet" at "out";
+    json_conforms_on_a_local_disk: "json" by "gzip" at "out";
+    jsonl_conforms_on_a_local_disk: "jsonl" by "lz4" at "out";
+    parquet_conforms_on_a_local_disk: "parquet" by "none" at "out";
     #[ignore = "thorough"]
-    jsonl_conforms_in_an_object_store: "jsonl" at "s3://backups/nightly";
+    jsonl_conforms_in_an_object_store: "jsonl" by "zstd" at "s3://backups/nightly";
     #[ignore = "thorough"]
-    parquet_conforms_in_an_object_store: "parquet" at "s3://backups/nightly";
+    parquet_conforms_in_an_object_store: "parquet" by "zstd" at "s3://backups/nightly";
 }
 
-/// Backs up these collections to the store in every format with these compressions, and passes the archives to `check`.
-fn in_every_layout(desk: &Desk, codecs: &[&str], what: &str, check: impl Fn(&str)) {
-    for format in ["jsonl", "parquet"] {
-        for codec in codecs {
-            let words = format!(
-                "col backup {what} -o s3://backups/{format}-{codec} --activate-tenants --format {format} --compression {codec} --state-dir {format}-{codec}"
-            );
-            check(&desk.run(&words).with(0).stdout.replace('\n', " "));
-        }
-    }
+/// Every format that a store takes, with every compression.
+fn layouts() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let with_codecs = |format| CODECS.map(|codec| (format, codec));
+    ["jsonl", "parquet"].into_iter().flat_map(with_codecs)
+}
+
+/// Backs up these collections to the store, and returns their archives.
+fn back_up(desk: &Desk, what: &str, format: &str, codec: &str) -> String {
+    let words = format!(
+        "col backup {what} -o s3://backups/{format}-{codec} --activate-tenants --format {format} --compression {codec} --state-dir {format}-{codec}"
+    );
+    desk.run(&words).with(0).stdout.replace('\n', " ")
 }
 
 /// On a local disk, the table of `roundtrip` does the same.
 #[test]
 #[ignore = "thorough"]
 fn every_kind_of_collection_comes_back_from_an_object_store() {
-    all_kinds_come_back(&["zstd"]);
-}
-
-#[test]
-#[ignore = "thorough"]
-fn every_kind_comes_back_with_the_other_compressions() {
-    let codecs = support::sample::one_in(3, ["none", "gzip", "lz4"]);
-    all_kinds_come_back(&Vec::from_iter(codecs));
-}
-
-fn all_kinds_come_back(codecs: &[&str]) {
     let desk = Desk::with(0);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let connection = desk.world.sandbox.connection();
-    let names = runtime.block_on(support::matrix::make_all(&connection, 4, "Kind"));
-    in_every_layout(&desk, codecs, "Kind*", |archives| {
-        let other = World::new(Settings::default());
+    let kinds = runtime.block_on(support::matrix::make_all(&connection, "Kind"));
+    for ((format, codec), kinds) in support::sample::table(layouts().count(), layouts(), kinds) {
+        let (names, other) = (kinds.concat(), World::new(Settings::default()));
+        let archives = back_up(&desk, &names.join(" "), format, codec);
         let mut restore = other.command(&format!("col restore {archives}"));
         restore.envs(desk.store.environment());
         start(restore).wait().with(0);
@@ -106,7 +100,7 @@ fn all_kinds_come_back(codecs: &[&str]) {
             assert!(from.dump(name) == to.dump(name), "{name} of {archives}");
             assert_eq!(from.definition(name), to.definition(name));
         }
-    });
+    }
 }
 
 #[test]
@@ -120,20 +114,18 @@ fn every_kind_of_a_real_server_comes_back_from_an_object_store() {
         server.grpc_url.as_ref().unwrap()
     );
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let names = runtime.block_on(support::matrix::make_all(&server, 1, "ElysiactlLiveStore"));
+    let names = runtime
+        .block_on(support::matrix::make_all(&server, "ElysiactlLiveStore"))
+        .concat();
     let (originals, copies) = (names.join(" "), names.join("Back ") + "Back");
-    in_every_layout(
-        &desk,
-        &["none", "gzip", "zstd", "lz4"],
-        &format!("{originals} --verify {at}"),
-        |archives| {
-            desk.run(&format!(
-                "col restore {archives} --name-suffix Back --verify {at}"
-            ))
-            .with(0);
-            desk.run(&format!("col rm {copies} --force {at}")).with(0);
-        },
-    );
+    for (format, codec) in layouts() {
+        let archives = back_up(&desk, &format!("{originals} --verify {at}"), format, codec);
+        desk.run(&format!(
+            "col restore {archives} --name-suffix Back --verify {at}"
+        ))
+        .with(0);
+        desk.run(&format!("col rm {copies} --force {at}")).with(0);
+    }
     desk.run(&format!("col rm {originals} --force {at}"))
         .with(0);
 }

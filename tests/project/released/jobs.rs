@@ -122,7 +122,7 @@ fn for_each_job(release: &str, check: impl Fn(&KilledJob) + std::panic::RefUnwin
     for_one_job_in(1, release, check);
 }
 
-/// The same for a sample of the jobs.
+/// The same for one job in `step`. Only for a quick test whose thorough counterpart continues every job.
 fn for_one_job_in(
     step: usize,
     release: &str,
@@ -131,7 +131,7 @@ fn for_one_job_in(
     let mut folders = entries(&released(release).join("jobs"));
     folders.retain(|folder| !folder.ends_with(TWO_JOBS));
     assert!(folders.len() >= 10, "{folders:?}");
-    let mut folders = Vec::from_iter(sample::one_in(step, folders));
+    let mut folders = Vec::from_iter(folders.into_iter().step_by(sample::size(step, 1)));
     folders.retain(|folder| std::panic::catch_unwind(|| check(&KilledJob::of(folder))).is_err());
     assert!(folders.is_empty(), "failed: {folders:#?}");
 }

@@ -8,7 +8,6 @@
 
 use elysiactl::sandbox::{Settings, Store};
 use support::program::{Ended, World, start};
-use support::sample;
 
 use crate::released::jobs::replacements;
 use crate::released::{released, server, unpack};
@@ -46,7 +45,7 @@ fn back_up_and_prune(world: &World) {
 
 #[test]
 fn a_tenant_that_a_release_has_brought_back_keeps_its_holder() {
-    for release in sample::one_in(2, RELEASES) {
+    for release in RELEASES {
         let world = recorded(release, "restored");
         assert_is_recovered(&world);
         back_up_and_prune(&world);
@@ -65,7 +64,7 @@ fn the_mark_of_a_release_keeps_the_only_copy_of_a_restored_tenant() {
 
 #[test]
 fn encrypted_differentials_of_a_release_stay_the_holders_of_their_tenants() {
-    for release in sample::one_in(2, RELEASES) {
+    for release in RELEASES {
         let world = recorded(release, "encrypted");
         assert_is_recovered(&world);
         back_up_and_prune(&world);

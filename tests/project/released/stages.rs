@@ -13,7 +13,7 @@ use support::{assert_findable, budget, sample};
 use crate::released::jobs::KilledJob;
 use crate::released::{entries, released};
 
-/// A test that continues jobs takes one in this many stages of `089ecc31`.
+/// A quick test takes one in this many stages of `089ecc31`. The thorough tests continue and cancel all of them.
 const STEP: usize = 4;
 
 /// Runs the check on the recordings whose name starts with `prefix`, and names those that fail. The sample has one in
@@ -32,7 +32,7 @@ fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
     let (ordinary, mut folders): (Vec<_>, Vec<_>) = folders
         .into_iter()
         .partition(|it| it.starts_with(released("089ecc31")) && !is_unidentified(it));
-    folders.extend(sample::one_in(ordinary.len().clamp(1, step), ordinary));
+    folders.extend(ordinary.into_iter().step_by(sample::size(step, 1)));
     budget::raise_to(3 * folders.len());
     folders.retain(|folder| catch_unwind(|| check(&KilledJob::of(folder))).is_err());
     assert!(folders.is_empty(), "failed: {folders:#?}");
@@ -115,7 +115,7 @@ fn a_first_sync_is_continued_from_each_stage() {
 #[test]
 #[ignore = "thorough"]
 fn every_job_is_continued_by_its_command_from_each_stage() {
-    for_each_stage("", STEP, |job| {
+    for_each_stage("", 1, |job| {
         finish(job, &format!("{} --resume --json", job.words))
     });
 }

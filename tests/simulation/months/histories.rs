@@ -5,7 +5,6 @@
 use std::path::{Path, PathBuf};
 
 use elysiactl::weaviate::Connection;
-use support::sample;
 
 use super::month::play;
 use super::vault::entries;
@@ -26,7 +25,6 @@ fn steps_in(text: &str) -> Vec<String> {
 }
 
 /// Plays the histories whose names start with `prefix`. `ELYSIACTL_TEST_SCRIPT` narrows them down by a part of the name.
-/// Without that variable, a sandbox gets a sample.
 fn assert_all_end_right(prefix: &str, real: Option<&Connection>) {
     let only = std::env::var("ELYSIACTL_TEST_SCRIPT").unwrap_or_default();
     let name = |path: &PathBuf| path.file_stem().unwrap().to_string_lossy().into_owned();
@@ -34,9 +32,6 @@ fn assert_all_end_right(prefix: &str, real: Option<&Connection>) {
     files.retain(|it| name(it).starts_with(prefix));
     assert!(!files.is_empty(), "no history starts with `{prefix}`");
     files.sort();
-    if only.is_empty() && real.is_none() {
-        files = sample::one_in(files.len().min(3), files).collect();
-    }
     files.retain(|it| {
         name(it).contains(&only)
             && !ends_right(&name(it), &std::fs::read_to_string(it).unwrap(), real)

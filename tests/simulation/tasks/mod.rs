@@ -41,7 +41,16 @@ const AT_ONCE: usize = 4;
 #[test]
 #[ignore = "thorough"]
 fn every_ordinary_task_gets_through() {
-    assert_no_failure(seeds(sample::size(24, 600)), None);
+    let usual = VERBS.len() as u64;
+    let seeds = seeds(sample::size(usual, 600));
+    if seeds.are_usual(usual) {
+        // Consecutive seeds would leave out some verbs.
+        let mut draws = (0..).map(Draw::new);
+        let of_each_verb = VERBS.map(|verb| draws.find(|it| it.verb == verb).unwrap());
+        assert_all_get_through(of_each_verb.into_iter(), None);
+    } else {
+        assert_no_failure(seeds, None);
+    }
 }
 
 #[test]
@@ -75,7 +84,11 @@ fn assert_no_failure(seeds: Seeds, real: Option<&Connection>) {
     let has_aliases = has_aliases(real);
     let possible = |seed| Draw::new(seed).for_server(has_aliases);
     let draws = (seeds.first()..).filter_map(possible).zip(seeds);
-    let draws = draws.map(|it| it.0).filter(|it| is_wanted(it.verb));
+    assert_all_get_through(draws.map(|it| it.0), real);
+}
+
+fn assert_all_get_through(draws: impl Iterator<Item = Draw> + Send, real: Option<&Connection>) {
+    let draws = draws.filter(|it| is_wanted(it.verb));
     assert_all_pass(draws.map(|it| (it.seed, it)), |draw| {
         let world = World::new(Settings::default());
         let ending = operator::carry_out(draw, &world, real);

@@ -1,9 +1,13 @@
 //! Samples of long sweeps. `ELYSIACTL_TEST_WHOLE=1` takes every case.
 //!
+//! Only ranges of numbers ([`one_in`], [`points`]) and products of lists ([`table`]) are thinned out. The sample is the
+//! same in every run, so an entry of a written list that it left out would never run.
+//!
 //! The name of the test is the seed, so a test always takes the same cases, and its variants take different ones.
 //! `ELYSIACTL_TEST_SEED` gives other samples.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::{Range, RangeFrom, RangeInclusive};
 
 pub fn is_whole() -> bool {
     std::env::var_os("ELYSIACTL_TEST_WHOLE").is_some()
@@ -21,25 +25,38 @@ pub fn draw(case: impl Hash, bound: usize) -> usize {
     hasher.finish() as usize % bound
 }
 
-/// True for about one in `step` cases.
-pub fn is_chosen(case: impl Hash, step: usize) -> bool {
-    is_whole() || draw(case, step) == 0
+/// A range of numbered points, such as requests, bytes or seeds. A list is none, so it cannot be thinned out.
+pub trait Numbered: Iterator {}
+
+impl<T> Numbered for Range<T> where Self: Iterator {}
+impl<T> Numbered for RangeFrom<T> where Self: Iterator {}
+impl<T> Numbered for RangeInclusive<T> where Self: Iterator {}
+
+/// One of each `step` consecutive numbers, and at least one.
+pub fn one_in<N: Numbered>(step: usize, numbers: N) -> impl Iterator<Item = N::Item> {
+    of_row(0, step, numbers)
 }
 
-/// One of each `step` consecutive cases.
-pub fn one_in<T>(step: usize, cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    of_row(0, step, cases)
-}
-
-/// The same for a row of a table. Any `step` consecutive rows together take every column.
-pub fn of_row<T>(
-    row: usize,
-    step: usize,
-    columns: impl IntoIterator<Item = T>,
-) -> impl Iterator<Item = T> {
-    let step = size(step, 1);
-    let numbered = columns.into_iter().enumerate();
+/// The same for one of several sweeps over the same numbers. Any `step` consecutive rows together take every number.
+pub fn of_row<N: Numbered>(row: usize, step: usize, numbers: N) -> impl Iterator<Item = N::Item> {
+    let step = size(step, 1).min(numbers.size_hint().0);
+    let numbered = numbers.enumerate();
     numbered.filter_map(move |(at, it)| ((at + row) % step == draw(at / step, step)).then_some(it))
+}
+
+/// The product of two lists: every row, with one in `step` of the columns. The step is at most the length of the shorter
+/// list, so every row gets a column, and every column gets a row.
+pub fn table<R, C: Clone>(
+    step: usize,
+    rows: impl IntoIterator<Item = R>,
+    columns: impl IntoIterator<Item = C>,
+) -> Vec<(R, Vec<C>)> {
+    let (rows, columns) = (Vec::from_iter(rows), Vec::from_iter(columns));
+    let step = size(step, 1).min(rows.len()).min(columns.len());
+    assert!(step > 0, "a list is empty");
+    let taken = |row| of_row(row, step, 0..step).flat_map(|it| (it..columns.len()).step_by(step));
+    let with_columns = |(at, row)| (row, taken(at).map(|it| columns[it].clone()).collect());
+    rows.into_iter().enumerate().map(with_columns).collect()
 }
 
 /// Rising numbers from 1 on, for a sweep whose end is not known: all of them, or one in `step`. The first is at most

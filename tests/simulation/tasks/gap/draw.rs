@@ -10,7 +10,7 @@ pub const SEEDS_OF_TASK: u64 = 4;
 /// Enough objects in one tenant for a comparison to record how far it has come.
 const LARGE: u64 = 130;
 
-/// The tasks take these verbs in turn. The first half has every command, and the second half adds its variants.
+/// The tasks take these verbs in turn.
 pub const VERBS: [Verb; 22] = [
     Verb::CopyAndSwitch,
     Verb::Clear,

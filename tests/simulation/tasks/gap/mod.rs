@@ -28,11 +28,18 @@ use super::{assert_all_pass, has_aliases, is_wanted};
 use crate::seeds::{Seeds, seeds};
 use draw::{Gap, SEEDS_OF_TASK, Stop, VERBS};
 
+/// The usual run has one task for each verb, and half of its seeds.
+const USUAL_SEEDS: u64 = SEEDS_OF_TASK * VERBS.len() as u64;
+
+fn is_in_usual_run(seed: u64) -> bool {
+    let earlier = &VERBS[..(seed / SEEDS_OF_TASK) as usize];
+    seed % SEEDS_OF_TASK < SEEDS_OF_TASK / 2 && !earlier.contains(&draw::verb(seed))
+}
+
 #[test]
 #[ignore = "thorough"]
 fn no_change_in_a_gap_makes_a_job_lie_or_destroy() {
-    let every_command_once = SEEDS_OF_TASK * VERBS.len() as u64 / 2;
-    assert_no_failure(seeds(sample::size(every_command_once, 5_000)), None);
+    assert_no_failure(seeds(sample::size(USUAL_SEEDS, 5_000)), None);
 }
 
 #[test]
@@ -68,7 +75,9 @@ fn assert_no_failure(seeds: Seeds, real: Option<&Connection>) {
         let gap = Gap::new(seed, &task);
         is_chosen(&gap, &task).then_some((seed, (gap, task)))
     };
+    let is_usual = seeds.are_usual(USUAL_SEEDS);
     let cases = seeds
+        .filter(|seed| !is_usual || is_in_usual_run(*seed))
         .filter(|seed| is_wanted(draw::verb(*seed)))
         .filter_map(case);
     let excuses = Mutex::new(excuses::ExcuseCounts::default());

@@ -91,18 +91,18 @@ pub async fn table(
     route.table(class, new_session).await
 }
 
-/// Makes collections of the kinds that come back completely, in a sample of one in `step` kinds. Returns their names,
-/// which start with `prefix`.
-pub async fn make_all(connection: &Connection, step: usize, prefix: &str) -> Vec<String> {
+/// Makes collections of the kinds that come back completely, and returns the names for each kind. They start with
+/// `prefix`.
+pub async fn make_all(connection: &Connection, prefix: &str) -> Vec<Vec<String>> {
     let server = Server::at(connection).await;
     let mut names = Vec::new();
     let mut complete = kinds::all();
     complete.retain(|it| it.exit_code == 0 && !it.may_be_refused && server.version >= it.since);
-    for kind in crate::sample::one_in(step, complete) {
+    for kind in complete {
         let name = format!("{prefix}{}", names.len());
         server.delete_group(&kind, &name).await;
         server.build(&kind, &name).await.unwrap();
-        names.extend(kind.names(&name));
+        names.push(kind.names(&name));
     }
     names
 }
@@ -138,8 +138,9 @@ impl Route {
             println!("{:34}{columns}", "");
         }
         let mut bad = Vec::new();
-        for (number, kind) in kinds::all().into_iter().enumerate() {
-            self.row(number, &kind, class, &new_session, &mut bad).await;
+        for (kind, chosen) in crate::sample::table(self.step, kinds::all(), 0..self.ways.len()) {
+            self.row(&chosen, &kind, class, &new_session, &mut bad)
+                .await;
             self.from.delete_group(&kind, class).await;
             self.to.delete_group(&kind, class).await;
         }
@@ -148,7 +149,7 @@ impl Route {
 
     async fn row(
         &self,
-        number: usize,
+        chosen: &[usize],
         kind: &Kind,
         class: &str,
         new_session: &impl Fn(&Path) -> Session,
@@ -165,7 +166,7 @@ impl Route {
         let before = self.from.look_at_group(kind, class).await;
         assert_eq!(before[0].objects.len(), kind.objects.len(), "{}", kind.name);
         let mut reasons = Vec::new();
-        let chosen = Vec::from_iter(crate::sample::of_row(number, self.step, 0..self.ways.len()));
+
         for (column, way) in self.ways.iter().enumerate() {
             if !chosen.contains(&column) {
                 row += &format!("{:9}", "-");
