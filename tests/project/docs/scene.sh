@@ -8,10 +8,15 @@ unset ELYSIACTL_TRANSPORT XDG_CONFIG_HOME XDG_STATE_HOME
 config=~/.config/elysiactl/config.toml
 mkdir -p "${config%/*}"
 
+# Imports a file in place of an application. No page has that command, so its messages show only after a failure.
+import_as_application() {
+  elysiactl col restore --derive-ids "$@" 2> application.log || { cat application.log; return 1; }
+}
+
 # Writes an object with this name into a collection, as another program would. Further arguments are flags.
 write() {
   echo "{\"id\": \"$1\", \"properties\": {\"title\": \"${title:-$1}\"}}" > object.jsonl
-  elysiactl col restore object.jsonl --derive-ids --merge --force --state-dir "application-$1" --name "${@:2}"
+  import_as_application object.jsonl --merge --force --state-dir "application-$1" --name "${@:2}"
 }
 
 one_night() {
@@ -82,7 +87,7 @@ notes_with_a_model() {
  "objects": [{"id": "one", "properties": {"title": "tide"}, "vector": [1, 0]},
              {"id": "two", "properties": {"title": "ember"}, "vector": [0, 1]}]}
 END
-  elysiactl col restore notes.json --derive-ids
+  import_as_application notes.json
 }
 
 knowledge_bases() {

@@ -84,8 +84,8 @@ fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str
     let runbook = read("docs/howto/runbook.md");
     let line = |verb: &str| format!("{verb}{}", after(&runbook, &format!("elysiactl {verb}")));
 
-    run(&main, &line("col backup"));
     run(&main, "config init --output s3://my-bucket/weaviate");
+    run(&main, &line("col backup"));
     main.store().fill("Article", 5, 4, 2);
     run(&main, "col backup");
     let prune = "backups prune --from s3://my-bucket/weaviate --keep-last 1 --force";
@@ -106,13 +106,15 @@ fn the_routine_in_a_folder_has_no_warning() {
 
 #[test]
 #[ignore = "thorough"]
-fn the_routine_in_a_bucket_has_no_warning() {
-    assert_routine_warns_only(&[], &format!("s3://{BUCKET}/weaviate"), "1.40.0", 1);
+fn the_routine_in_a_bucket_warns_only_that_cron_lacks_the_credentials() {
+    let expected = ["cron has none of this shell's variables"];
+    assert_routine_warns_only(&expected, &format!("s3://{BUCKET}/weaviate"), "1.40.0", 1);
 }
 
-/// An old server cannot prove a read of its replicas through one address.
+/// An old server compares its replicas slowly through one address, and cannot prove that a read has seen them all.
 #[test]
 #[ignore = "thorough"]
-fn the_routine_on_an_old_cluster_warns_only_of_the_unproven_read() {
-    assert_routine_warns_only(&["it is not proven"], "FOLDER", "1.32.0", 3);
+fn the_routine_on_an_old_cluster_warns_only_of_slow_and_unproven_reads() {
+    let expected = ["it is not proven", "takes a request for each object"];
+    assert_routine_warns_only(&expected, "FOLDER", "1.32.0", 3);
 }
