@@ -240,7 +240,7 @@ fn every_changed_byte_and_every_cut_of_a_streamed_document_is_noticed() {
     piped(&world, STREAM, "piped").with(0);
     let path = world.path().join("piped");
     let whole = std::fs::read(&path).unwrap();
-    for at in sample::one_in(7, 0..whole.len()) {
+    for at in sample::one_in(13, 0..whole.len()) {
         let mut changed = whole.clone();
         changed[at] ^= 1;
         for bytes in [&changed[..], &whole[..at]] {

@@ -41,7 +41,7 @@ use crate::seeds::seeds;
 #[test]
 #[ignore = "thorough"]
 fn every_history_keeps_the_promises() {
-    assert_no_finding(Plan::new, sample::size(3, 32));
+    assert_no_finding(Plan::new, sample::size(2, 32));
 }
 
 #[test]

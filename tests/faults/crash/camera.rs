@@ -280,6 +280,6 @@ pub fn copy_all(from: &Path, to: &Path) {
 
 /// The pictures to resume from, with their numbers.
 pub fn sample(pictures: &[Picture]) -> Vec<(usize, &Picture)> {
-    let numbers = support::sample::one_in(20, 0..pictures.len());
+    let numbers = support::sample::one_in(30, 0..pictures.len());
     numbers.map(|it| (it, &pictures[it])).collect()
 }

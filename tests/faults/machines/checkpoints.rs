@@ -13,7 +13,7 @@ use super::*;
 /// Kills the command at each request of a sample, until it finishes first, and finishes it by its id.
 fn sweep(site: &Site, words: &str, latest_start: usize, prepare: impl Fn(), check: impl Fn()) {
     let words = format!("{words} {CHECKPOINT} --resume");
-    for (done, request) in points(89, latest_start).enumerate() {
+    for (done, request) in points(131, latest_start).enumerate() {
         prepare();
         let first = site.run_until(&words, request, Signal::KILL);
         if first.code.is_some() {

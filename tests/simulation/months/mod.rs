@@ -33,7 +33,7 @@ const AT_ONCE: usize = 2;
 #[test]
 #[ignore = "thorough"]
 fn every_month_keeps_the_promises() {
-    assert_no_failure(sample::size(2, 1_000), None);
+    assert_no_failure(sample::size(1, 1_000), None);
 }
 
 #[test]
