@@ -85,7 +85,7 @@ fn sweep(job: Job, first: usize, step: usize, is_stopped: bool) {
         std::fs::write(world.at(&format!("printed{number}")), printed).unwrap();
     }
     let (snapshot, objects) = (server.snapshot(), server.dump("Article"));
-    for at in (0..).filter(|at| *at < first || sample::is_chosen((job.words, at), step)) {
+    for at in (0..first).chain(sample::one_in(step, first..)) {
         server.restore(&snapshot);
         let _ = std::fs::remove_dir_all(world.state_dir());
         let of_case = |words: &str| words.replace("CASE", &format!("case{at}"));
@@ -225,7 +225,7 @@ fn other_jobs() -> Vec<Job> {
 #[test]
 #[ignore = "thorough"]
 fn other_jobs_wait_from_their_first_request() {
-    for job in sample::one_in(3, other_jobs()) {
+    for job in other_jobs() {
         sweep(job, 1, 100, false);
         if sample::is_whole() {
             sweep(job, 1, 100, true);
