@@ -290,6 +290,16 @@ STAGED_BY_COMMIT["23556f45"] = {
     "merge-skip": staged(f"{RESTORE} --merge --on-conflict skip", "objects", change_notes),
 }
 
+# These record the attempt that has caught up, what a cut-over has promised, or a count of rewritten objects or of inactive tenants.
+STAGED_BY_COMMIT["fc21ec75"] = {
+    "copy": replace(STAGED["copy"], stages=f"{FILLED} [catch-up] make-searchable"),
+    "migration": staged(f"{COPY} --block-writes --switch-alias Live --drain 1ms --verify", f"{FILLED} [cut-over] verify"),
+}
+JOBS_BY_COMMIT["fc21ec75"] = {
+    "repair": replace(SINCE_F60DDD8B["repair"], request="DELETE /v1/batch/objects"),
+    "clear-tenants": replace(JOBS["clear-tenants"], request="PUT /v1/schema/Note$"),
+}
+
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
 STATES = {
     "backup-run": Job(f"col backup Article Author -o out --cluster-label example {SMALL}", PAGE, 2),

@@ -1,6 +1,7 @@
 //! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages, and later releases
 //! in some. `1d5e8d88` has also left a backup in its verification. The jobs of `5044785b` have the progress of a stage, or
-//! a safety archive, and those of `23556f45` also its seal.
+//! a safety archive, and those of `23556f45` also its seal. `fc21ec75` has left copies after their catch-up, a repair, and
+//! a clear of inactive tenants.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -19,9 +20,11 @@ const STEP: usize = 4;
 /// Runs the check on the recordings whose name starts with `prefix`, and names those that fail. The sample has one in
 /// `step` ordinary stages of `089ecc31`, and all recordings of the later releases, which have other files.
 fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
-    let mut folders = ["089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45"]
-        .map(|it| entries(&released(it).join("jobs")))
-        .concat();
+    let mut folders = [
+        "089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45", "fc21ec75",
+    ]
+    .map(|it| entries(&released(it).join("jobs")))
+    .concat();
     folders.retain(|it| {
         it.file_name()
             .unwrap()
@@ -78,8 +81,13 @@ fn a_backup_is_continued_from_its_verification() {
 }
 
 #[test]
-fn a_clear_by_id_is_continued_with_its_safety_archive() {
+fn a_clear_is_continued_with_its_safety_archive_or_its_inactive_tenants() {
     for_each_stage("clear", STEP, resume_by_id);
+}
+
+#[test]
+fn a_repair_is_continued_after_its_writes() {
+    for_each_stage("repair", STEP, resume_by_id);
 }
 
 #[test]
