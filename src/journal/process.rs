@@ -1,7 +1,7 @@
 //! Tells whether the process that has written a record has ended, where this machine can know that.
 
-use std::path::Path;
-
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
 use serde::{Deserialize, Serialize};
 
 /// Identifies a process, which may run on another machine, well enough to tell whether it has ended.
@@ -26,7 +26,10 @@ impl Process {
 
     /// True if the process ran on this machine in this process namespace, and a process with its id exists there now.
     pub fn is_running_here(&self) -> bool {
-        self.shares_our_pid_namespace() && Path::new("/proc").join(self.pid.to_string()).exists()
+        // `/proc` may hide the processes of other users, as it does in the shipped systemd units.
+        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
+        self.shares_our_pid_namespace()
+            && pid.is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
     }
 
     /// True if the process is known to have ended, which only its own machine can tell. Call this only for another

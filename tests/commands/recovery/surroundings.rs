@@ -19,13 +19,14 @@ fn shell(world: &World, line: &str) -> Ended {
     start(command).wait()
 }
 
-/// Only root can give files away, so for any other user this shows that they stay that user's.
 #[test]
 #[ignore = "thorough"]
-fn new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
+fn as_root_new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
+    if !rustix::process::geteuid().is_root() {
+        return support::report_skipped("root");
+    }
     let world = plain(&["A"]);
-    let me = fs::metadata(world.path()).unwrap().uid();
-    let owner = if me == 0 { 54_321 } else { me };
+    let (me, owner) = (0, 54_321);
     let not_of = |user: u32, places: &str| {
         shell(&world, &format!("find {places} -mindepth 1 ! -user {user}"))
             .with(0)
@@ -48,11 +49,7 @@ fn new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
     let resumed = world
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
         .with(0);
-    assert_eq!(
-        resumed.stderr.contains("the hook --on-success"),
-        me != owner,
-        "{resumed:#?}"
-    );
+    assert_says(&resumed, "the hook --on-success");
     assert_eq!(not_of(owner, "state out"), "");
 
     world.run("key new out/key").with(0);
@@ -60,15 +57,35 @@ fn new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
     world.run("col backup A -o empty").with(0);
     fs::remove_dir_all(world.at("out/.runs")).unwrap();
     symlink("../elsewhere", world.at("out/.runs")).unwrap();
-    assert_eq!(
-        world
-            .run(NIGHT)
-            .with(0)
-            .stderr
-            .contains("still belongs to root"),
-        me != owner
-    );
+    assert_says(&world.run(NIGHT).with(0), "still belongs to root");
     assert_eq!(not_of(me, "empty elsewhere"), "");
+}
+
+/// The second backup gets a `/proc` as in the shipped systemd units, and loses what would let root see every process.
+#[test]
+#[ignore = "thorough"]
+fn as_root_a_backup_that_proc_hides_is_still_running() {
+    let world = World::with(90);
+    let hidden = |line: &str| {
+        let mount = "mount -t proc -o hidepid=2 proc /proc";
+        let blind = "setpriv --regid=54321 --clear-groups --bounding-set=-sys_ptrace";
+        let script = format!("{mount} && exec {blind} \"$@\"");
+        shell(
+            &world,
+            &format!("unshare --mount sh -c '{script}' sh {line}"),
+        )
+    };
+    if hidden("test ! -e /proc/$PPID").code != Some(0) {
+        return support::report_skipped("the right to mount `/proc`");
+    }
+    let words = "col backup Article -o out --batch-size 40 --workers 1";
+    let first = world.start_held(words, 2, ("GET", "/v1/objects?class=Article&limit=40"));
+    hidden(&format!("\"$0\" {words} --state-dir other")).with(11);
+    world.sandbox.faults().clear();
+    let archive = first.wait().with(0).path();
+    world
+        .run(&format!("col verify {} --live", archive.display()))
+        .with(0);
 }
 
 #[test]

@@ -83,3 +83,13 @@ fn collect_rejects(folder: &Path, found: &mut Vec<(String, String)>) {
         }
     }
 }
+
+/// Says that the running test is skipped, because it lacks what it `needs`. The test harness would hide `eprintln!`.
+pub fn report_skipped(needs: &str) {
+    let test = std::thread::current();
+    let line = format!(
+        "skipped: {} needs {needs}\n",
+        test.name().unwrap_or("a test")
+    );
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
+}

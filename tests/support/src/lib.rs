@@ -25,7 +25,7 @@ pub mod sample;
 mod server;
 mod session;
 
-pub use checks::assert_findable;
+pub use checks::{assert_findable, report_skipped};
 pub use fixture::{Builder, COLLECTION, Fixture};
 pub use recorder::Recorder;
 pub use requests::{backup_request, clear_request, copy_request, restore_request};

@@ -197,14 +197,17 @@ pub(super) mod tests {
         }
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn a_run_on_this_host_is_recognised_by_its_process() {
         let here = Process::current().among;
         let here = here.as_deref();
         let now = later(SignedDuration::ZERO);
-        // No process has the largest number, and process 1 always exists.
+        // No process has 0 or one of the largest numbers. Process 1 always exists, and usually belongs to root.
         for (among, pid, is_dead, is_alive) in [
             (here, u32::MAX, true, false),
+            (here, u32::MAX / 2, true, false),
+            (here, 0, true, false),
             (here, std::process::id(), true, true),
             (here, 1, false, true),
             (Some("elsewhere"), u32::MAX, false, false),
