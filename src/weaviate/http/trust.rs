@@ -4,16 +4,22 @@
 //! `openssl req -x509` marks the certificate that it creates as one of an authority. The rules of the web forbid such
 //! a certificate for a server, but curl and OpenSSL accept it if the user has named it. This verifier does the same:
 //! the certificate must be in the file byte for byte, be valid now, and contain the server's name.
+//!
+//! rustls judges by the file first, and the system second. macOS would refuse many private certificates, for example
+//! those that are valid for more than 825 days.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
+use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
+};
 
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::weaviate::http::certificates::read_pem;
@@ -26,17 +32,16 @@ pub(in crate::weaviate) fn tls_config(
 ) -> Result<ClientConfig> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let named = certificates(ca_cert)?;
-    let inner =
+    let system =
         rustls_platform_verifier::Verifier::new_with_extra_roots(named.clone(), provider.clone())
             .map_err(|cause| unusable_file_error(ca_cert, cause))?;
+    let trust = Trust::new(named, Arc::new(system), provider.clone())
+        .map_err(|cause| unusable_file_error(ca_cert, cause))?;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|cause| unusable_file_error(ca_cert, cause))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Trust {
-            inner: Arc::new(inner),
-            named,
-        }));
+        .with_custom_certificate_verifier(Arc::new(trust));
     let mut config = match client {
         None => builder.with_no_client_auth(),
         Some((cert, key)) => {
@@ -80,9 +85,26 @@ pub(super) fn unusable_file_error(
 
 #[derive(Debug)]
 struct Trust {
-    inner: Arc<dyn ServerCertVerifier>,
+    by_file: Arc<dyn ServerCertVerifier>,
+    by_system: Arc<dyn ServerCertVerifier>,
     /// The certificates in the user's file.
     named: Vec<CertificateDer<'static>>,
+}
+
+impl Trust {
+    fn new(
+        named: Vec<CertificateDer<'static>>,
+        by_system: Arc<dyn ServerCertVerifier>,
+        provider: Arc<CryptoProvider>,
+    ) -> Result<Self, VerifierBuilderError> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(named.iter().cloned());
+        Ok(Trust {
+            by_file: WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build()?,
+            by_system,
+            named,
+        })
+    }
 }
 
 impl ServerCertVerifier for Trust {
@@ -94,21 +116,22 @@ impl ServerCertVerifier for Trust {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let judged = self.inner.verify_server_cert(
-            end_entity,
-            intermediates,
-            server_name,
-            ocsp_response,
-            now,
-        );
         let is_named = self.named.iter().any(|named| named == end_entity);
-        match judged {
-            // webpki checks the validity period before it checks the allowed use of the certificate.
-            Err(error) if is_named && (is_of_authority(&error) || has_no_names(&error)) => {
-                has_name(end_entity, server_name).map(|()| ServerCertVerified::assertion())
+        let judge = |by: &dyn ServerCertVerifier| {
+            match by.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+            {
+                // webpki checks the validity period before it checks the allowed use of the certificate.
+                Err(error) if is_named && (is_of_authority(&error) || has_no_names(&error)) => {
+                    has_name(end_entity, server_name).map(|()| ServerCertVerified::assertion())
+                }
+                judged => judged,
             }
-            judged => judged,
-        }
+        };
+        judge(&*self.by_file).or_else(|first| {
+            // If the file lacks the issuer, only the system can say what is wrong.
+            let lacks_issuer = first == CertificateError::UnknownIssuer.into();
+            judge(&*self.by_system).map_err(|second| if lacks_issuer { second } else { first })
+        })
     }
 
     fn verify_tls12_signature(
@@ -117,7 +140,7 @@ impl ServerCertVerifier for Trust {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.inner.verify_tls12_signature(message, cert, signed)
+        self.by_system.verify_tls12_signature(message, cert, signed)
     }
 
     fn verify_tls13_signature(
@@ -126,11 +149,11 @@ impl ServerCertVerifier for Trust {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.inner.verify_tls13_signature(message, cert, signed)
+        self.by_system.verify_tls13_signature(message, cert, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.inner.supported_verify_schemes()
+        self.by_system.supported_verify_schemes()
     }
 }
 
@@ -223,6 +246,38 @@ mod tests {
             include_bytes!("../../../tests/cli/certificates/names.pem"),
         ];
         files.map(|pem| CertificateDer::from_pem_slice(pem).unwrap())
+    }
+
+    /// The system of each case trusts only one certificate.
+    #[test]
+    fn the_file_suffices_and_the_system_comes_second() {
+        let read = |name: &str| {
+            let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cli/certificates");
+            certificates(&folder.join(format!("{name}.pem"))).unwrap()
+        };
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        for (in_file, in_system, host, refusal) in [
+            ("authority", "common", "localhost", None),
+            ("common", "authority", "localhost", None),
+            ("authority", "common", "other", Some("not valid for name")),
+            ("common", "authority", "other", Some("not valid for name")),
+            ("common", "common", "localhost", Some("certificate")),
+        ] {
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(read(in_system));
+            let system =
+                WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
+            let trust =
+                Trust::new(read(in_file), system.build().unwrap(), provider.clone()).unwrap();
+            let (served, name) = (&read("signed")[0], host.try_into().unwrap());
+            let judged = trust.verify_server_cert(served, &[], &name, &[], UnixTime::now());
+            let said = judged.err().map(|error| error.to_string());
+            let is_expected = match (&said, refusal) {
+                (Some(said), Some(why)) => said.contains(why),
+                (said, why) => said.is_none() && why.is_none(),
+            };
+            assert!(is_expected, "{in_file}, {in_system}, {host}: {said:?}");
+        }
     }
 
     fn read_certificate(input: &[u8]) -> bool {
