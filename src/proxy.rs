@@ -2,7 +2,7 @@
 //! lower case). `NO_PROXY` lists the hosts that are reached without one. The password of the proxy is sent but never
 //! printed. REST, gRPC and object stores all follow this rule.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,6 +10,10 @@ use reqwest::Url;
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, Kind, Result};
+use crate::sync::Mutex;
+
+/// The addresses of servers in this process, in the form of `NO_PROXY`.
+static OWN_SERVERS: Mutex<String> = Mutex::new(String::new());
 
 /// A proxy that is used.
 #[derive(Clone, Debug)]
@@ -145,6 +149,11 @@ impl Proxy {
     }
 }
 
+/// From now on, this server of the current process is reached without a proxy.
+pub(crate) fn exempt_own_server(address: SocketAddr) {
+    OWN_SERVERS.lock().push_str(&format!("{address},"));
+}
+
 /// True if `NO_PROXY` says that `url` is reached without a proxy.
 pub(crate) fn is_exempt(url: &str) -> bool {
     Url::parse(url).is_ok_and(|url| is_listed(&url, of_environment))
@@ -152,7 +161,7 @@ pub(crate) fn is_exempt(url: &str) -> bool {
 
 fn is_listed(url: &Url, variable: impl Fn(&str) -> Option<String>) -> bool {
     let list = variable("NO_PROXY").or_else(|| variable("no_proxy"));
-    list.is_some_and(|list| bypasses_proxy(&list, url))
+    list.is_some_and(|list| bypasses_proxy(&list, url)) || bypasses_proxy(&OWN_SERVERS.lock(), url)
 }
 
 fn of_environment(name: &str) -> Option<String> {

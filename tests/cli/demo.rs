@@ -12,9 +12,10 @@ fn the_demonstration_kills_a_backup_resumes_it_and_compares_the_result() {
     } else {
         "--objects 10000"
     };
-    let ended = world
-        .run(&format!("demo {objects} --keep kept --color never"))
-        .with(0);
+    // Any request that followed this variable would be refused.
+    let proxy = [("ALL_PROXY", "socks5://127.0.0.1:1")];
+    let words = format!("demo {objects} --keep kept --color never");
+    let ended = crate::proxies::run_with(&world, &words, &proxy).with(0);
     let said = |words: &str| ended.stdout.matches(words).count();
     assert_eq!(said("killed (SIGKILL)"), 2, "{}", ended.stdout);
     assert_eq!(said("resumed and complete"), 2, "{}", ended.stdout);
