@@ -550,6 +550,7 @@ mod tests {
         make_folders(Path::new("")).unwrap();
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn a_file_system_without_folder_sync_is_not_an_error() {
         // procfs returns EINVAL.

@@ -1,4 +1,4 @@
-# What takes too long for each change: whole sweeps, new seeds, and checks of the dependencies and the toolchain.
+# What takes too long for each change: whole sweeps, new seeds, a Mac, and checks of the dependencies and the toolchain.
 name: Weekly
 
 on:
@@ -45,6 +45,16 @@ jobs:
       # A seed alone gives each simulation one history. With a duration, the next seeds follow.
       - run: ELYSIACTL_TEST_DURATION=30m .ci/thorough --test simulation
         if: ${{ !cancelled() }}
+
+  macos:
+    runs-on: macos-15 # Apple silicon
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - run: cargo test --locked --no-fail-fast
 
   checks:
     runs-on: ubuntu-24.04

@@ -125,6 +125,7 @@ mod tests {
         assert_eq!(rejects.length(), 2);
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn sync_syncs_the_file_and_a_full_disk_can_be_resumed() {
         let temp = tempfile::tempdir().unwrap();

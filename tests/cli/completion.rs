@@ -15,7 +15,7 @@ fn offered(world: &World, line: &str, variables: &[(&str, &str)]) -> Vec<String>
         std::os::unix::fs::symlink(program, bin.join("elysiactl")).unwrap();
     }
     let script = format!(
-        "source <(elysiactl completions bash)\nCOMP_WORDS=({line})\nCOMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))\n\
+        "eval \"$(elysiactl completions bash)\"\nCOMP_WORDS=({line})\nCOMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))\n\
          _clap_complete_elysiactl elysiactl \"${{COMP_WORDS[COMP_CWORD]}}\" \"\"\nprintf '%s\\n' \"${{COMPREPLY[@]}}\""
     );
     let mut bash = Command::new("bash");

@@ -565,14 +565,13 @@ impl<'a> Stage<'a> {
             .line
             .replace("{in}", &self.inputs.at("in"))
             .replace("{keys}", &self.inputs.at("keys"))
-            .replace(
-                "{pem}",
-                concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/certificates"),
-            )
             .replace("{url}", &self.world.sandbox.url())
             .replace("{grpc}", &self.world.sandbox.grpc_url());
         let mut command = self.world.command("");
-        command.args(line.split_whitespace().map(|word| word.replace('~', " ")));
+        // The path of the clone may have spaces.
+        let pem = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/certificates");
+        let words = line.split_whitespace();
+        command.args(words.map(|word| word.replace('~', " ").replace("{pem}", pem)));
         command.env_remove("ELYSIACTL_TRANSPORT");
         command
     }

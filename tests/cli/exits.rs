@@ -33,8 +33,13 @@ const ROWS: [Row; 19] = [
     Row {
         code: 1,
         how: "a state directory that cannot be made",
-        reach: || run(World::with(3), "col backup Article --state-dir /proc/none"),
-        says: "error: cannot use the state directory `/proc/none`: cannot create `/proc/none/jobs`: no such file or directory\n  \
+        reach: || {
+            run(
+                World::with(3),
+                "col backup Article --state-dir /dev/null/state",
+            )
+        },
+        says: "error: cannot use the state directory `/dev/null/state`: cannot create `/dev/null/state/jobs`: not a directory\n  \
                hint: use another one with `--state-dir`, or set `XDG_STATE_HOME`\n",
     },
     Row {

@@ -207,6 +207,7 @@ fn metrics_are_served_during_a_job_and_a_slow_scraper_does_not_delay_it() {
     let found = samples(&text, true);
     assert_eq!(sum(&found, "elysiactl_retries_total"), 1.0, "{text}");
     assert!(sum(&found, "elysiactl_objects_total") < 230.0, "{text}");
+    #[cfg(target_os = "linux")]
     assert!(sum(&found, "elysiactl_memory_bytes") > 1e6, "{text}");
     assert!(get(address, "/").0.contains("404"));
 
@@ -352,6 +353,7 @@ fn no_hook_can_change_the_result_of_a_job() {
     failed.with(10);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_hook_that_hangs_is_killed_with_its_children() {
     let world = locked(3);
@@ -429,8 +431,8 @@ fn a_profile_has_hooks_and_a_hook_does_not_start_them_again() {
     let world = World::with(3);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
-    let program = env!("CARGO_BIN_EXE_elysiactl");
-    let hook = format!("sh -c 'echo run >> runs; {program} col backup Article -o again'");
+    std::os::unix::fs::symlink(world.command("").get_program(), world.at("elysiactl")).unwrap();
+    let hook = "sh -c 'echo run >> runs; ./elysiactl col backup Article -o again'";
     let text = format!("[profile.default.hooks]\non_success = \"{hook}\"\n");
     std::fs::write(folder.join("config.toml"), text).unwrap();
     world.run("col backup Article -o out").with(0);

@@ -2,7 +2,7 @@
 
 use support::program::{Ended, World};
 
-use crate::proxies::{Proxy, dead, run_with, serve_tls};
+use crate::proxies::{Proxy, dead, run_with};
 
 const KEYS: [(&str, &str); 2] = [
     ("AWS_ACCESS_KEY_ID", "key"),
@@ -46,11 +46,12 @@ fn requests_go_through_the_proxy_with_the_region_and_the_path_style_of_the_envir
     assert_eq!(heads(&[("NO_PROXY", "127.0.0.1")]), [""; 0]);
 }
 
+#[cfg(target_os = "linux")] // Apple's rules refuse the certificates of the tests.
 #[test]
 fn a_certificate_of_ones_own_is_trusted_with_aws_ca_bundle() {
     let world = World::with(1);
     let folder = format!("{}/tests/cli/certificates", env!("CARGO_MANIFEST_DIR"));
-    let endpoint = format!("https://localhost:{}", serve_tls("signed"));
+    let endpoint = format!("https://localhost:{}", crate::proxies::serve_tls("signed"));
     let with = |file: &str| {
         let bundle = format!("{folder}/{file}");
         back_up(

@@ -30,13 +30,13 @@ pub fn plan(world: &World, words: &str) -> String {
 fn the_dry_run_of_a_backup_prints_the_plan_and_changes_nothing() {
     let world = World::with(1250).over_rest();
     assert_eq!(
-        plan(&world, "col backup Article -o /backups --schema-only -z"),
+        plan(&world, "col backup Article -o vault --schema-only -z"),
         "back up collection `Article`\n  \
          exists              yes\n  \
          server              URL (Weaviate 1.40.0)\n  \
          address from        environment WEAVIATE_URL\n  \
          type                schema-only\n  \
-         output              /backups\n  \
+         output              vault\n  \
          format              json\n  \
          compression         gzip\n  \
          objects             1,250\n  \

@@ -239,6 +239,7 @@ fn a_self_signed_certificate_is_trusted_with_ca_cert_as_openssl_makes_it() {
     }
 }
 
+#[cfg(target_os = "linux")] // The tunnel needs an abstract socket.
 #[test]
 fn grpc_uses_a_tunnel_through_the_proxy_with_credentials() {
     let world = World::with(40);

@@ -109,7 +109,8 @@ fn without_a_terminal_or_with_no_input_nothing_is_confirmed() {
         assert_eq!(world.writes(), [""; 0]);
     }
     let mut piped = world.command("col clear Article");
-    piped.stdin(std::fs::File::open("/proc/self/comm").unwrap());
+    std::fs::write(world.at("answers"), "yes\n").unwrap();
+    piped.stdin(std::fs::File::open(world.at("answers")).unwrap());
     start(piped).wait().with(15);
     assert_eq!(world.store().count("Article"), 12);
 }

@@ -159,11 +159,12 @@ fn an_invalid_command_line_exits_2_with_a_hint() {
 fn a_destination_that_cannot_be_written_is_refused_before_a_job_begins() {
     let world = World::with(3);
     std::fs::write(world.path().join("file"), "mine").unwrap();
+    std::os::unix::fs::symlink("nowhere", world.at("broken")).unwrap();
     let cases = [
         ("file", "cannot write into `DIR/file`: not a directory"),
         (
-            "/proc/none",
-            "cannot create the folder `/proc/none`: no such file or directory",
+            "broken/below",
+            "cannot create the folder `broken/below`: no such file or directory",
         ),
     ];
     for (output, why) in cases {
@@ -184,8 +185,10 @@ fn a_destination_that_cannot_be_written_is_refused_before_a_job_begins() {
 #[test]
 fn only_commands_that_create_jobs_need_a_writable_state_directory() {
     let world = World::with(3);
+    // Not even root can create a folder behind a broken link.
+    std::os::unix::fs::symlink("nowhere", world.at("broken")).unwrap();
     world
-        .run("col backup Article --state-dir /proc/none")
+        .run("col backup Article --state-dir broken/state")
         .with(1);
     assert!(!world.path().join("backups").exists());
     for words in [
@@ -196,7 +199,7 @@ fn only_commands_that_create_jobs_need_a_writable_state_directory() {
         "jobs ls",
     ] {
         world
-            .run(&format!("{words} --state-dir /proc/none"))
+            .run(&format!("{words} --state-dir broken/state"))
             .with(0);
     }
 }
@@ -335,14 +338,12 @@ fn protected_collections_are_refused_with_every_flag() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_full_disk_is_reported_and_the_run_can_be_resumed() {
+fn as_root_a_full_disk_is_reported_and_the_run_can_be_resumed() {
     let world = World::with(400);
-    let small = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("full-{}", std::process::id()));
-    std::fs::create_dir_all(&small).unwrap();
-    let _mounted = match Mounted::at(&small) {
-        Some(mounted) => mounted,
-        // Without the permission to mount a file system, only the output to `/dev/full` can be tested.
-        None => return a_path_that_cannot_be_printed(&world),
+    let small = world.path().join("small");
+    std::fs::create_dir(&small).unwrap();
+    let Some(_mounted) = Mounted::at(&small) else {
+        return support::report_skipped("the right to mount a file system");
     };
     let output = small.display();
     let ended = world.run(&format!(
@@ -363,11 +364,13 @@ fn a_full_disk_is_reported_and_the_run_can_be_resumed() {
     world
         .run(&format!("col verify {}", archive.display()))
         .with(0);
-    a_path_that_cannot_be_printed(&world);
 }
 
 /// The archive is complete, but the script that reads its path does not get it, so this is a failure.
-fn a_path_that_cannot_be_printed(world: &World) {
+#[cfg(target_os = "linux")]
+#[test]
+fn a_path_that_cannot_be_printed_fails_the_backup() {
+    let world = World::with(3);
     let mut command = world.command("col backup Article -o elsewhere");
     command.stdout(
         std::fs::File::options()
@@ -402,7 +405,6 @@ impl Mounted {
 impl Drop for Mounted {
     fn drop(&mut self) {
         let _ = std::process::Command::new("umount").arg(&self.0).output();
-        let _ = std::fs::remove_dir(&self.0);
     }
 }
 

@@ -1,4 +1,5 @@
 //! Output on a terminal.
+#![cfg(target_os = "linux")]
 
 use support::program::{Pty, World, start};
 

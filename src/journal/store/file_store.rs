@@ -322,6 +322,7 @@ mod tests {
         assert!(error.message().contains("cannot sync"), "{error}");
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn a_full_disk_can_be_resumed_and_closes_the_handle() {
         assert_eq!(append_to("/dev/full").kind(), Kind::Exhausted);

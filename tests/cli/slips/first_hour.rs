@@ -126,6 +126,7 @@ fn every_reader_takes_the_path_that_a_backup_has_printed() {
     );
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "thorough"]
 fn tables_take_one_line_a_row_at_80_columns() {

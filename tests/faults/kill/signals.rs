@@ -159,6 +159,7 @@ fn a_hangup_is_ignored_under_nohup() {
     assert!(!ended.stderr.contains("stopping"), "{ended:#?}");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "thorough"]
 fn a_job_can_be_resumed_after_reaching_the_limit_on_file_sizes() {
@@ -192,7 +193,7 @@ fn the_limit_on_file_sizes_does_not_kill_a_run_that_fetches_its_checkpoint() {
         .with(0)
         .json();
     let usual = world.command("");
-    let mut limited = std::process::Command::new("sh");
+    let mut limited = world.command_of("/bin/sh");
     limited
         .args(["-c", r#"ulimit -f 0 && exec "$@""#, "sh"])
         .arg(usual.get_program())
@@ -202,9 +203,7 @@ fn the_limit_on_file_sizes_does_not_kill_a_run_that_fetches_its_checkpoint() {
             listed[0]["job"].as_str().unwrap(),
             "--checkpoint",
             "shared",
-        ])
-        .envs(usual.get_envs().filter_map(|it| Some((it.0, it.1?))))
-        .current_dir(world.path());
+        ]);
     let output = limited.output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(

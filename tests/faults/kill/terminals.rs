@@ -110,6 +110,7 @@ fn a_closed_terminal_does_not_fail_a_backup() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_paused_terminal_holds_up_no_work_and_gets_every_line_in_order() {
     for flags in ["", "--json --log-file /dev/stderr"] {
@@ -132,6 +133,7 @@ fn a_paused_terminal_holds_up_no_work_and_gets_every_line_in_order() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "thorough"]
 fn a_paused_terminal_extends_neither_a_block_nor_the_grace_period() {
@@ -150,6 +152,7 @@ fn a_paused_terminal_extends_neither_a_block_nor_the_grace_period() {
     assert_eq!(job.exit_code(), Some(5));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "thorough"]
 fn a_second_signal_does_not_wait_for_a_paused_terminal() {

@@ -1,12 +1,10 @@
 //! The way to an object store: a wrong clock or certificate after it has served, and the rule for proxies.
 
 use std::collections::HashSet;
-use std::sync::{Mutex, Once};
+use std::sync::Mutex;
 
 use support::object_store::{ObjectStore, StoreFault};
 use support::program::{Ended, World, start};
-
-use crate::network::tls_gateway::{Gateway, file};
 
 const BACKUP: &str = "col backup Article -o s3://backups/a --resume";
 const RESTORE: &str = "col restore --from s3://backups/a --latest Article --name Copy";
@@ -67,12 +65,14 @@ fn a_wrong_clock_is_final_only_at_the_first_contact() {
     }
 }
 
+#[cfg(target_os = "linux")] // Apple's rules refuse the certificates of the tests.
 #[test]
 #[ignore = "thorough"]
 fn an_upload_waits_for_a_certificate_that_is_wrong_for_a_while() {
+    use crate::network::tls_gateway::{Gateway, file};
     let (world, store) = (World::with(3), ObjectStore::start());
     let gateway = Gateway::start();
-    let (control, once) = (gateway.control.clone(), Once::new());
+    let (control, once) = (gateway.control.clone(), std::sync::Once::new());
     store.fail(move |_, path| {
         if is_part(path) {
             once.call_once(|| control.expire_for(3));

@@ -149,7 +149,9 @@ impl Machine {
             .envs(usual.get_envs().filter_map(|it| Some((it.0, it.1?))))
             .env("ELYSIACTL_TRANSPORT", "auto")
             .envs(self.variables.iter().copied())
-            .env("LD_PRELOAD", recorder())
+            // A space in a path would split `LD_PRELOAD`.
+            .env("LD_LIBRARY_PATH", recorder().parent().unwrap())
+            .env("LD_PRELOAD", recorder().file_name().unwrap())
             .env("POWER_FOLDER", self.world.path())
             .env("POWER_LOG", self.log())
             .env("POWER_FAULT", fault)
@@ -227,7 +229,7 @@ fn read_record(log: &mut &[u8], top: &Path) -> Option<(PathBuf, Call)> {
 fn recorder() -> &'static Path {
     static LIBRARY: OnceLock<PathBuf> = OnceLock::new();
     LIBRARY.get_or_init(|| {
-        let folder = std::env::current_exe().unwrap().with_file_name("");
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
         // Another test process may be using the library, so it is replaced and not overwritten.
         let new = folder.join(format!("power-recorder-{}.so", std::process::id()));
         let source = new.with_extension("c");

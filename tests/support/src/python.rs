@@ -29,7 +29,10 @@ fn python(target: &str) -> PathBuf {
     lock.lock().unwrap();
     let (environment, installed) = (folder.join("environment"), folder.join("installed.txt"));
     let python = environment.join("bin/python");
-    if std::fs::read_to_string(&installed).is_ok_and(|found| found == REQUIREMENTS) {
+    // The environment links to an interpreter, which may be gone or belong to another user.
+    if python.exists()
+        && std::fs::read_to_string(&installed).is_ok_and(|found| found == REQUIREMENTS)
+    {
         return python;
     }
     let _ = remove_dir_all(&environment);

@@ -200,10 +200,13 @@ impl World {
         }
     }
 
-    /// The command to run the program with these arguments, which are separated by spaces.
+    /// The command to run the program with these arguments, which are separated by spaces. Spaces in the path of the
+    /// clone separate nothing.
     pub fn command(&self, words: &str) -> Command {
         let mut command = self.command_of(executable());
-        command.args(words.split_whitespace());
+        let clone = env!("CARGO_MANIFEST_DIR").trim_end_matches("tests/support");
+        let words = words.replace(clone, "\0");
+        command.args(words.split_whitespace().map(|it| it.replace('\0', clone)));
         command
     }
 

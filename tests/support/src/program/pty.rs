@@ -1,6 +1,8 @@
 //! A pseudoterminal in which the tests run the program.
+//!
+//! macOS drops unread output when the program's end is closed for the last time, so only Linux can show or pause it.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::process::Stdio;
 
 /// A terminal: tests type the input and read the output.
@@ -41,6 +43,7 @@ impl Pty {
     }
 
     /// Stops or continues the output, as Ctrl-S and Ctrl-Q do. It has taken effect on return.
+    #[cfg(target_os = "linux")]
     pub fn set_paused(&self, is_paused: bool) {
         use rustix::termios::{Action, tcflow};
         let action = if is_paused { Action::OOff } else { Action::OOn };
@@ -48,11 +51,12 @@ impl Pty {
     }
 
     /// Returns everything that was shown, after all processes have closed the terminal.
+    #[cfg(target_os = "linux")]
     pub fn shows(mut self) -> String {
         let mut shown = Vec::new();
         let mut buffer = [0; 4096];
         // Reading fails once the last process has closed the terminal.
-        while let Ok(length @ 1..) = self.master.read(&mut buffer) {
+        while let Ok(length @ 1..) = std::io::Read::read(&mut self.master, &mut buffer) {
             shown.extend_from_slice(&buffer[..length]);
         }
         String::from_utf8_lossy(&shown).into_owned()
