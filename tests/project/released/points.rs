@@ -43,15 +43,23 @@ fn back_up_and_prune(world: &World) {
     world.run("backups prune --keep-last 1 --force").with(0);
 }
 
+fn assert_restored_tenant_keeps_its_holder(release: &str) {
+    let world = recorded(release, "restored");
+    assert_is_recovered(&world);
+    back_up_and_prune(&world);
+    assert_is_recovered(&world);
+    world.run("status").with(0);
+}
+
 #[test]
 fn a_tenant_that_a_release_has_brought_back_keeps_its_holder() {
-    for release in RELEASES {
-        let world = recorded(release, "restored");
-        assert_is_recovered(&world);
-        back_up_and_prune(&world);
-        assert_is_recovered(&world);
-        world.run("status").with(0);
-    }
+    assert_restored_tenant_keeps_its_holder("5044785b");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_was_brought_back_keeps_its_holder_without_recorded_restore_points() {
+    assert_restored_tenant_keeps_its_holder("1d5e8d88");
 }
 
 #[test]
@@ -62,14 +70,22 @@ fn the_mark_of_a_release_keeps_the_only_copy_of_a_restored_tenant() {
     assert_is_recovered(&world);
 }
 
+fn assert_encrypted_differentials_stay_holders(release: &str) {
+    let world = recorded(release, "encrypted");
+    assert_is_recovered(&world);
+    back_up_and_prune(&world);
+    assert_is_recovered(&world);
+}
+
 #[test]
 fn encrypted_differentials_of_a_release_stay_the_holders_of_their_tenants() {
-    for release in RELEASES {
-        let world = recorded(release, "encrypted");
-        assert_is_recovered(&world);
-        back_up_and_prune(&world);
-        assert_is_recovered(&world);
-    }
+    assert_encrypted_differentials_stay_holders("5044785b");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn encrypted_differentials_stay_holders_without_recorded_restore_points() {
+    assert_encrypted_differentials_stay_holders("1d5e8d88");
 }
 
 /// The restores in the remedies of `status`.
