@@ -94,8 +94,8 @@ pub(crate) use restore::triage::{Triage, Triaged};
 pub(crate) use restore::{any_job_awaits_other_archive, apply_use_archive_flag};
 pub(crate) use run::jobs::damaged::DamagedJob;
 pub(crate) use run::jobs::{
-    JobOrRun, cancel_and_undo_job, cancel_run, describe_run, options_to_resend_rejects,
-    partitioned_run_id, run_id_of_job, status_of_run,
+    JobOrRun, cancel_and_undo_job, cancel_run, describe_progress_by_collection, describe_run,
+    options_to_resend_rejects, partitioned_run_id, run_id_of_job, status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
 pub(crate) use run::missing_archives::{

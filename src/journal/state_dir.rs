@@ -373,6 +373,25 @@ impl StateDir {
         ))
     }
 
+    /// Lets `read` look at a temporary copy of a job's state, journal and facts. Opening the journal itself would change
+    /// its files, and would need the lock that a resume may be about to take.
+    pub(crate) fn read_copy_of_job<T>(
+        &self,
+        id: &JobId,
+        read: impl FnOnce(&JobFolder) -> Result<T>,
+    ) -> Result<T> {
+        let copy = std::env::temp_dir().join(format!("elysiactl-{}", uuid::Uuid::new_v4()));
+        durable::create_folder_without_sync(&copy)?;
+        let found = ["state.json", "journal", "facts"]
+            .into_iter()
+            .try_for_each(|it| copy_if_present(&self.folder(id).join(it), &copy.join(it)))
+            .doing(|| format!("cannot copy job {id}"))
+            .and_then(|()| Lock::take(&copy.join("lock"), "the copy"))
+            .map(|lock| JobFolder::from_lock(id.clone(), copy.clone(), lock, Hooks::default()))
+            .and_then(|folder| read(&folder));
+        durable::delete_folder_without_sync(&copy).and(found)
+    }
+
     /// Reads what identifies a job's live collection, like [`JobFolder::identity`], without taking the lock of the job.
     pub fn identity_of(&self, id: &JobId, collection: Option<&str>) -> Result<Option<String>> {
         let path = self.folder(id).join(identity_file_name(collection));
@@ -426,6 +445,20 @@ impl StateDir {
     pub fn remove(&self, id: &JobId) -> Result<()> {
         self.open_job(id)?.remove()
     }
+}
+
+/// Copies a file, or a folder with its content.
+fn copy_if_present(from: &Path, to: &Path) -> std::io::Result<()> {
+    if from.is_dir() {
+        fs::create_dir(to)?;
+        for entry in fs::read_dir(from)? {
+            let name = entry?.file_name();
+            copy_if_present(&from.join(&name), &to.join(&name))?;
+        }
+    } else if from.exists() {
+        fs::copy(from, to)?;
+    }
+    Ok(())
 }
 
 /// Deletes the hidden folders that crashes and network shares have left in `parent`. Errors are ignored, because such

@@ -1,6 +1,8 @@
 //! The lines of `jobs show` for people: the result first, then the history, then the settings that differ from the
 //! defaults. `--json` has every setting and every count.
 
+use std::collections::HashSet;
+
 use crate::cli::exit::ExitCode;
 use crate::cli::numbers;
 use crate::cli::render::size_of_result;
@@ -10,7 +12,7 @@ use crate::count::{counted, counted_of, grouped};
 use crate::event::Plan;
 use crate::job::{Identity, JobKind};
 use crate::journal::history::History;
-use crate::journal::{Listed, State, StateDir};
+use crate::journal::{Listed, Obligation, State, StateDir};
 use crate::printed;
 
 /// The report has all notes of a job.
@@ -28,7 +30,7 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
         plan.fields.extend(kept.cloned());
     };
     add_result(plan, listed, state, &history);
-    keep(plan, &["unfinished change"]);
+    add_unfinished_work(plan, jobs, state);
     add_notes(plan, jobs, state);
     if history.runs.is_empty() {
         keep(plan, &["started", "stopped"]);
@@ -53,6 +55,8 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
             "keep last",
         ],
     );
+    // The collections of one file each name it as their archive.
+    plan.fields.dedup();
     add_settings(plan, state);
     keep(plan, &["folder"]);
 }
@@ -85,6 +89,23 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
         plan.words("verification", account::verification(history));
     } else if !listed.is_running {
         plan.words("to continue", format!("`{}`", printed::jobs_resume(&id)));
+    }
+}
+
+/// Adds the progress of each collection, and the unfinished changes. Without a readable journal, a created collection
+/// is only called incomplete.
+fn add_unfinished_work(plan: &mut Plan, jobs: &StateDir, state: &State) {
+    let progress = commands::describe_progress_by_collection(jobs, state).unwrap_or_default();
+    for line in &progress {
+        plan.words("written", line);
+    }
+    let mut seen = HashSet::new();
+    // `describe_job` has reported obligations that cannot be read.
+    for change in jobs.obligations_of(&state.job).unwrap_or_default() {
+        let is_creation = matches!(change, Obligation::CreatedCollection { .. });
+        if (!is_creation || progress.is_empty()) && seen.insert(change.to_string()) {
+            plan.words("unfinished change", change);
+        }
     }
 }
 

@@ -12,7 +12,8 @@ use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
-use crate::journal::Note;
+use crate::job::Job;
+use crate::journal::{JobFolder, Note};
 use crate::model::Tenant;
 
 /// A note for each collection that is true while its archive fails its check, so that nothing of it is written.
@@ -26,6 +27,16 @@ pub(super) struct RestoreFacts {
 
 impl engine::Learned for RestoreFacts {
     const VERSION: u32 = 1;
+}
+
+/// The number of objects that the restore `job` is to write to each of its collections, once it has checked the archive.
+pub(in crate::commands) fn expected_object_counts(
+    folder: &JobFolder,
+    job: &Job,
+) -> Result<Vec<Option<u64>>> {
+    let facts: RestoreFacts = engine::decode_facts(folder, job)?;
+    let created = facts.members.into_iter().map(|it| it.created);
+    Ok(created.map(|it| Some(it?.0.expected)).collect())
 }
 
 /// The results of the stages of a restore for one collection.

@@ -65,6 +65,7 @@ use crate::journal::JobFolder;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, Role};
 pub(crate) use damage::{any_job_awaits_other_archive, apply_use_archive_flag};
+pub(super) use facts::expected_object_counts;
 use group::Group;
 pub(super) use job_identity::inherit_verify_flag;
 use life_cycle::build_restore_verb;

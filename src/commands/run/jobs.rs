@@ -1,7 +1,8 @@
-//! `jobs ls|show|resume|cancel|prune`: the jobs and runs in a state directory. Reads their states, not their journals.
+//! `jobs ls|show|resume|cancel|prune`: the jobs and runs in a state directory. Listing them opens no journal.
 
 pub(in crate::commands) mod damaged;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,10 +22,10 @@ use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::shares::{RUN_ID, SHARES};
 use crate::commands::session::{OperationFuture, Session};
 use crate::commands::{backup, check, clear, copy, restore};
-use crate::count::some_of;
+use crate::count::{counted_of, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::job::{JobId, JobKind};
+use crate::job::{JobId, JobKind, Member, Pass};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{Checkpoint, Listed, State, StateDir};
 use crate::printed;
@@ -233,6 +234,41 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
     plan.member("unfinished_changes", owed);
     plan.field("folder", job_storage_path(jobs, &state.job).display());
     Ok(plan)
+}
+
+/// Says for each collection of an unfinished restore or copy of several how many of its objects are written.
+pub(crate) fn describe_progress_by_collection(
+    jobs: &StateDir,
+    state: &State,
+) -> Result<Vec<String>> {
+    let identity = &state.spec.identity;
+    let names = Vec::from_iter(identity.targets());
+    if state.is_done || !identity.is_group() || names.is_empty() {
+        return Ok(Vec::new());
+    }
+    jobs.read_copy_of_job(&state.job, |folder| {
+        let job = folder.open_store()?.job;
+        let totals = match identity.kind {
+            JobKind::Restore => restore::expected_object_counts(folder, &job)?,
+            _ => vec![None; names.len()],
+        };
+        // The journal numbers only the collections of which the job restores anything.
+        if totals.len() != names.len() {
+            return Ok(Vec::new());
+        }
+        let mut written = BTreeMap::new();
+        for receipt in &job.receipts {
+            let lane = job.lanes.get(receipt.lane as usize);
+            if let Some(lane) = lane.filter(|it| it.pass == Pass::Objects) {
+                *written.entry(lane.member).or_insert(0) += u64::from(receipt.accepted);
+            }
+        }
+        let describe = |(member, (name, total)): (Member, (&&str, Option<u64>))| {
+            let count = written.get(&member).copied().unwrap_or(0);
+            format!("`{name}`: {}", counted_of(count, total, "object"))
+        };
+        Ok((0..).zip(names.iter().zip(totals)).map(describe).collect())
+    })
 }
 
 /// Returns the status of a job as one word: `running`, `unfinished`, `done`, `failed` or `unreadable`.

@@ -26,11 +26,15 @@ pub(in crate::commands) fn describe_job_progress(
         state.total.filter(|_| !lacks_some),
         "object",
     );
+    let target = match job.is_group() {
+        true => "the target collections",
+        false => "the target collection",
+    };
     match state.spec.identity.kind {
         _ if state.spec.identity.is_repair() => "what was repaired so far".to_owned(),
         JobKind::Backup => format!("{done} in the unfinished archive"),
         JobKind::Restore if job.setting_value("replace").is_some() => format!(
-            "{done} in the target collection; some may still have their old contents, \
+            "{done} in {target}; some may still have their old contents, \
              and the objects that the archive lacks may be partly deleted"
         ),
         // The first pass of a merge counts the existing objects that only the second one overwrites.
@@ -39,12 +43,12 @@ pub(in crate::commands) fn describe_job_progress(
                 || state.stage == State::MOVING_OBJECTS && state.spec.identity.merge =>
         {
             format!(
-                "{done} in the target collection; \
+                "{done} in {target}; \
                  some may still have their old contents or lack their references"
             )
         }
         JobKind::Restore | JobKind::Copy => {
-            format!("{done} in the target collection")
+            format!("{done} in {target}")
         }
         JobKind::Clear => describe_deletions(folder, state, &done),
     }
