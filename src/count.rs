@@ -41,6 +41,15 @@ pub fn some_of(names: &[&str]) -> String {
     }
 }
 
+/// Joins the names of a job's collections or archives; of four or more, only the first and the last are shown. The
+/// caller adds the opening and the closing backtick.
+pub(crate) fn join_names_for_display(names: &[&str]) -> String {
+    match names {
+        [first, _, _, .., last] => format!("{first}`, … `{last}"),
+        _ => names.join("`, `"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -205,6 +205,17 @@ impl Identity {
         matches!(self.kind, JobKind::Restore | JobKind::Copy) && self.collections.len() > 1
     }
 
+    /// The job's `source` or `target` between backticks, shortened if it lists many archives or collections.
+    pub(crate) fn quote_end(&self, end: &str) -> String {
+        let mut all = Vec::from_iter(end.split(", "));
+        // A path may contain the separator itself.
+        if all.len() != self.collections.len() {
+            all = vec![end];
+        }
+        all.dedup();
+        format!("`{}`", crate::count::join_names_for_display(&all))
+    }
+
     /// The names of the collections that a restore or a copy writes.
     pub fn targets(&self) -> impl Iterator<Item = &str> {
         let is_drill = self.is_drill();

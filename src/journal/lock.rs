@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::journal::{durable, stamp};
+use crate::printed;
 
 /// The number of tries to take a lock. One try is not enough, because listing jobs takes each lock for a moment.
 const TRIES: u32 = 5;
@@ -220,7 +221,7 @@ fn lock_in_use_error(file: &mut File, what: &str) -> Error {
     let by =
         read_holder(file).map_or_else(|| "another process".to_owned(), |holder| holder.to_string());
     Error::new(Kind::Locked, format!("{what} is in use by {by}"))
-        .with_hint("wait until that process ends, or stop it")
+        .with_hint(printed::hint_for_running_job("stop it"))
 }
 
 fn write_holder(file: &File, holder: &Holder) -> std::io::Result<()> {

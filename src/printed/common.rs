@@ -45,6 +45,12 @@ pub(crate) fn jobs_watch(id: &impl Display) -> PrintedCommand {
     PrintedCommand::of(Verb::WatchJob, id)
 }
 
+/// The hint for work that another process is doing. `otherwise` is the alternative to waiting.
+pub(crate) fn hint_for_running_job(otherwise: &str) -> String {
+    let watch = PrintedCommand::new(Verb::WatchJob);
+    format!("wait until that process ends, or {otherwise}; `{watch}` shows its progress")
+}
+
 pub(crate) fn jobs_ls() -> PrintedCommand {
     PrintedCommand::new(Verb::ListJobs)
 }

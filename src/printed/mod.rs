@@ -16,8 +16,9 @@ mod verb;
 use std::fmt;
 
 pub(crate) use common::{
-    backups_ls, col_ls, hint_for_moved_archive, hint_to_join_files, jobs_cancel, jobs_ls,
-    jobs_resume, jobs_show, jobs_watch, shell_words, verify_reseal, verify_salvage,
+    backups_ls, col_ls, hint_for_moved_archive, hint_for_running_job, hint_to_join_files,
+    jobs_cancel, jobs_ls, jobs_resume, jobs_show, jobs_watch, shell_words, verify_reseal,
+    verify_salvage,
 };
 pub(crate) use flag::{Flag, absolute, quoted};
 use origin::Origin;

@@ -128,7 +128,7 @@ const ROWS: [Row; 19] = [
         how: "the same job in another process",
         reach: at_work,
         says: "error: the backup of `Article` into `*` is in use by process * on * since *\n  \
-               hint: wait until that process ends, or stop it\n",
+               hint: wait until that process ends, or stop it; `elysiactl jobs watch --state-dir STATE` shows its progress\n",
     },
     Row {
         code: 12,

@@ -41,15 +41,14 @@ use super::live::identity::{
     check_server_address_unchanged, record_source_address, state_with_source_as_target,
 };
 use super::live::source::ReadScope;
-use super::receiver::{
-    self, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules, join_names_for_display,
-};
+use super::receiver::{self, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules};
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
 use super::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::commands::session::notes::is_sync_job;
+use crate::count::join_names_for_display;
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, Reached, State};

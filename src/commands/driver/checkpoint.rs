@@ -18,6 +18,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::checkpoint::{Cipher, KeyName, Keys, LogOwnership, is_single_log_error};
 use crate::journal::{Checkpoint, Holder};
+use crate::printed;
 
 /// Encrypts and decrypts the files of a checkpoint with age, using the key that `--index-key` names.
 struct IndexKeyCipher;
@@ -221,8 +222,9 @@ pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &LogOwnersh
 
 /// The error for a job that another process, on this or another machine, is working on. `what` names the job.
 pub(crate) fn job_in_use_error(what: &str, holder: &Holder) -> Error {
-    Error::new(Kind::Locked, format!("{what} is in use by {holder}"))
-        .with_hint("wait until that process ends, or pass --resume to take it over")
+    Error::new(Kind::Locked, format!("{what} is in use by {holder}")).with_hint(
+        printed::hint_for_running_job("pass --resume to take it over"),
+    )
 }
 
 /// Replaces `error` by its real cause, if another process has taken the job over or the checkpoint's store is lost.

@@ -102,15 +102,6 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
     }
 }
 
-/// Joins the names of a job's collections for the progress display and the summary; of four or more, only the first and
-/// the last are shown. The caller adds the opening and the closing backtick.
-pub(in crate::commands) fn join_names_for_display(names: &[&str]) -> String {
-    match names {
-        [first, _, _, .., last] => format!("{first}`, … `{last}"),
-        _ => names.join("`, `"),
-    }
-}
-
 /// A target collection that the job has finished, with its verdict and the notes for the summary.
 pub(in crate::commands) struct FinishedTarget {
     pub name: CollectionName,

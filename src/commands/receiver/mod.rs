@@ -64,9 +64,7 @@ pub(super) use conflicts::{
     ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, compared_update_times_path,
     conflict_error, seen_keys_path,
 };
-pub(super) use group::{
-    FinishedTarget, Receiver, Supplier, create_or_check_targets, join_names_for_display,
-};
+pub(super) use group::{FinishedTarget, Receiver, Supplier, create_or_check_targets};
 pub(super) use indexes::searchable::IndexStageJob;
 pub(super) use indexes::state::IndexingState;
 pub(super) use indexes::training::QuantizerLikenessToSource;
@@ -91,6 +89,9 @@ pub(super) use schema::merge_compatibility::MissingProperties;
 pub(super) use schema::object_conversion::implicitly_dropped_properties;
 pub use schema::reshape::Reshape;
 pub(super) use schema::reshape::WantedSchema;
+pub(super) use schema::unnamed_vector::{
+    DEFAULT_VECTOR_PATCH_FILE, command_writing_default_vector_patch, needs_default_vector_patch,
+};
 pub(super) use schema::validation::{check_all_distance_metrics, check_handwritten_schema};
 pub(super) use schema::vectorizer::{inherit_vectorizer_settings, is_ref2vec_module};
 pub(super) use stage::{CommonTargetFacts, Stage, TargetFacts};

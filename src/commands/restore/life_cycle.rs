@@ -25,13 +25,14 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::inventory::read_marks::ArchivesInUse;
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::receiver::{
-    self, Receiver, Target, VectorModelChange, check_reference_properties, join_names_for_display,
+    self, Receiver, Target, VectorModelChange, check_reference_properties,
 };
 use crate::commands::request::Work;
 use crate::commands::session::notes::IMPORT;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::shares::SHARE;
 use crate::commands::session::{ClaimedJob, Outcome, Session};
+use crate::count::join_names_for_display;
 use crate::engine::decode_facts;
 use crate::error::{Restart, Result};
 use crate::job::Identity;

@@ -80,9 +80,33 @@ impl CommonRestoreOptions<'_> {
             self.refuse_unknown_old_names(&archived)?;
             assign_switch_aliases(self.switch_aliases, &archived, &mut all.requests)?;
             rename_references_in_schemas(&archived, &mut all.requests)?;
+            self.mention_unused_schemas(session, &archived, &all.requests)?;
         }
         divide_schema_patch(&mut all.requests)?;
         Ok(all)
+    }
+
+    /// Names the collections that the file of `--schema` defines beside the `archived` ones. A single schema is used
+    /// whatever its name.
+    fn mention_unused_schemas(
+        &self,
+        session: &Session,
+        archived: &[CollectionName],
+        requests: &[RestoreOptions],
+    ) -> Result<()> {
+        let (given, mut unused) = (&self.options.reading.definitions, Vec::new());
+        for name in given.iter().map(Definition::name) {
+            let name = name?;
+            let is_target = requests.iter().any(|it| it.name.as_ref() == Some(&name));
+            unused.extend((!is_target && !archived.contains(&name)).then(|| name.to_string()));
+        }
+        if given.len() > 1 && !unused.is_empty() {
+            session.emit_note(&format!(
+                "--schema has other collections, which this restore does not create: {}",
+                some_of(unused.iter())
+            ));
+        }
+        Ok(())
     }
 
     /// Builds the record which says that `file` is left out of the restore because of `error`. Fails instead if the

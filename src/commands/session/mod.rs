@@ -453,11 +453,12 @@ pub(super) fn is_missing_permission_error(error: &Error) -> bool {
 
 /// Names what a job works on for use in a message, usually as "`source` into `target`".
 pub(super) fn describe_source_and_target(identity: &Identity) -> String {
+    let [source, target] = [&identity.source, &identity.target].map(|it| identity.quote_end(it));
     match identity.kind {
-        JobKind::Clear => format!("`{}`", identity.source),
-        _ if identity.is_repair() => format!("`{}`", identity.target),
-        _ if identity.is_drill() => format!("`{}` from `{}`", identity.target, identity.source),
-        _ => format!("`{}` into `{}`", identity.source, identity.target),
+        JobKind::Clear => source,
+        _ if identity.is_repair() => target,
+        _ if identity.is_drill() => format!("{target} from {source}"),
+        _ => format!("{source} into {target}"),
     }
 }
 

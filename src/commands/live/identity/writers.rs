@@ -52,9 +52,9 @@ pub(crate) async fn warn_of_unfinished_writers(
         {
             filler = Some(job.clone());
         }
-        let source = spec.identity.source;
+        let source = spec.identity.quote_end(&spec.identity.source);
         session.warn(&format!(
-            "`{name}` may be incomplete: job {job} is unfinished and fills it from `{source}`"
+            "`{name}` may be incomplete: job {job} is unfinished and fills it from {source}"
         ));
     }
     Ok(filler)

@@ -24,7 +24,7 @@ use crate::commands::session::notes::{CATCH_UP, LOCAL_START_TIME};
 use crate::commands::session::shares::PLANNED;
 use crate::commands::session::{Session, advise_cancelling_first};
 use crate::count::counted;
-use crate::error::{Error, Kind, Remedy, Result};
+use crate::error::{Error, Kind, Remedy, Restart, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::{JobFolder, State};
 use crate::model::{Definition, Tenant};
@@ -92,13 +92,13 @@ impl TargetPlan {
                         Some(job) => error.with_remedy(
                             Remedy::FinishOtherJob,
                             format!(
-                                "job {} created it from `{}` and is unfinished; run `{}`, or `{}`{}",
+                                "job {} created it from {} and is unfinished; run `{}`, or `{}`{}",
                                 job.job,
-                                job.spec.identity.source,
+                                job.spec.identity.quote_end(&job.spec.identity.source),
                                 printed::jobs_resume(&job.job),
                                 printed::jobs_cancel(&job.job).with([Flag::RemoveTarget]),
- clause_for_moved_archive(&job)
-),
+                                clause_for_moved_archive(&job)
+                            ),
                         ),
                         None => error.with_hint(words.hint_for_existing_target()),
                     },
@@ -127,10 +127,10 @@ impl TargetPlan {
         let name = &self.name;
         for state in unfinished_jobs_writing_to(session, &self.client, name, own).await? {
             let job = &state.job;
-            let source = &state.spec.identity.source;
+            let source = state.spec.identity.quote_end(&state.spec.identity.source);
             if !self.was_created_by_job(session, job)? {
                 let warning = format!(
-                    "job {job} is unfinished and merges `{source}` into `{name}`, too; \
+                    "job {job} is unfinished and merges {source} into `{name}`, too; \
                      objects that both jobs write may end up in either version{}",
                     clause_for_moved_archive(&state)
                 );
@@ -139,7 +139,7 @@ impl TargetPlan {
             }
             return Err(Error::new(
                 Kind::Mismatch,
-                format!("job {job} is unfinished and fills `{name}` from `{source}`"),
+                format!("job {job} is unfinished and fills `{name}` from {source}"),
             )
             .with_nothing_written()
             .with_remedy(
@@ -311,11 +311,7 @@ impl TargetPlan {
             Collection::Missing if !marks.has_any_mark() => {
                 return Ok(Fate::Continues);
             }
-            Collection::Missing => {
-                return self
-                    .check_resume_without_target(session, state)
-                    .map(|()| Fate::Continues);
-            }
+            Collection::Missing => return Err(self.deleted_target_error(state)),
             Collection::Alias(_) => {
                 self.check_new_or_mergeable(session, Some(&state.job))
                     .await?;
@@ -420,15 +416,18 @@ impl TargetPlan {
         marks.save(folder)
     }
 
-    /// Applies the rule for resumes to the job with this `state`, whose target collection has been deleted.
-    fn check_resume_without_target(&self, session: &Session, state: &State) -> Result<()> {
-        let (name, client) = (&self.name, &*self.client);
-        let why = format!(
-            "collection `{name}` no longer exists at {}",
-            client.address()
-        );
-        decide_whether_job_resumes(session, (state, client), &IsSameCollection::No(why), true)
-            .map(drop)
+    /// The error for resuming the job with this `state`, whose target collection has been deleted.
+    fn deleted_target_error(&self, state: &State) -> Error {
+        let (name, address) = (&self.name, self.client.address());
+        let why = format!("collection `{name}` no longer exists at {address}");
+        let error = cannot_continue_error(state, &why);
+        let cancel = format!("run `{}` to give up", printed::jobs_cancel(&state.job));
+        // Rejected objects can be sent again only to an existing collection.
+        if self.rules.retried_since.is_some() {
+            return error.with_hint(cancel);
+        }
+        let restart = Restart::pass_to(&format!("{} everything again", state.spec.identity.kind));
+        error.with_restart_hint(restart.followed_by(&format!(", or {cancel}")))
     }
 
     /// True if the `earlier` job must be treated as having written to the target. That matters only if the target's

@@ -6,6 +6,9 @@
 
 use serde_json::Value;
 
+use super::unnamed_vector::{
+    DEFAULT_VECTOR_PATCH_FILE, command_writing_default_vector_patch, needs_default_vector_patch,
+};
 use crate::commands::receiver::{RestoreOrCopyWording, Target, TargetRules, incompatible_error};
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Error, Kind, Result};
@@ -111,6 +114,7 @@ pub(in crate::commands) fn check_schemas_can_merge(
     let without = without.transpose()?;
     let found = without.as_ref().unwrap_or(found);
 
+    refuse_renamed_vector_unless_forced(session, rules, name, wanted, found)?;
     let additions = MissingProperties::between_schemas(wanted, found)?;
     if !additions.is_empty() && !rules.force_schema {
         return Err(incompatible_error(
@@ -131,6 +135,38 @@ pub(in crate::commands) fn check_schemas_can_merge(
         .retain(|it| !rules.preserves_target_only_properties() || it.added_property().is_none());
     refuse_schema_differences_unless_forced(session, rules, name, &differences)?;
     Ok(additions)
+}
+
+/// Names the patch that a merge needs if the collection has the vector `default` in the place of the unnamed one. With
+/// `--force-schema` alone the vectors arrive, but every comparison takes their new name for a difference.
+fn refuse_renamed_vector_unless_forced(
+    session: &Session,
+    rules: TargetRules,
+    name: &CollectionName,
+    wanted: &Definition,
+    found: &Definition,
+) -> Result<()> {
+    let is_of_vectors =
+        |it: &SettingDifference| it.path.starts_with("/vector") && !it.is_operational();
+    if !needs_default_vector_patch(wanted, found)
+        || !definition_holds(wanted, found)?.iter().any(is_of_vectors)
+    {
+        return Ok(());
+    }
+    let origin = rules.words.origin;
+    let message =
+        format!("collection `{name}` has the vector `default`, and {origin} has an unnamed one");
+    let hint = format!(
+        "run {}, and pass --schema-patch {DEFAULT_VECTOR_PATCH_FILE}",
+        command_writing_default_vector_patch()
+    );
+    if !rules.force_schema {
+        return Err(incompatible_error(message, hint).advising(&[AdvisedOption::SchemaPatch]));
+    }
+    session.warn(&format!(
+        "{message}, so equal objects count as different; for a merge that avoids this, {hint}"
+    ));
+    Ok(())
 }
 
 /// Describes the settings in which the collection to merge into differs from the `wanted` schema without preventing the

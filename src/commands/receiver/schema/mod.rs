@@ -10,6 +10,6 @@ pub(super) mod object_conversion;
 mod patch;
 pub(super) mod reshape;
 mod shared_patch;
-mod unnamed_vector;
+pub(super) mod unnamed_vector;
 pub(super) mod validation;
 pub(super) mod vectorizer;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::commands::receiver::schema::index_type_change::settings_kept_after_type_change;
 use crate::commands::receiver::schema::patch::apply_merge_patch;
 use crate::error::Result;
-use crate::model::set_member;
+use crate::model::{Definition, set_member};
 
 /// The top-level members of a schema that configure its unnamed vector.
 const UNNAMED_VECTOR_SETTINGS: [&str; 3] = ["vectorizer", "vectorIndexType", "vectorIndexConfig"];
@@ -24,6 +24,27 @@ pub(super) fn has_unnamed_vector(class: &Value) -> bool {
         || class["vectorConfig"]
             .as_object()
             .is_none_or(|it| it.is_empty())
+}
+
+/// The file in which hints keep the patch that moves the unnamed vector to the name `default`.
+pub(in crate::commands) const DEFAULT_VECTOR_PATCH_FILE: &str = "default-vector.json";
+
+/// The shell command, between backticks, that writes [`DEFAULT_VECTOR_PATCH_FILE`].
+pub(in crate::commands) fn command_writing_default_vector_patch() -> String {
+    format!(r#"`echo '{{"vectorConfig": {{"default": {{}}}}}}' > {DEFAULT_VECTOR_PATCH_FILE}`"#)
+}
+
+/// True if the `wanted` schema has an unnamed vector, and the existing collection `found` has the vector `default` in
+/// its place.
+pub(in crate::commands) fn needs_default_vector_patch(
+    wanted: &Definition,
+    found: &Definition,
+) -> bool {
+    let both = wanted.value().ok().zip(found.value().ok());
+    both.is_some_and(|(wanted, found)| {
+        !has_unnamed_vector(&found)
+            && name_replacing_unnamed_vector(&wanted, &found) == Some(DEFAULT_VECTOR_NAME)
+    })
 }
 
 /// The name of the new named vector in the `target` schema that takes over from the unnamed vector of `source`: either

@@ -29,13 +29,12 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
-use crate::commands::receiver::{
-    Reshape, join_names_for_display, non_vectorizer_modules, patch_removing_module_settings,
-};
+use crate::commands::receiver::{Reshape, non_vectorizer_modules, patch_removing_module_settings};
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
 use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_have_unfinished_job};
 use crate::commands::session::server::Server;
 use crate::commands::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
+use crate::count::join_names_for_display;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Plan;
 use crate::job::{Identity, JobKind};

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use crate::commands::receiver::{version_supports_aliases, visible_aliases};
 use crate::commands::request::LeftOut;
 use crate::commands::restore::opening::OpenedArchives;
+use crate::commands::restore::replacement_checks::extend_hint_for_refused_options;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
-use crate::error::{Error, Kind, Result};
+use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
 use crate::model::{Reached, ReferenceGraph, is_meant};
 use crate::printed::{PrintedCommand, Verb};
 
@@ -38,11 +39,17 @@ impl OpenedArchives {
                          `{}` and run this command again",
                         PrintedCommand::of(Verb::Remove, &target.name)
                     );
-                    checked = checked.and(
-                        target
-                            .check_schema_allows_merge(session, found)
-                            .map_err(|it| it.with_hint(hint)),
-                    );
+                    checked =
+                        checked.and(target.check_schema_allows_merge(session, found).map_err(
+                            |it| match it.remedy() {
+                                Some(Remedy::UseOptions(all))
+                                    if all.contains(&AdvisedOption::SchemaPatch) =>
+                                {
+                                    extend_hint_for_refused_options(&planned.request, it)
+                                }
+                                _ => it.with_hint(hint),
+                            },
+                        ));
                 }
             }
             collections.push((&target.name, referred));
