@@ -126,7 +126,8 @@ class Site:
             text = self.run("status", 0, 13)
             if "PROBLEM" not in text:
                 return
-            for line in commands(re.search(r"fix: (.*)", text)[1].split("; or")[0]):
+            steps = re.search(r"fix: (.*(?:\n {27}.*)*)", text)[1]
+            for line in commands(" ".join(steps.split()).split("; or")[0]):
                 self.run(line, 0, 3)
         raise AssertionError("the fixes lead nowhere")
 

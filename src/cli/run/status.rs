@@ -157,7 +157,23 @@ fn lines(finding: &Finding) -> String {
         clean(&finding.message)
     );
     let label = if mark == "ok" { "" } else { "fix: " };
-    let remedy = finding.remedy.iter();
-    text.extend(remedy.map(|it| format!("\n{:22}{label}{}", "", clean(it))));
+    if let Some(remedy) = &finding.remedy {
+        let steps = one_step_per_line(&clean(remedy), 22 + label.len());
+        text += &format!("\n{:22}{label}{steps}", "");
+    }
     text
+}
+
+/// Breaks a remedy with several commands after each semicolon, and before an "and" between two commands.
+fn one_step_per_line(remedy: &str, indent: usize) -> String {
+    if remedy.matches("`elysiactl ").count() < 2 {
+        return remedy.to_owned();
+    }
+    let gap = format!("\n{:indent$}", "");
+    let parts = remedy.split('`').enumerate().map(|(at, part)| match part {
+        _ if at % 2 == 1 => part.to_owned(),
+        " and " | " and then " => format!("{gap}{}", part.trim_start()),
+        _ => part.replace("; ", &format!(";{gap}")),
+    });
+    Vec::from_iter(parts).join("`")
 }

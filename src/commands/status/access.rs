@@ -78,7 +78,7 @@ fn remedy_for_vanished_roles(run: &RunRecord, storage: &dyn Storage, is_readable
         return format!("`{restore}`; or, if the loss is intended, `{accept}`");
     }
     format!(
-        "`{restore}` with the key of the archives (--decrypt-with or --passphrase-file); after it \
-         has exited with 0, or if the loss is intended, clear this problem with `{accept}`"
+        "`{restore}` with the key of the archives (--decrypt-with or --passphrase-file); once it \
+         exits with 0, or if the loss is intended, run `{accept}`"
     )
 }

@@ -14,9 +14,10 @@ use jiff::Timestamp;
 
 use super::context::StatusContext;
 use super::finding::Finding;
+use super::server::ServerState;
 use crate::catalog::{CollectionChoice, Obstacle};
 use crate::count::grouped;
-use crate::printed::PrintedCommand;
+use crate::printed::{Flag, PrintedCommand};
 
 impl StatusContext<'_> {
     /// True if the archives of the collection show a loss of half of its objects or more, which nobody has accepted.
@@ -46,8 +47,19 @@ impl StatusContext<'_> {
             backup if self.request.skips_inactive && has_tenants => {
                 self.make_backup_read_due_tenants(backup)
             }
+            backup if self.has_no_tenants() => backup.without(&Flag::ActivateTenants),
             backup => backup,
         }
+    }
+
+    /// True if no collection of the server has tenants, and no restore can bring back one that has.
+    fn has_no_tenants(&self) -> bool {
+        self.server.is_some_and(|server| {
+            let mut archived = self.choice.collections.keys();
+            let mut schemas = server.schemas.values();
+            archived.all(|it| server.has_collection_or_alias(it))
+                && schemas.all(|it| matches!(it.has_tenants(), Ok(false)))
+        })
     }
 
     /// Works out how many objects were lost since the archive at index `before`, and how many of those were deleted by
@@ -102,7 +114,13 @@ impl StatusContext<'_> {
                 before.collection
             )
         } else {
-            loss.merge_or_accept_remedy(&self.merge_command_for_archive(loss.before), accept)
+            let has_tenants = self.archives_of_merge(loss.before).into_iter().any(|at| {
+                let entry = self.catalog_entry_at(at);
+                let is_listed = |it: &ServerState| it.tenants.contains_key(&entry.collection);
+                entry.has_left_out_tenants() || self.server.is_some_and(is_listed)
+            });
+            let merge = self.merge_command_for_archive(loss.before);
+            loss.merge_or_accept_remedy(&merge, accept, has_tenants)
         };
         Finding::problem("shrunk", message, remedy).with_collections(&[name])
     }
@@ -136,11 +154,14 @@ impl LossBreakdown {
     /// The remedy for a loss, which offers two choices and says what each does: the `merge` command that brings the
     /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
     /// `--replace`.
-    fn merge_or_accept_remedy(&self, merge: &str, accept: &str) -> String {
-        let afterwards = format!(
-            "after it has exited with 0, or with 3 for tenants that you have then dealt with, or if \
-             the loss is intended, clear this problem with {accept}"
-        );
+    fn merge_or_accept_remedy(&self, merge: &str, accept: &str, has_tenants: bool) -> String {
+        let or_3 = if has_tenants {
+            " or 3 for tenants that you have dealt with,"
+        } else {
+            ""
+        };
+        let afterwards =
+            format!("once it exits with 0,{or_3} or if the loss is intended, run {accept}");
         if self.deleted == 0 {
             return format!("{merge} brings the objects back; {afterwards}");
         }

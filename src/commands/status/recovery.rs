@@ -182,6 +182,13 @@ impl<'a> RestoreAllForecast<'a> {
         self.format_restore_command(flags, &self.collections_to_restore())
     }
 
+    /// The `col restore --all` command, between backticks, that merges these tenants into all collections.
+    pub fn suggested_restore_of_tenants(&self, names: &[&str]) -> String {
+        let tenants = Flag::Tenants(names.iter().map(|it| (*it).to_owned()).collect());
+        let flags = vec![Flag::All, tenants, Flag::Merge, Flag::Verify, Flag::Resume];
+        self.format_restore_command(flags, &self.collections_to_restore())
+    }
+
     /// The `col restore --all --dry-run` command, between backticks, which shows what a restore of all collections
     /// would do.
     pub fn dry_run_command(&self) -> String {

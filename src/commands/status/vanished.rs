@@ -73,6 +73,31 @@ impl StatusContext<'_> {
             .with(flags)
     }
 
+    /// True if the server has every collection that `col restore --all` takes, with its archived schema, and no job
+    /// writes to one.
+    fn is_server_as_archived(&self) -> bool {
+        let all = self.choice.collections.values();
+        let mut restored = all.filter(|it| it.is_included_in_restore());
+        self.unfinished_targets.is_empty()
+            && restored.all(|it| {
+                let matches = |at| self.live_schema_matches_archive(self.catalog_entry_at(at));
+                self.choice.obstacle_to_restore(it).is_none() && it.archive.is_some_and(matches)
+            })
+    }
+
+    /// True if no archived collection has one of these tenants, whose objects a merge of all collections would overwrite.
+    fn lacks_tenants_everywhere(&self, names: &[&str]) -> bool {
+        let Some(server) = self.server else {
+            return false;
+        };
+        let is_archived = |name: &str| self.choice.collections.contains_key(name);
+        let mut archived = server.schemas.iter().filter(|it| is_archived(it.0));
+        archived.all(|(name, schema)| match server.tenants.get(name) {
+            Some(present) => !names.iter().any(|it| present.contains_key(*it)),
+            None => matches!(schema.has_tenants(), Ok(false)),
+        })
+    }
+
     /// The note, if there is one, about the tenants that have vanished since the backup before the last one. Collections
     /// that one of the `problems` is about are left out.
     pub fn vanished_tenants_note(&self, problems: &[Finding]) -> Option<Finding> {
@@ -107,12 +132,23 @@ impl StatusContext<'_> {
             .iter()
             .flat_map(|it| it.tenants.iter().map(String::as_str));
         let names = Vec::from_iter(BTreeSet::from_iter(names));
+        let is_in_last = vanished.iter().all(|it| {
+            let chosen = self.choice.collections.get(self.collection_at(it.place));
+            chosen.is_some_and(|own| own.newest == Some(it.place) && own.archive == own.newest)
+        });
+        let backup = if is_in_last {
+            "last backup"
+        } else {
+            "backup before the last"
+        };
         let mut message = format!(
-            "{} of {} vanished since the backup before the last",
+            "{} of {} vanished since the {backup}",
             counted(all.len() as u64, "tenant"),
             join_first_few_names(&collections)
         );
+        let is_plain = is_in_last && reported.is_empty() && self.is_server_as_archived();
         let mut flags = TenantRestore::flags_for_merging_restore();
+        flags.retain(|it| !is_plain || *it != Flag::ForceSchema);
         flags.extend(
             self.recovery
                 .revectorize_flag_if_needed(collections.iter().copied()),
@@ -124,8 +160,12 @@ impl StatusContext<'_> {
                  archives (--decrypt-with or --passphrase-file)"
             )
         } else {
-            let commands = TenantRestore::printed_commands(&restores, &flags).into_iter();
-            let commands = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
+            let commands = if is_plain && self.lacks_tenants_everywhere(&names) {
+                self.recovery.suggested_restore_of_tenants(&names)
+            } else {
+                let commands = TenantRestore::printed_commands(&restores, &flags).into_iter();
+                Vec::from_iter(commands.map(|it| it.1)).join(" and ")
+            };
             let which = if names.len() < all.len() {
                 "some of them"
             } else {

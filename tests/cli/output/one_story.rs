@@ -436,7 +436,7 @@ fn status_says_when_lost_objects_are_back_and_its_first_commands_end_the_alarm()
             .ends_with("`Article` has its size again: 6 objects"),
         "{said}"
     );
-    let (ending, _) = said.split_once("; if the lost objects").expect(&said);
+    let (ending, _) = said.split_once("if the lost objects").expect(&said);
     for command in ending
         .split('`')
         .filter_map(|it| it.strip_prefix("elysiactl "))

@@ -119,7 +119,7 @@ impl StatusContext<'_> {
             + " brings it back as it was last saved";
         if loss.objects.deleted == 0 && shrinkage.earlier.collection == shrinkage.later.collection {
             remedy += &format!(
-                ", and then {} adds the objects that it had lost",
+                "; then {} adds the objects that it had lost",
                 self.merge_command_for_archive(loss.objects.before)
             );
         }
@@ -178,7 +178,7 @@ impl StatusContext<'_> {
         });
         match needs_backup {
             true => self.build_finding_advising_backup(|backup| {
-                problem(&format!("{backup}, and {accept}"))
+                problem(&format!("{backup} and then {accept}"))
             }),
             false => problem(&accept),
         }
