@@ -68,7 +68,7 @@ fn the_hint_says_what_a_command_lacks() {
         ("col restore A --latest", 10, "with --from"),
         ("col restore latest", 10, "with --from"),
         ("col diff latest A", 10, "`latest` needs --from"),
-        ("col diff A latest:A", 2, "`latest` needs --from"),
+        ("col diff A latest:A", 10, "with --from"),
         ("backups prune --from out --retire", 2, "to be retired"),
     ] {
         let ended = world.run(words).with(code);

@@ -383,10 +383,7 @@ fn a_command_over_many_collections_prints_a_line_for_each_and_a_refusal_once() {
         1,
         "{said}"
     );
-    assert!(
-        said.contains("`A`, `B` failed, too, for the reason below"),
-        "{said}"
-    );
+    assert!(said.starts_with("error: "), "{said}");
 }
 
 #[test]

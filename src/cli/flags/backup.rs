@@ -47,8 +47,8 @@ const LARGEST_PART: u64 = 256_000_000;
 ///
 /// An archive counts as a backup only when it is complete. If the job is interrupted, the same command with --resume
 /// continues where it stopped. The path of each finished archive is printed on standard output. Without a collection
-/// name, `col backup --resume` continues the only unfinished backup. But if `config init` has set up nightly backups,
-/// `col backup --resume` runs or continues the nightly backup.
+/// name, `col backup --resume` continues the only unfinished backup for this server. But if `config init` has set up
+/// nightly backups, `col backup --resume` runs or continues the nightly backup.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col backup Article -o ./backups --resume\n  \

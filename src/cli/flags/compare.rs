@@ -31,7 +31,7 @@ pub(crate) struct DiffArgs {
     #[arg(value_name = "B")]
     pub two: String,
     /// Find archives in this folder, or at an address such as s3://BUCKET/FOLDER; a side may then be the id of an archive,
-    /// `latest` or `latest:COLLECTION`
+    /// `latest` or `latest:COLLECTION`. The last form looks in ./backups by default
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
     /// Maximum number of differences to print; all are counted

@@ -33,7 +33,8 @@ pub(crate) const USUAL_FOLDER: &str = "./backups";
 /// Restore collections from archives
 ///
 /// Each archive is checked before anything is written. Objects that the server rejects are listed in rejects.jsonl with
-/// the reason, and the exit code is 3. If exactly one restore is unfinished, `col restore --resume` continues it.
+/// the reason, and the exit code is 3. If exactly one restore is unfinished for this server,
+/// `col restore --resume` continues it.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Examples:\n  \
     elysiactl col restore --from ./backups --all --verify --resume\n  \

@@ -1,6 +1,6 @@
 //! Tells people once why several collections have failed, if the reason is the same.
 
-use crate::error::Error;
+use crate::error::{Error, Kind};
 
 /// The collections that have failed one after the other for one reason, and were not reported yet.
 #[derive(Default)]
@@ -27,12 +27,23 @@ impl Failures {
         earlier
     }
 
-    /// The warning about those that were not reported yet. The `error` of the run is printed right after it.
-    pub fn end(&mut self, error: Option<&Error>) -> Option<String> {
-        let is_repeated = error.map(Error::message).is_some_and(|message| {
+    /// Like [`Failures::end`], for a command that has started no job. If it is refused, the `error` says it all.
+    pub fn end_without_job(&mut self, error: Option<&Error>) -> Option<String> {
+        let refusal = error.filter(|it| it.kind() == Kind::Usage);
+        let is_said = self.is_repeated_by(refusal);
+        self.end(error).filter(|_| !is_said)
+    }
+
+    fn is_repeated_by(&self, error: Option<&Error>) -> bool {
+        error.map(Error::message).is_some_and(|message| {
             let mut names = message.split('`').skip(1).step_by(2).chain([""]);
             names.any(|name| self.is_reason(name, message))
-        });
+        })
+    }
+
+    /// The warning about those that were not reported yet. The `error` of the run is printed right after it.
+    pub fn end(&mut self, error: Option<&Error>) -> Option<String> {
+        let is_repeated = self.is_repeated_by(error);
         let Failures { names, reason } = std::mem::take(self);
         Some(match names.as_slice() {
             [] => return None,
@@ -63,7 +74,6 @@ fn listed(names: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Kind;
 
     #[test]
     fn a_reason_is_printed_once_and_another_reason_is_not_hidden() {

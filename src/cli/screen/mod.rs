@@ -372,7 +372,11 @@ impl Screen {
                 self.warn(&error.to_string());
             }
         }
-        let failed = self.failures.lock().end(ending.error);
+        let has_started = !self.recorder.lock().started.is_empty();
+        let failed = match has_started {
+            true => self.failures.lock().end(ending.error),
+            false => self.failures.lock().end_without_job(ending.error),
+        };
         if let Some(warning) = failed {
             self.people.event(&Event::Warning(&warning));
         }

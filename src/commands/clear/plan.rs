@@ -398,7 +398,10 @@ async fn saved_schema_of_deleted_collection(
     client: &Client,
     earlier: Option<&Earlier>,
 ) -> Result<Option<LiveCollection>> {
-    let version = lookup::connect_rest_and_grpc(session, client).await?;
+    let version = match request.is_removal {
+        true => lookup::connect_and_check_version(session, client).await?,
+        false => lookup::connect_rest_and_grpc(session, client).await?,
+    };
     if !matches!(
         session
             .server_handle(client)

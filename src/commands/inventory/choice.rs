@@ -318,6 +318,23 @@ impl Chooser<'_> {
         )
     }
 
+    /// The error for the collection `name` if all its archives are backups of the schema alone.
+    pub(super) fn only_schema_error(&self, name: &str) -> Option<Error> {
+        let chosen = self.choices.iter();
+        let chosen = chosen.filter_map(|it| it.collection_by_name_or_alias(name));
+        let all = Vec::from_iter(chosen.flat_map(|it| it.archives.iter().copied()));
+        let has_objects = |at: &usize| self.holdings.entry_of_archive(*at).has_objects();
+        let last = all.last().filter(|_| !all.iter().any(has_objects))?;
+        let path = printed::absolute(&self.archive_path(*last));
+        let restore = PrintedCommand::of(Verb::Restore, path);
+        let mut hint = format!("to create it without objects, run `{restore}`");
+        if self.selector.names != [name] {
+            hint += &format!("; to restore the others, pass --exclude {name}");
+        }
+        let message = format!("only the schema of `{name}` is saved");
+        Some(Error::new(Kind::NotFound, message).with_hint(hint))
+    }
+
     /// Adds to `error` a hint with the flags that help if the collection `name` has no single last archive.
     fn add_archive_choice_hint(&self, error: Error, name: &str) -> Error {
         let with_last = |it: &Choice<'_>| it.collection_by_name_or_alias(name)?.newest;
@@ -325,10 +342,12 @@ impl Chooser<'_> {
         self.holdings.timeline.sort_oldest_first(&mut last);
         let cluster = |at: usize| &self.holdings.entry_of_archive(at).cluster;
         match (error.kind(), &last[..]) {
-            (Kind::NotFound, _) => error.with_hint(format!(
-                "{}name the collections that you want, or pass --exclude {name}",
-                self.advice_on_marked_archive(name)
-            )),
+            (Kind::NotFound, _) => self.only_schema_error(name).unwrap_or_else(|| {
+                error.with_hint(format!(
+                    "{}name the collections that you want, or pass --exclude {name}",
+                    self.advice_on_marked_archive(name)
+                ))
+            }),
             (Kind::Usage, &[.., other, last]) => {
                 error.with_hint(cluster_choice_hint(cluster(last), cluster(other)))
             }

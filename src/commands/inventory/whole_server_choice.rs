@@ -268,16 +268,18 @@ impl<'a> Chooser<'a> {
                     Err(error) => {
                         error.with_hint(format!("bring its files back{}", offer_exclusion(", or")))
                     }
-                    Ok(()) => Error::new(
-                        Kind::NotFound,
-                        format!("there is no complete archive of `{name}`"),
-                    )
-                    .with_hint(format!(
-                        "{}`{}` lists what is left of it{}",
-                        self.advice_on_marked_archive(name),
-                        printed::backups_ls(),
-                        offer_exclusion("; to do without it,")
-                    )),
+                    Ok(()) => self.only_schema_error(name).unwrap_or_else(|| {
+                        Error::new(
+                            Kind::NotFound,
+                            format!("there is no complete archive of `{name}`"),
+                        )
+                        .with_hint(format!(
+                            "{}`{}` lists what is left of it{}",
+                            self.advice_on_marked_archive(name),
+                            printed::backups_ls(),
+                            offer_exclusion("; to do without it,")
+                        ))
+                    }),
                 }
             }
         };

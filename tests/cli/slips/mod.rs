@@ -1,6 +1,7 @@
 //! Ordinary slips of a new user: a command deletes only what was meant, and a printed command finishes the job.
 
 mod accidents;
+mod advice;
 mod brought_files;
 mod files;
 mod first_hour;
@@ -9,6 +10,7 @@ mod recovery;
 mod repeated_flags;
 mod retention;
 mod same_collection;
+mod stopped_restores;
 mod upgrades;
 
 use std::path::Path;

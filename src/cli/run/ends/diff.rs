@@ -5,11 +5,11 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::archive::Archive;
-use crate::cli::config::Purpose;
+use crate::cli::config::{Purpose, named_profile};
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::compare::{DiffArgs, VerifyArgs};
-use crate::cli::flags::restore::is_path;
+use crate::cli::flags::restore::{USUAL_FOLDER, is_path};
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
 use crate::cli::run::archives::hint_for_latest;
@@ -25,7 +25,7 @@ use crate::retry::Policy;
 use crate::weaviate::Replicas;
 
 pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done> {
-    // Without --from, `latest` and an id are the names of collections or of profiles.
+    // Without --from, `latest` and an id are the names of collections.
     let hint_for = |word: &str| {
         let is_id = word.len() == 8
             && word
@@ -34,7 +34,8 @@ pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done
         let lacks_folder = is_id && args.from.is_none() && !Path::new(word).exists();
         let hint =
             "the id of an archive needs --from with the folder or the address of the archives";
-        hint_for_latest(word, args.from.as_deref()).or(lacks_folder.then_some(hint))
+        let for_latest = hint_for_latest(word, args.from.as_deref()).filter(|_| word == "latest");
+        for_latest.or(lacks_folder.then_some(hint))
     };
     let hint = hint_for(&args.one).or(hint_for(&args.two));
     compare(run, args).await.map_err(|error| match hint {
@@ -164,7 +165,10 @@ async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
 
 /// A side that may be the id of an archive.
 async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<TypedEnd> {
-    if let Some(from) = args.from.as_deref().filter(|_| !is_path(word)) {
+    let is_latest = word.starts_with("latest:")
+        && matches!(named_profile(Some("latest"), &run.environment), Ok(None));
+    let from = args.from.as_deref().or(is_latest.then_some(USUAL_FOLDER));
+    if let Some(from) = from.filter(|_| !is_path(word)) {
         let session = run.looking_session()?;
         let (from, exactly) = (destination(from)?, word.to_owned());
         let found =

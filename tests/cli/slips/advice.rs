@@ -1,0 +1,150 @@
+//! After an accident or a slip, the advice is short and true, and its commands work.
+
+use elysiactl::sandbox::sample_definition;
+use serde_json::json;
+use support::program::World;
+
+use super::{create_with_tenants, filled, in_shell, printed, says, shop, write_titles};
+
+/// The lines of the fix for the first problem that `status` prints.
+fn steps(world: &World) -> Vec<String> {
+    let text = world.run("status").with(13).stdout;
+    let mut lines = text.split_once("fix: ").unwrap().1.lines();
+    let first = lines.next().into_iter();
+    let all = first.chain(lines.take_while(|it| it.starts_with(' ')));
+    all.map(|it| it.trim().to_owned()).collect()
+}
+
+#[test]
+fn the_fix_for_an_emptied_collection_has_one_short_step_in_each_line() {
+    let world = filled(&["Lamps"]);
+    world.run("col backup Lamps --verify").with(0);
+    world.run("col clear Lamps --force").with(0);
+    let check = |count: usize| {
+        let steps = steps(&world);
+        let text = steps.join(" ");
+        assert_eq!(steps.len(), count, "{text}");
+        assert_eq!(text.matches("`elysiactl ").count(), count, "{text}");
+        assert!(steps[1].starts_with("once it exits with 0, or if the loss is intended"));
+        let prose = String::from_iter(text.split('`').step_by(2));
+        assert!(prose.split_whitespace().count() <= 25, "{text}");
+        assert!(!text.contains("tenant"), "{text}");
+        text
+    };
+    check(2);
+    world.run("col backup Lamps --verify").with(0);
+    let text = check(3);
+    for start in ["col restore", "col backup", "backups prune"] {
+        let force = if start == "col restore" {
+            "--force"
+        } else {
+            ""
+        };
+        world
+            .run(&format!("{} {force}", printed(&text, start)))
+            .with(0);
+    }
+    assert_eq!(world.store().count("Lamps"), 10);
+    world.run("status").with(0);
+}
+
+#[test]
+fn a_deleted_tenant_returns_from_the_last_backup_and_overwrites_no_other_collection() {
+    let world = shop();
+    let tenants = ["east", "north", "south"];
+    for name in ["Cart", "Shop"] {
+        create_with_tenants(&world, name, &tenants);
+    }
+    world.run("col backup --all --verify").with(0);
+    let bring_back = || {
+        let said = says(
+            world.run("status"),
+            0,
+            "vanished since the last backup: north",
+        );
+        let fix = said.stdout.split_once("bring them back").unwrap().1;
+        let command = printed(fix, "col restore");
+        world.run(&format!("{command} --force")).with(0);
+        assert_eq!(world.store().count("Shop"), 9);
+        assert!(!command.contains("--force-schema"), "{command}");
+        command
+    };
+    world.store().remove_tenant("Cart", "north");
+    world.store().remove_tenant("Shop", "north");
+    let command = bring_back();
+    assert!(
+        command.starts_with("col restore --all --tenant north --merge --verify --resume"),
+        "{command}"
+    );
+    world.store().remove_tenant("Shop", "north");
+    write_titles(&world, "Cart", &["north"], "newer");
+    let command = bring_back();
+    assert!(
+        command.starts_with("col restore --latest Shop "),
+        "{command}"
+    );
+}
+
+#[test]
+fn the_patch_for_a_collection_with_the_vector_default_is_named_and_works() {
+    let world = filled(&["Lamps"]);
+    world.run("col backup Lamps --verify").with(0);
+    let mut schema = sample_definition("Lamps");
+    schema.as_object_mut().unwrap().remove("vectorizer");
+    schema["vectorConfig"] =
+        json!({"default": {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"}});
+    world.store().restore(&shop().store().snapshot());
+    world.store().create(&schema).unwrap();
+    let hint = "pass --schema-patch default-vector.json";
+    let restore = |flags| world.run(&format!("col restore {flags} --force"));
+    says(restore("--latest Lamps --merge"), 14, hint);
+    says(
+        restore("--latest Lamps --merge --force-schema --dry-run"),
+        0,
+        hint,
+    );
+    for flags in ["--latest Lamps --replace", "--all --replace"] {
+        says(
+            says(restore(flags), 14, hint),
+            14,
+            "--merge in the place of",
+        );
+    }
+    let text = steps(&world).join(" ");
+    let commands = Vec::from_iter(text.split('`').skip(1).step_by(2));
+    let line = format!("{} && {} --force", commands[0], commands[1]);
+    let merged = support::program::start(in_shell(&world, &line)).wait();
+    assert!(!says(merged, 0, "verified").stderr.contains("differ"));
+    assert_eq!(world.store().count("Lamps"), 10);
+}
+
+#[test]
+fn a_restore_says_that_only_the_schema_is_saved() {
+    let world = filled(&["Lamps"]);
+    world.run("col backup Lamps --schema-only").with(0);
+    world.store().restore(&shop().store().snapshot());
+    let ended = world.run("col restore --latest Lamps");
+    let said = says(ended, 10, "only the schema of `Lamps` is saved").stderr;
+    assert!(!said.contains("--exclude"), "{said}");
+    world.run(&printed(&said, "col restore")).with(0);
+    assert_eq!(world.store().collections(), ["Lamps"]);
+}
+
+#[test]
+fn diff_finds_the_latest_archive_in_the_usual_folder() {
+    let world = filled(&["Lamps"]);
+    world.run("col backup Lamps").with(0);
+    world.run("col diff Lamps latest:Lamps").with(0);
+    world.store().fill("Lamps", 1, 4, 2);
+    world.run("col diff latest:Lamps Lamps").with(13);
+}
+
+#[test]
+fn rm_needs_no_grpc_address() {
+    let world = filled(&["Lamps"]);
+    let mut command = world.command("col rm Lamps --force");
+    command.env_remove("WEAVIATE_GRPC_URL");
+    let said = support::program::start(command).wait().with(0).stderr;
+    assert!(!said.contains("warning"), "{said}");
+    assert!(world.store().collections().is_empty());
+}
