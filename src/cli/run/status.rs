@@ -166,7 +166,7 @@ fn lines(finding: &Finding) -> String {
 
 /// Breaks a remedy with several commands after each semicolon, and before an "and" between two commands.
 fn one_step_per_line(remedy: &str, indent: usize) -> String {
-    if remedy.matches("`elysiactl ").count() < 2 {
+    if remedy.matches("`elysiactl").count() < 2 {
         return remedy.to_owned();
     }
     let gap = format!("\n{:indent$}", "");
