@@ -118,8 +118,9 @@ fn a_restored_collection_is_saved_again_however_its_backup_is_resumed() {
             .run(&format!("{GO_BACK} --use-archive {good}"))
             .with(0);
         if resume.ends_with("--resume") {
-            // With a profile, this would be the whole command.
-            write_profiles(&world, &[]);
+            // With the settings for backups, this would be the whole command.
+            let profile = format!("[profile.default]\nurl = '{}'", world.sandbox.url());
+            fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
         }
         let ended = world.run(&resume.replace("ID", &job)).with(0);
         assert_says(&ended, "began before a restore into `A`");
