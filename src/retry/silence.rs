@@ -10,7 +10,7 @@ use crate::sync::Mutex;
 /// A shorter silence is ordinary, and is not shown.
 pub(crate) const NOTABLE_SILENCE: Duration = Duration::from_secs(10);
 
-/// A silence lasts this long beyond its last transfer, so that the first retry continues it.
+/// A silence lasts this long beyond its last transfer, so that a retry continues it, even over another link.
 const AFTER_TRANSFER: Duration = Duration::from_secs(3);
 
 /// The kinds of links, which can fail apart from each other.
@@ -48,9 +48,10 @@ impl Traffic {
         self.moved.filter(|_| is_busy).map(|it| now - it)
     }
 
-    fn begin(&mut self, now: Instant) {
-        if self.silence(now).is_none() {
-            self.moved = Some(now);
+    /// `earlier` is the silence that the transfer continues, because it follows one that has failed on any link.
+    fn begin(&mut self, now: Instant, earlier: Duration) {
+        if self.open == 0 {
+            self.moved = now.checked_sub(earlier);
         }
         self.open += 1;
     }
@@ -65,7 +66,8 @@ pub(crate) struct UnderWay(pub Route);
 
 impl Route {
     pub fn begin_transfer(self) -> UnderWay {
-        ROUTES.lock()[self as usize].begin(Instant::now());
+        let earlier = silence_before_failure();
+        ROUTES.lock()[self as usize].begin(Instant::now(), earlier);
         UnderWay(self)
     }
 
@@ -112,13 +114,13 @@ mod tests {
         let at = |seconds| start + Duration::from_secs(seconds);
         let silence = |it: &Traffic, second| it.silence(at(second)).map(|it| it.as_secs());
         assert_eq!(silence(&traffic, 5), None);
-        traffic.begin(at(5));
+        traffic.begin(at(5), Duration::ZERO);
         traffic.end(at(50));
-        traffic.begin(at(50));
+        traffic.begin(at(51), traffic.silence(at(51)).unwrap());
         assert_eq!(silence(&traffic, 60), Some(55));
         traffic.end(at(60));
         assert_eq!(silence(&traffic, 70), None);
-        traffic.begin(at(80));
+        traffic.begin(at(80), Duration::ZERO);
         assert_eq!(silence(&traffic, 82), Some(2));
     }
 }

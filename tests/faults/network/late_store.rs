@@ -150,7 +150,7 @@ fn a_backup_and_its_resume_wait_at_every_request() {
                 ..backup(BACKUP)
             },
             3,
-            25,
+            40,
             false,
         );
     }
