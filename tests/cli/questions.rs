@@ -49,7 +49,11 @@ fn details_precede_a_question_only_with_verbose() {
     world.run("col backup Article").with(0);
     for (words, details, risks) in [
         ("col clear Article", "reason", "downtime"),
-        ("col restore latest --merge", "other writers", "conflicts"),
+        (
+            "col restore latest --merge --on-conflict newer",
+            "other writers",
+            "conflicts",
+        ),
     ] {
         for (flag, is_verbose) in [("", false), ("-v", true)] {
             let said = world.run(&format!("{words} {flag}")).with(15).stderr;

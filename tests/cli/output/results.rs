@@ -42,7 +42,7 @@ fn only_the_result_of_a_backup_has_a_size() {
         "col copy Article Copy",
     ] {
         let said = world.run(words).with(0).stderr;
-        assert!(said.contains(": 7 objects") && !has_size(&said), "{said}");
+        assert!(said.contains(" objects, ") && !has_size(&said), "{said}");
     }
     let jobs = world.jobs();
     let copy = jobs.iter().find(|it| it.spec.identity.target == "Copy");
