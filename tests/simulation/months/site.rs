@@ -202,7 +202,9 @@ impl Site {
             .args(words)
             .env("WEAVIATE_URL", url)
             .env("WEAVIATE_GRPC_URL", grpc_url)
-            .env("LD_PRELOAD", &self.faketime)
+            // A space in a path would split `LD_PRELOAD`, and the clock would stay as it is.
+            .env("LD_LIBRARY_PATH", self.faketime.parent().unwrap())
+            .env("LD_PRELOAD", self.faketime.file_name().unwrap())
             .env("FAKETIME", format!("{:+}", self.ahead))
             .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
             // This store needs less CPU time than the default, and the months are not about journals.
