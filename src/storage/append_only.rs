@@ -11,20 +11,13 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::revisions::Revisions;
-use super::staging::is_staged;
+use super::staging::{APPEND_ONLY_MARK as MARK, is_staged};
 use super::{AppendFile, Durable, Handle, Storage, Swapped, Written};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::sync::Mutex;
 
-const MARK: &str = ".append-only";
-
 const WHY: &[u8] =
     b"Backups only create objects here. Later contents of the hidden files are in .revisions.\n";
-
-/// True if a backup with `--append-only` has written to this destination, whatever the flags of this run are.
-pub(super) fn has_append_only_mark(storage: &dyn Storage) -> Result<bool> {
-    storage.has_file(MARK)
-}
 
 /// Wraps the storage of any destination.
 pub(super) struct AppendAware {

@@ -6,9 +6,11 @@
 //! On append-only storage there is no marker: a folder is unfinished until it has its manifest.
 
 use super::Storage;
-use super::append_only::has_append_only_mark;
 use crate::disk::hidden_name;
 use crate::error::{Kind, Result};
+
+/// The file that the first backup with `--append-only` leaves at its destination.
+pub(super) const APPEND_ONLY_MARK: &str = ".append-only";
 
 /// The marker file of an unfinished archive, for stores that cannot rename.
 pub const UNFINISHED: &str = "_UNFINISHED";
@@ -71,7 +73,7 @@ impl<'a> Staging<'a> {
     /// True if a backup with `--append-only` has begun the archive, and has not written its manifest. A run without that
     /// flag cannot learn this from [`Staging::is_unfinished`].
     pub(crate) fn is_being_appended(&self) -> Result<bool> {
-        Ok(has_append_only_mark(self.storage)? && self.lacks_manifest()?)
+        Ok(self.storage.has_file(APPEND_ONLY_MARK)? && self.lacks_manifest()?)
     }
 
     /// True if it has the marker file, whether a report overrules that or not.

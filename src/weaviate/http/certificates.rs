@@ -4,13 +4,12 @@
 //! this process, the settings are known to be right, and a gateway is probably restarting or renewing its certificate.
 //! The certificate is never accepted, but the request is retried. REST and gRPC both follow this rule.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::collections::BTreeSet;
 
 use crate::error::{Error, Kind, Reaction};
 use crate::sync::Mutex;
 use crate::weaviate::http::connection::Connection;
+use crate::weaviate::http::pem::read_pem;
 
 /// The hint for [`is_gateway_outage`].
 pub(in crate::weaviate) const GATEWAY_HINT: &str =
@@ -43,21 +42,6 @@ pub(in crate::weaviate) fn outage_if_served(address: &str, refusal: Error) -> Er
 /// or 496 for the certificate of a client, and Cloudflare 525 or 526 for that of the server.
 pub(in crate::weaviate) fn is_gateway_outage(address: &str, status: u16) -> bool {
     matches!(status, 400 | 495 | 496 | 525 | 526) && has_served(address)
-}
-
-/// Reads a file with certificates or a key. Only a regular file is read again. Anything else, such as a pipe, gives its
-/// content once, so that is kept for every later client.
-pub(super) fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
-    static PIPED: Mutex<BTreeMap<(u64, u64), Vec<u8>>> = Mutex::new(BTreeMap::new());
-    let file = std::fs::metadata(path)?;
-    if file.is_file() {
-        return std::fs::read(path);
-    }
-    let (mut piped, id) = (PIPED.lock(), (file.dev(), file.ino()));
-    if let Some(pem) = piped.get(&id) {
-        return Ok(pem.clone());
-    }
-    std::fs::read(path).inspect(|pem| _ = piped.insert(id, pem.clone()))
 }
 
 /// Identifies the contents that the files of `--client-cert` and `--client-key` had when a client was built.

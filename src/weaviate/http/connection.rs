@@ -8,7 +8,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::proxy::Proxy;
-use crate::weaviate::http::certificates::read_pem;
+use crate::weaviate::http::pem::read_pem;
 use crate::weaviate::http::trust;
 
 /// The protocols for transferring objects.

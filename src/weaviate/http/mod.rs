@@ -8,6 +8,7 @@ pub(super) mod connection;
 mod errors;
 mod key;
 pub(super) mod loading;
+mod pem;
 pub(in crate::weaviate) mod reply;
 pub(super) mod secret;
 pub(super) mod text;

@@ -22,7 +22,7 @@ use rustls::{
 };
 
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::weaviate::http::certificates::read_pem;
+use crate::weaviate::http::pem::read_pem;
 
 /// The TLS settings for a connection with `--ca-cert`.
 pub(in crate::weaviate) fn tls_config(
