@@ -447,8 +447,7 @@ fn is_partially_copied_archive(storage: &dyn Storage, name: &str, length: u64) -
     }
     // The marker is checked before the manifest, because a running backup writes its manifest before it removes the
     // marker.
-    let staging = Staging::of(storage, name);
-    if name.contains('.') || staging.is_marked()? || staging.is_being_appended()? {
+    if name.contains('.') || Staging::of(storage, name).is_marked()? {
         return Ok(false);
     }
     let has = |file: &str| storage.has_file(&format!("{name}/{file}"));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use elysiactl::sandbox::{Activity, sample_definition};
 use serde_json::json;
+use support::program::World;
 
 use crate::stores::backups::{Place, places};
 use crate::stores::desk::Desk;
@@ -68,7 +69,14 @@ fn assert_only_obsolete_marks_go(desk: &Desk, place: &Place, flags: &str) {
 
     let prune = format!("backups prune --from {address} --keep-last 9 --force");
     let pruned = desk.run(&prune).with(0);
-    assert!(!pruned.stderr.contains("warning"), "{pruned:#?}");
+    // Without a marker file, an unfinished backup cannot be told from an interrupted copy, which must not stay unseen.
+    let warnings = Vec::from_iter(pruned.stderr.lines().filter(|it| it.contains("warning")));
+    assert_eq!(
+        warnings.len(),
+        usize::from(!flags.is_empty()),
+        "{pruned:#?}"
+    );
+    assert!(warnings.iter().all(|it| it.contains("manifest is missing")));
     let kept = BTreeSet::from([counting.as_str(), unseen, awaited].map(str::to_owned));
     assert_eq!(marks(place), kept, "{address}");
 }
@@ -90,4 +98,19 @@ fn a_prune_removes_only_obsolete_marks_from_a_folder_and_from_a_bucket() {
 #[ignore = "thorough"]
 fn a_prune_keeps_the_marks_that_an_unfinished_append_only_backup_needs() {
     assert_both_places_keep_the_same_marks("--append-only");
+}
+
+#[test]
+fn a_half_copied_archive_at_an_append_only_destination_stops_a_replacement() {
+    let world = World::with(30);
+    let backup = "col backup Article -o out --append-only --format jsonl";
+    world.run(backup).with(0);
+    world.store().fill("Article", 10, 4, 2);
+    let newest = world.path().join(world.run(backup).with(0).path());
+    let name = newest.file_name().unwrap().to_str().unwrap();
+    std::fs::remove_file(newest.join("manifest.json")).unwrap();
+    std::fs::remove_file(newest.with_file_name(format!(".{name}.report.json"))).unwrap();
+    let replace = "col restore --latest Article --from out --replace --force";
+    world.run(replace).with(14);
+    assert_eq!(world.store().count("Article"), 40);
 }
