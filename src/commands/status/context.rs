@@ -32,6 +32,7 @@ pub(super) struct StatusContext<'a> {
     /// The collections that an unfinished restore or copy writes to. Objects that these collections lack are a symptom
     /// of the unfinished job, and are not reported as a loss.
     pub unfinished_targets: &'a BTreeSet<String>,
+    pub has_unfinished_backup: bool,
     /// What the finished restores and copies in the state directory have done to the server.
     pub history: &'a JobHistory,
     /// The forecast of a restore from the chosen archives, which also builds the restore commands for remedies.

@@ -31,6 +31,7 @@ pub(super) struct StateDirFindings {
     pub blocked_collections: BTreeSet<String>,
     /// The collections of the server that an unfinished restore or copy writes to.
     pub unfinished_targets: BTreeSet<String>,
+    pub has_unfinished_backup: bool,
 }
 
 impl StateDirFindings {
@@ -71,6 +72,7 @@ impl StateDirFindings {
                 _ => continue,
             };
             let identity = &job.spec.identity;
+            self.has_unfinished_backup |= identity.kind == JobKind::Backup && !job.is_done;
             let fills =
                 matches!(identity.kind, JobKind::Restore | JobKind::Copy) && !identity.is_repair();
             let mut lost = None;

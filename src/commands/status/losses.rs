@@ -47,7 +47,10 @@ impl StatusContext<'_> {
             backup if self.request.skips_inactive && has_tenants => {
                 self.make_backup_read_due_tenants(backup)
             }
-            backup if self.has_no_tenants() => backup.without(&Flag::ActivateTenants),
+            // A command with another flag for tenants would discard an unfinished backup.
+            backup if self.has_no_tenants() && !self.has_unfinished_backup => {
+                backup.without(&Flag::ActivateTenants)
+            }
             backup => backup,
         }
     }

@@ -178,6 +178,7 @@ pub(crate) async fn collect_status_findings(
             client: &client,
             request,
             unfinished_targets: &local.unfinished_targets,
+            has_unfinished_backup: local.has_unfinished_backup,
         };
         check
             .add_archive_findings(&cluster, overview.as_ref(), server.as_mut().ok(), &mut all)
@@ -202,6 +203,7 @@ struct BackupCheck<'a> {
     request: &'a StatusRequest,
     /// The collections of the server that an unfinished restore or copy writes to.
     unfinished_targets: &'a BTreeSet<String>,
+    has_unfinished_backup: bool,
 }
 
 impl BackupCheck<'_> {
@@ -246,6 +248,7 @@ impl BackupCheck<'_> {
             address: client.address(),
             server,
             unfinished_targets: self.unfinished_targets,
+            has_unfinished_backup: self.has_unfinished_backup,
             history: &JobHistory::read_from_finished_jobs(&session.state, client.address()),
             recovery: &recovery,
         };

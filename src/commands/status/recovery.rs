@@ -185,7 +185,7 @@ impl<'a> RestoreAllForecast<'a> {
     /// The `col restore --all` command, between backticks, that merges these tenants into all collections.
     pub fn suggested_restore_of_tenants(&self, names: &[&str]) -> String {
         let tenants = Flag::Tenants(names.iter().map(|it| (*it).to_owned()).collect());
-        let flags = vec![Flag::All, tenants, Flag::Merge, Flag::Verify, Flag::Resume];
+        let flags = vec![Flag::All, tenants, Flag::Merge, Flag::Verify];
         self.format_restore_command(flags, &self.collections_to_restore())
     }
 

@@ -49,6 +49,23 @@ fn the_fix_for_an_emptied_collection_has_one_short_step_in_each_line() {
 }
 
 #[test]
+fn the_advised_backup_continues_an_unfinished_one_that_activates_tenants() {
+    let world = filled(&["Lamps"]);
+    let backup = "col backup --all --activate-tenants --verify --resume --batch-size 2";
+    world.run(backup).with(0);
+    let pages = ("GET", "/v1/objects?class=Lamps&limit=2");
+    world.run_killed(backup, 2, pages, support::program::Moment::Before);
+    world.run("col clear Lamps --force").with(0);
+    let text = world.run("status").with(13).stdout;
+    let advised = Vec::from_iter(text.lines().filter(|it| it.contains("col backup")));
+    let keeps_flag = |it: &&str| it.contains("--activate-tenants");
+    assert!(
+        !advised.is_empty() && advised.iter().all(keeps_flag),
+        "{text}"
+    );
+}
+
+#[test]
 fn a_deleted_tenant_returns_from_the_last_backup_and_overwrites_no_other_collection() {
     let world = shop();
     let tenants = ["east", "north", "south"];
@@ -73,9 +90,12 @@ fn a_deleted_tenant_returns_from_the_last_backup_and_overwrites_no_other_collect
     world.store().remove_tenant("Shop", "north");
     let command = bring_back();
     assert!(
-        command.starts_with("col restore --all --tenant north --merge --verify --resume"),
+        command.starts_with("col restore --all --tenant north --merge --verify"),
         "{command}"
     );
+    world.store().remove_tenant("Cart", "north");
+    world.store().remove_tenant("Shop", "north");
+    assert_eq!(bring_back(), command);
     world.store().remove_tenant("Shop", "north");
     write_titles(&world, "Cart", &["north"], "newer");
     let command = bring_back();
