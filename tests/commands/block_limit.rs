@@ -33,17 +33,18 @@ fn assert_gave_up(world: &World) {
 }
 
 #[test]
-fn only_a_key_that_may_not_list_the_nodes_makes_a_migration_list_the_shards() {
-    for is_forbidden in [false, true] {
+fn a_migration_lists_the_shards_only_if_it_cannot_list_the_nodes() {
+    for refusal in [None, Some(403), Some(504)] {
         let world = with_inactive(1);
-        if is_forbidden {
-            let refusal = nodes_answer(When::Always, 403, "{}".to_owned());
+        if let Some(status) = refusal {
+            let refusal = nodes_answer(When::Always, status, "{}".to_owned());
             world.sandbox.faults().add(refusal);
         }
         world.run_killed(&format!("{COPY} {MOVE}"), 1, BLOCK, Moment::After);
         assert_migrates(&world, MOVE);
         assert_eq!(world.store().read_only_shards("Article"), [""; 0]);
-        assert_eq!(world.sandbox.count(SHARDS.0, SHARDS.1) > 0, is_forbidden);
+        let lists = world.sandbox.count(SHARDS.0, SHARDS.1);
+        assert_eq!(lists > 0, refusal.is_some());
     }
 }
 

@@ -72,17 +72,18 @@ impl Client {
         Ok(is_told.then(|| all.into_iter().map(|it| (it.class, it.name)).collect()))
     }
 
-    /// The shards of a collection with tenants, sorted by name; `None` if the key may not read the list of nodes.
+    /// The shards of a collection with tenants, sorted by name; `None` if the list of nodes is not to be had. A key
+    /// may lack the permission, and a gateway may not pass it on; neither must keep a block from ending.
     /// A shard with a replica that the list leaves out is [`ShardStatus::Mixed`]: it may accept or refuse writes.
     pub(crate) async fn tenant_shards_on_nodes(
         &self,
         name: &CollectionName,
     ) -> Result<Option<Vec<ShardState>>> {
         let path = format!("nodes/{name}?output=verbose");
-        let Nodes { nodes } = self.get_or_default(&path).await?;
-        if nodes.is_empty() {
-            return Ok(None);
-        }
+        let nodes = match self.get_or_default(&path).await {
+            Ok(Nodes { nodes }) if !nodes.is_empty() => nodes,
+            _ => return Ok(None),
+        };
         // The tenants come second, so that one which wakes between the two requests counts as writable.
         let tenants = self.list_all_tenants(name).await?;
         let factor = self.replication(name).map_or(1, |it| it.factor);

@@ -246,7 +246,7 @@ async fn catch_up_and_cut_over(
             ..CutOver::default()
         };
         left_blocked::record_block_start(&first.target.folder)?;
-        let limit = BlockLimit::begin(at_most, asked.stays && !switches);
+        let limit = BlockLimit::begin(at_most, asked.stays);
         let unproven = loop {
             if let Some(unproven) =
                 erased(block_writes_and_copy_changes(&mut rounds, &limit)).await?

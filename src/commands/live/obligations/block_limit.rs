@@ -32,7 +32,7 @@ pub(crate) struct BlockLimit {
 }
 
 impl BlockLimit {
-    /// Starts the clock. If the block `stays` for applications that no alias moves, only the copying has a limit.
+    /// Starts the clock. If the block `stays` after the job, only the copying has a limit.
     pub fn begin(at_most: Duration, stays: bool) -> Self {
         BlockLimit {
             at_most,

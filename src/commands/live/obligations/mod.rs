@@ -30,7 +30,7 @@ use crate::job::JobKind;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 use crate::printed::{self, Flag};
-use crate::weaviate::{Client, Collection, Role, TenantStatus, with_automation};
+use crate::weaviate::{Client, Collection, Role, ShardState, TenantStatus, with_automation};
 
 /// The recorded obligations of a job that concern the server of `client`. Only a copy has two servers: it activates
 /// tenants of its source and blocks writes to the source, and everything else concerns its target.
@@ -93,7 +93,7 @@ pub(crate) async fn undo_changes_without_identity_check(
         }
         let is_met = policy
             .run("undo temporary changes", || {
-                undo_one_change(folder, client, &owed)
+                undo_one_change(folder, client, &owed, None)
             })
             .await?;
         if let Some(note) = is_met {
@@ -154,9 +154,10 @@ async fn release_write_blocks(
             && url == client.address()
         {
             let name = CollectionName::parse(collection)?;
-            let look = || unblock::has_read_only_shard(folder, client, &name, shards);
-            if policy.run("check the shards", look).await? {
-                due.push(block);
+            let look = || unblock::find_blocked_shards(folder, client, &name, shards);
+            let blocked = policy.run("check the shards", look).await?;
+            if !blocked.is_empty() {
+                due.push((block, Some(blocked)));
             }
         }
     }
@@ -167,12 +168,12 @@ async fn release_write_blocks(
     while !due.is_empty() {
         // One collection that must wait for a node does not keep the others blocked.
         let mut failure = None;
-        for block in std::mem::take(&mut due) {
-            match undo_one_change(folder, client, &block).await {
+        for (block, blocked) in std::mem::take(&mut due) {
+            match undo_one_change(folder, client, &block, blocked).await {
                 Ok(note) => released.push((block, note.unwrap_or_default())),
                 Err(error) => {
                     failure.get_or_insert(error);
-                    due.push(block);
+                    due.push((block, None));
                 }
             }
         }
@@ -403,6 +404,7 @@ async fn undo_one_change(
     folder: &JobFolder,
     client: &Client,
     owed: &Obligation,
+    found_blocked: Option<Vec<ShardState>>,
 ) -> Result<Option<String>> {
     match owed {
         Obligation::WokenTenants {
@@ -456,6 +458,7 @@ async fn undo_one_change(
                 (&name, &found),
                 shards,
                 flags,
+                found_blocked,
             )
             .await?;
             Ok(Some(format!("writes to `{name}` are allowed again")))

@@ -34,18 +34,17 @@ pub(super) fn join_blocks(changes: &[Obligation]) -> Vec<Obligation> {
     joined
 }
 
-/// True if at least one of the given shards of a collection refuses writes. A lasting error counts as false, because
-/// the collection may be deleted.
-pub(super) async fn has_read_only_shard(
+/// Looks for those of the given shards that refuse writes. After a lasting error there are none, because the collection
+/// may be deleted.
+pub(super) async fn find_blocked_shards(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     shards: &[String],
-) -> Result<bool> {
+) -> Result<Vec<ShardState>> {
     match read_only_shards_among(folder, client, name, shards).await {
-        Ok(blocked) => Ok(!blocked.is_empty()),
-        Err(error) if error.is_transient() => Err(error),
-        Err(_) => Ok(false),
+        Err(error) if !error.is_transient() => Ok(Vec::new()),
+        found => found,
     }
 }
 
@@ -70,16 +69,22 @@ async fn read_only_shards_among(
 
 /// Allows writes to the given shards again, and gives the automatic tenant settings their previous values, `flags`.
 /// Shards and settings that are already as before are not changed, because the API key may not have been allowed to
-/// change them in the first place.
+/// change them in the first place. A migration, whose block has a limit, does not look again for the shards that the
+/// caller has `found_blocked`.
 pub(super) async fn unblock_shards_and_restore_settings(
     folder: &JobFolder,
     client: &Client,
     (name, found): (&CollectionName, &Definition),
     shards: &[String],
     flags: &[(String, bool)],
+    found_blocked: Option<Vec<ShardState>>,
 ) -> Result<()> {
+    let is_migration = is_migration(folder)?;
     let names = |shards: &[ShardState]| Vec::from_iter(shards.iter().map(|it| it.name.clone()));
-    let mut blocked = read_only_shards_among(folder, client, name, shards).await?;
+    let mut blocked = match found_blocked.filter(|_| is_migration) {
+        Some(blocked) => blocked,
+        None => read_only_shards_among(folder, client, name, shards).await?,
+    };
     client.set_shards(name, &names(&blocked), false).await?;
     client.repair_disputed(name).await;
     let is_on = automation(found)?;
@@ -87,7 +92,7 @@ pub(super) async fn unblock_shards_and_restore_settings(
     if flags.iter().any(is_changed) {
         client.update(name, &with_automation(found, flags)?).await?;
     }
-    if !is_migration(folder)? {
+    if !is_migration {
         return Ok(());
     }
     blocked.retain(|it| it.status == ShardStatus::Mixed);
