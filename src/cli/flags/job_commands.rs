@@ -71,6 +71,15 @@ pub(crate) struct JobArgs {
     pub place: CheckpointFlags,
 }
 
+/// What a `jobs resume` must know if it stands for a backup or a restore with only `--resume`. No word can say that.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct BareResume {
+    /// True if the user has typed such a command, and so has named no job.
+    pub is_typed: bool,
+    /// True if that command had `--verify`.
+    pub adds_verify: bool,
+}
+
 /// `jobs resume`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsResumeArgs {
@@ -89,9 +98,8 @@ pub(crate) struct JobsResumeArgs {
     /// Do not wait until the server has indexed the objects; the result reports the indexing queue and the skipped checks
     #[arg(long)]
     pub no_wait_for_index: bool,
-    /// True if the typed command was a backup or a restore with `--resume --verify`.
     #[arg(skip)]
-    pub adds_verify: bool,
+    pub bare: BareResume,
     #[command(flatten)]
     pub later: LaterRunFlags,
     /// Like --node-url, for the target server of a copy

@@ -6,7 +6,7 @@ use super::backups::BackupsCommand;
 use super::collections::ColCommand;
 use super::globals::{ConnectionArgs, OutputArgs};
 use super::job::{JobFlags, MonitoringArgs, TuningArgs};
-use super::job_commands::{JobsCommand, LaterRunFlags};
+use super::job_commands::{BareResume, JobsCommand, LaterRunFlags};
 use super::keys::{KeyCommand, KeySettings};
 use super::machines::CheckpointFlags;
 use super::setup::{ConfigCommand, StatusArgs};
@@ -135,15 +135,17 @@ impl Command {
         }
     }
 
-    /// True for a `jobs resume` that stands for a typed `--resume --verify`.
-    pub fn adds_verify(&self) -> bool {
-        matches!(self, Self::Jobs(JobsCommand::Resume(args)) if args.adds_verify)
+    /// The bare `--resume` that this `jobs resume` stands for.
+    pub fn bare_resume(&self) -> BareResume {
+        match self {
+            Self::Jobs(JobsCommand::Resume(args)) => args.bare,
+            _ => Default::default(),
+        }
     }
 
-    /// Sets what [`Command::adds_verify`] returns, which no word of `jobs resume` can say.
-    pub fn set_adds_verify(&mut self, adds_verify: bool) {
+    pub fn set_bare_resume(&mut self, bare: BareResume) {
         if let Self::Jobs(JobsCommand::Resume(args)) = self {
-            args.adds_verify = adds_verify;
+            args.bare = bare;
         }
     }
 

@@ -323,7 +323,8 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
         let session = limits.session_with_limits(&session);
         commands::apply_use_archive_flag(&session, &recorded.main.id, request, &replacements)?;
     }
-    if args.adds_verify {
+    request.names_no_job = args.bare.is_typed;
+    if args.bare.adds_verify {
         add_verify(&mut request.work)?;
     }
     request.limits.skips_index_wait |= args.no_wait_for_index;

@@ -190,7 +190,8 @@ pub(super) fn apply_recorded_surroundings(
             // Only the typed words can tell the new process to verify.
             let typed = line
                 .command
-                .adds_verify()
+                .bare_resume()
+                .adds_verify
                 .then(|| Vec::from_iter(std::env::args_os()));
             let words = with_flags(
                 typed.as_deref().unwrap_or(words),
@@ -240,7 +241,7 @@ pub(super) fn apply_recorded_surroundings(
     let mut completed = CommandLine::parse(with_flags(words, flags), environment)?;
     completed
         .command
-        .set_adds_verify(line.command.adds_verify());
+        .set_bare_resume(line.command.bare_resume());
     Ok((completed, resumed))
 }
 

@@ -12,7 +12,7 @@ use crate::cli::config::Purpose;
 use crate::cli::config::address::Address;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::draft::Draft;
-use crate::cli::flags::job_commands::JobsCommand;
+use crate::cli::flags::job_commands::{BareResume, JobsCommand};
 use crate::cli::flags::{self, Command, CommandLine, Environment};
 use crate::cli::numbers;
 use crate::cli::output::{Out, Paint};
@@ -64,9 +64,10 @@ pub(super) fn complete(
             .flags_without(job.as_ref().map_or(&[], |it| flags_without_word(&line, it)));
         let words = [&start[..], &flags].concat();
         let mut completed = CommandLine::parse(words.clone(), environment).ok()?;
-        completed
-            .command
-            .set_adds_verify(line.given("verify").is_some());
+        completed.command.set_bare_resume(BareResume {
+            is_typed: !matches!(line.command, Command::Jobs(_)),
+            adds_verify: line.given("verify").is_some(),
+        });
         Some((job, words, completed))
     };
     let Some((resumed, words, completed)) = is_bare.then(completed).flatten() else {

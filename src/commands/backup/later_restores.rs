@@ -28,14 +28,22 @@ use crate::storage::Storage;
 pub(in crate::commands) struct LaterRestores<'a> {
     session: &'a Session,
     jobs: Vec<State>,
+    counts_imports: bool,
 }
 
 impl<'a> LaterRestores<'a> {
     pub fn since(session: &'a Session, time: Timestamp) -> Result<Self> {
         let jobs = session.state.candidate_jobs_since(time)?.into_iter();
-        let mut jobs = Vec::from_iter(jobs.filter_map(|it| it.state.ok()));
-        jobs.retain(|it| restores_archive(it) && !it.spec.identity.is_repair());
-        Ok(LaterRestores { session, jobs })
+        let jobs = Vec::from_iter(jobs.filter_map(|it| it.state.ok()));
+        Ok(LaterRestores {
+            session,
+            jobs,
+            counts_imports: false,
+        })
+    }
+
+    fn counts(&self, job: &State) -> bool {
+        job.spec.identity.kind == JobKind::Restore && (self.counts_imports || !IMPORT.is_in(job))
     }
 
     /// A phrase that names a restore since the start of the finished `backup`, whose archive is in `storage`.
@@ -68,6 +76,7 @@ impl<'a> LaterRestores<'a> {
         let later = self
             .jobs
             .iter()
+            .filter(|it| self.counts(it) && !it.spec.identity.is_repair())
             .find(|it| start_in_millis(it) >= began && self.writes_to(it, backup, &name));
         // A restore that was unfinished at the start of the backup has written the rest since.
         let filler = FILLER.of(backup)?.filter(|id| {
@@ -75,12 +84,12 @@ impl<'a> LaterRestores<'a> {
                 .ok()
                 .and_then(|it| self.session.state.job(&it));
             let state = job.and_then(|it| it.state.ok());
-            state.is_some_and(|it| it.is_done && restores_archive(&it))
+            state.is_some_and(|it| it.is_done && self.counts(&it))
         });
         let address = backup.address.as_deref().unwrap_or_default();
         let marked = unseen
             .iter()
-            .find(|it| it.is_at(address) && !it.is_import)
+            .find(|it| it.is_at(address) && (self.counts_imports || !it.is_import))
             .map(RestoreMark::job);
         let restore = later
             .map(|it| it.job.as_str())
@@ -116,10 +125,6 @@ impl<'a> LaterRestores<'a> {
     }
 }
 
-fn restores_archive(job: &State) -> bool {
-    job.spec.identity.kind == JobKind::Restore && !IMPORT.is_in(job)
-}
-
 /// The start of a job by the local clock, in Unix milliseconds. Early releases have recorded only its second.
 fn start_in_millis(job: &State) -> Option<i64> {
     let exact = LOCAL_START_TIME.of(job).ok().flatten();
@@ -142,6 +147,15 @@ impl BackupOperation<'_> {
         folder: &JobFolder,
         seen_marks: Option<&[String]>,
     ) -> Result<Option<String>> {
+        self.find_restore(folder, seen_marks, false)
+    }
+
+    fn find_restore(
+        &self,
+        folder: &JobFolder,
+        seen_marks: Option<&[String]>,
+        counts_imports: bool,
+    ) -> Result<Option<String>> {
         if self.is_before_clear {
             return Ok(None);
         }
@@ -151,13 +165,16 @@ impl BackupOperation<'_> {
             marks = RestoreMark::read_all(&*self.storage, &short_name(state.collection()))?;
             marks.retain(|it| !seen.contains(&it.id));
         }
-        LaterRestores::since(self.session, state.started_at()?)?.after(&state, &marks)
+        let mut restores = LaterRestores::since(self.session, state.started_at()?)?;
+        restores.counts_imports = counts_imports;
+        restores.after(&state, &marks)
     }
 
-    /// True if a restore has written to the collection since the start of the stopped job in `folder`.
+    /// True if a restore or an import has written to the collection since the start of the stopped job in `folder`. Either
+    /// explains why the job no longer recognises that collection.
     pub(super) fn was_restored_since(&self, folder: &JobFolder) -> Result<bool> {
         let point = TenantRoster::load_from_job(folder)?.and_then(|it| it.point);
         let seen = point.map(|it| it.seen_marks);
-        Ok(self.restore_since_start(folder, seen.as_deref())?.is_some())
+        Ok(self.find_restore(folder, seen.as_deref(), true)?.is_some())
     }
 }

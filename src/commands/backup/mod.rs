@@ -156,6 +156,7 @@ pub(super) fn back_up<'a>(
                 .map_or("--output", |_| "--backup-to"),
             is_confirmed_step: driver.is_resumed_by_id && driver.enclosing_work.is_some(),
             is_resumed_by_id: driver.is_resumed_by_id,
+            is_named_by_user: driver.is_resumed_by_id && !driver.request.names_no_job,
             is_earlier_identified: AtomicBool::new(false),
             is_before_clear,
             follow,
@@ -215,6 +216,7 @@ struct BackupOperation<'a> {
     /// command only for the collection that the earlier job saw.
     is_confirmed_step: bool,
     is_resumed_by_id: bool,
+    is_named_by_user: bool,
     /// True once the collection on the server has proved to be that of the earlier job.
     is_earlier_identified: AtomicBool,
     is_before_clear: bool,

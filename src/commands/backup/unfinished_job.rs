@@ -125,7 +125,7 @@ impl BackupOperation<'_> {
         {
             return Ok(false);
         }
-        let is_spared = self.is_resumed_by_id && self.may_follow_restore();
+        let is_spared = self.is_named_by_user && self.may_follow_restore();
         let is_outdated = || Ok::<_, Error>(!is_spared && self.was_restored_since(folder)?);
         Ok(match same {
             IsSameCollection::Yes(_) => false,

@@ -78,6 +78,9 @@ pub struct Request {
     pub(crate) partition: Option<Partition>,
     /// True if the user has confirmed every deletion in advance.
     pub(crate) is_forced: bool,
+    /// True if a bare `--resume` has found this recorded request, and the user has typed no id.
+    #[serde(skip)]
+    pub(crate) names_no_job: bool,
     /// The parts of the request that failed before the job started, such as an unreadable archive. Every attempt of the
     /// request ends with these errors.
     pub(crate) left_out: Vec<LeftOut>,
@@ -311,6 +314,7 @@ impl Request {
             access: None,
             partition: None,
             is_forced: false,
+            names_no_job: false,
             left_out: Vec::new(),
             caller: Value::Null,
             has_ids: false,

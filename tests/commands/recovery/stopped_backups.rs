@@ -171,6 +171,23 @@ fn a_backup_that_cannot_identify_its_restored_collection_starts_over_unless_it_i
     }
 }
 
+#[test]
+#[ignore = "thorough"]
+fn a_bare_resume_starts_over_if_a_restore_or_an_import_has_filled_the_collection_again() {
+    for file in ["--from out --latest Article", "feed.jsonl --name Article"] {
+        let world = World::with(40);
+        world.run("col backup Article -o out").with(0);
+        stop(&world, "col backup Article -o out", "Article");
+        world.run("col rm Article --force").with(0);
+        let line = json!({"id": "00000000-0000-4000-8000-000000000001", "properties": {"a": 1}});
+        fs::write(world.at("feed.jsonl"), line.to_string()).unwrap();
+        world.run(&format!("col restore {file}")).with(0);
+        let ended = world.run("col backup --resume").with(0);
+        assert_says(&ended, "the backup starts over");
+        assert_eq!((world.unfinished(), world.archives("out").len()), (None, 2));
+    }
+}
+
 /// Runs the printed `--salvage`, and requires that it saves objects.
 #[track_caller]
 fn assert_salvages(world: &World, ended: &Ended) {
