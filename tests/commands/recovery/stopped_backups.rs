@@ -174,13 +174,14 @@ fn a_backup_that_cannot_identify_its_restored_collection_starts_over_unless_it_i
 #[test]
 #[ignore = "thorough"]
 fn a_bare_resume_starts_over_if_a_restore_or_an_import_has_filled_the_collection_again() {
-    for file in ["--from out --latest Article", "feed.jsonl --name Article"] {
+    for file in ["--from out --latest Article", "./feed.json"] {
         let world = World::with(40);
         world.run("col backup Article -o out").with(0);
         stop(&world, "col backup Article -o out", "Article");
         world.run("col rm Article --force").with(0);
-        let line = json!({"id": "00000000-0000-4000-8000-000000000001", "properties": {"a": 1}});
-        fs::write(world.at("feed.jsonl"), line.to_string()).unwrap();
+        let object = json!({"id": "00000000-0000-4000-8000-000000000001", "properties": {}});
+        let feed = json!({"schema": sample_definition("Article"), "objects": [object]});
+        fs::write(world.at("feed.json"), feed.to_string()).unwrap();
         world.run(&format!("col restore {file}")).with(0);
         let ended = world.run("col backup --resume").with(0);
         assert_says(&ended, "the backup starts over");
