@@ -353,9 +353,12 @@ fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
 #[test]
 #[ignore = "thorough"]
 fn a_difference_in_the_archive_outlasts_the_attempt_that_has_found_it() {
+    let mut is_spoilt = false;
     let spoil = |world: &World, number: usize| {
-        // By now the archive has the first object, and the comparison has not begun.
-        if number == scaled(4) + 1 {
+        // By now the archive has the first object, and the comparison has not begun. On a busy machine, the first
+        // attempts may have committed nothing.
+        let has_objects = world.jobs().iter().any(|it| it.tally.accepted > 0);
+        if number > scaled(4) && has_objects && !std::mem::replace(&mut is_spoilt, true) {
             spoil_first_object(world, "Article");
         }
     };
