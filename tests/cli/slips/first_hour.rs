@@ -3,7 +3,7 @@
 use elysiactl::sandbox::Activity;
 use support::program::{Moment, Pty, World, start};
 
-use super::{create_with_tenants, in_shell, printed, says};
+use super::{create_with_tenants, printed, says};
 
 const READS: (&str, &str) = ("GET", "/v1/objects");
 const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
@@ -157,7 +157,7 @@ fn tables_take_one_line_a_row_at_80_columns() {
         ),
     ] {
         let terminal = Pty::open();
-        let mut command = in_shell(&world, &format!("stty cols 80 && elysiactl {words}"));
+        let mut command = super::in_shell(&world, &format!("stty cols 80 && elysiactl {words}"));
         command.stdin(terminal.end()).stdout(terminal.end());
         assert!(command.output().unwrap().status.success(), "{words}");
         // The command keeps an end of the terminal open, too.
