@@ -342,7 +342,7 @@ pub(super) async fn fetch_shard_states(
 }
 
 /// The states of the shards from the list of nodes, if the job is a migration of a collection with tenants. Only such a
-/// job goes on while applications deactivate tenants, which makes the list of shards hold up the end of the block.
+/// job continues while applications deactivate tenants, which makes the list of shards hold up the end of the block.
 async fn shards_of_migration(
     folder: &JobFolder,
     client: &Client,
