@@ -113,6 +113,8 @@ struct Details {
     kept: Option<String>,
     /// True if `kept` says that no object was written.
     denies_writes: bool,
+    /// True if `kept` says that nothing was deleted.
+    denies_deletions: bool,
     hint: Option<String>,
     /// What the hint advises, if code needs to know that.
     remedy: Option<Remedy>,
@@ -148,6 +150,7 @@ impl Error {
             message: message.into(),
             kept: None,
             denies_writes: false,
+            denies_deletions: false,
             hint: None,
             remedy: None,
             cause: None,
@@ -184,6 +187,7 @@ impl Error {
     pub fn with_kept(mut self, kept: impl Into<String>) -> Self {
         self.0.kept = Some(kept.into());
         self.0.denies_writes = false;
+        self.0.denies_deletions = false;
         self
     }
 
@@ -198,7 +202,7 @@ impl Error {
     }
 
     fn with_denial_of_writes(mut self, kept: &str) -> Self {
-        self.0.kept = Some(kept.to_owned());
+        self = self.with_kept(kept);
         self.0.denies_writes = true;
         self
     }
@@ -206,6 +210,18 @@ impl Error {
     /// True if the error says that no object was written. That is wrong if an earlier attempt of the job wrote some.
     pub(crate) fn denies_writes(&self) -> bool {
         self.0.denies_writes
+    }
+
+    /// Says that the failed step has deleted nothing.
+    pub(crate) fn with_nothing_deleted(mut self) -> Self {
+        self = self.with_kept("nothing was deleted");
+        self.0.denies_deletions = true;
+        self
+    }
+
+    /// True if the error says that nothing was deleted. That is wrong if an earlier attempt of the job deleted objects.
+    pub(crate) fn denies_deletions(&self) -> bool {
+        self.0.denies_deletions
     }
 
     /// Sets what to do next.
@@ -482,7 +498,8 @@ impl Error {
     }
 }
 
-fn from_io(cause: std::io::Error, doing: &str) -> Error {
+/// The error for a failed file operation. `doing` says what has failed.
+pub(crate) fn from_io(cause: std::io::Error, doing: &str) -> Error {
     // A stream passes on the error of an object store in this way.
     let cause = match cause.downcast::<Error>() {
         Ok(error) => return error,

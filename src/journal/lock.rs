@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::disk;
-use crate::error::{Error, IoContext, Kind, Result};
+use crate::error::{Error, IoContext, Kind, Result, from_io};
 use crate::journal::{durable, stamp};
 use crate::printed;
 
@@ -198,11 +198,7 @@ fn lock_failure_error(cause: std::io::Error, path: &Path) -> Error {
         .with_cause(cause)
         .with_hint(USE_A_LOCAL_FOLDER);
     }
-    let outcome: std::io::Result<()> = Err(cause);
-    match outcome.doing(|| format!("cannot lock `{}`", path.display())) {
-        Err(error) => error,
-        Ok(()) => Error::new(Kind::Failed, "cannot lock a file"),
-    }
+    from_io(cause, &format!("cannot lock `{}`", path.display()))
 }
 
 fn lock_with_retries(file: &File) -> std::io::Result<bool> {

@@ -144,7 +144,7 @@ fn backup_failed_error(error: Error, verb: &str) -> Error {
     let is_resumable = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
     let error = error
         .within(format!("the backup before the {verb} failed"))
-        .with_kept("nothing was deleted");
+        .with_nothing_deleted();
     if is_resumable {
         return error.with_hint(format!(
             "run the same command with --resume to continue the backup and then {verb}"

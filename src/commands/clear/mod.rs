@@ -67,7 +67,7 @@ fn changed_since_plan_error(name: &CollectionName, what: &str, delete_schema: bo
     };
     let message = format!("collection `{name}` changed since the plan was made: {what}");
     Error::new(Kind::Difference, message)
-        .with_kept("nothing was deleted")
+        .with_nothing_deleted()
         .with_hint(hint)
 }
 
@@ -432,7 +432,7 @@ impl ClearOperation<'_> {
 
 /// Keeps the refusal of a plan from denying what the `earlier`, unfinished clear has deleted.
 fn mention_earlier_deletions(error: Error, earlier: Option<&Earlier>) -> Error {
-    match earlier.filter(|_| error.kept() == Some("nothing was deleted")) {
+    match earlier.filter(|_| error.denies_deletions()) {
         Some(it) => error.with_kept(describe_job_progress(
             &it.folder,
             &it.state,

@@ -478,7 +478,7 @@ fn check_inactive_and_offloaded_tenants(
                 counted(count, "inactive tenant")
             ),
         )
-        .with_kept("nothing was deleted")
+        .with_nothing_deleted()
         .with_hint(advice)),
         (Some(_), ClearInactive::Delete) if method == ClearMethod::ById => {
             return Err(usage_error(

@@ -61,7 +61,7 @@ impl Recreation {
                 "this server would not re-create `{}` exactly",
                 self.name
             ))
-            .with_kept("nothing was deleted")
+            .with_nothing_deleted()
             .with_hint("pass --method by-id to delete the objects only")
     }
 
@@ -117,7 +117,7 @@ impl Recreation {
                     Kind::Mismatch,
                     format!("`{name}` already exists and does not belong to this job"),
                 )
-                .with_kept("nothing was deleted")
+                .with_nothing_deleted()
                 .with_hint(
                     "delete it if nobody needs it, then run the clear again with --restart",
                 ));

@@ -47,7 +47,7 @@ impl CountedSelection {
                 Kind::TargetRefused,
                 "the server does not tell its time, so objects that are changed meanwhile could not be kept",
             )
-            .with_kept("nothing was deleted")
+            .with_nothing_deleted()
             .with_hint("let the proxy in front of the server pass the header `Date` on"));
         }
         let source =

@@ -104,7 +104,7 @@ pub(super) async fn replan_within_confirmed_limits(
     }
     let message = format!("collection `{name}` changed since the plan was shown");
     Err(Error::new(Kind::Difference, message)
-        .with_kept("nothing was deleted")
+        .with_nothing_deleted()
         .with_hint("run the command again to see and confirm the new plan"))
 }
 

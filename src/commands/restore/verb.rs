@@ -73,7 +73,7 @@ impl Restore<'_> {
             } else if !job.set_aside.contains_key(&member.number) {
                 let taken = member.check_archive_and_select().await;
                 self.record_archive_damage_status(member, taken.as_ref().err())?;
-                let taken = taken.map_err(|error| attribute_error_to_collection(member, error))?;
+                let taken = taken.map_err(|error| error.of_member(member.number))?;
                 expected += taken.expected;
                 targets.push((&member.target, member.tenants_to_change(&taken)?));
                 all.push((facts, taken));
@@ -209,11 +209,6 @@ impl Restore<'_> {
     }
 }
 
-/// Attributes `error` to the collection `member`, so that it stops only that collection and those that refer to it.
-fn attribute_error_to_collection(member: &CollectionRestore<'_>, error: Error) -> Error {
-    error.of_member(member.number)
-}
-
 impl Verb for Restore<'_> {
     type Stage = Stage;
     type Facts = RestoreFacts;
@@ -292,7 +287,7 @@ impl Verb for Restore<'_> {
         let (state, mut of_shares) = (self.receiver.folder.state()?, None::<Vec<_>>);
         for (member, facts) in open {
             let source = member.open_archive_source(facts).await;
-            let source = source.map_err(|it| attribute_error_to_collection(member, it))?;
+            let source = source.map_err(|it| it.of_member(member.number))?;
             let objects = facts.selected_archive_part()?.expected;
             if let Some((lanes, _)) =
                 choose_lane_and_share_counts(&state, &member.session.tuning, objects)?

@@ -53,7 +53,7 @@ pub(crate) fn plan_single_archive_removal(
             stock.storage.path(wanted).display()
         );
         return Err(Error::new(Kind::Usage, message)
-            .with_kept("nothing was deleted")
+            .with_nothing_deleted()
             .with_hint(hint));
     }
     let file = stock
@@ -109,7 +109,7 @@ pub(crate) fn plan_single_archive_removal(
         }
     };
     let message = format!("archive `{}` is protected: {why}", named.entry.file);
-    Err(Error::new(Kind::Usage, message).with_kept("nothing was deleted"))
+    Err(Error::new(Kind::Usage, message).with_nothing_deleted())
 }
 
 fn plan_prune_with_policy(
@@ -175,7 +175,7 @@ fn check_keep_tags_exist(
             tags.join(",")
         );
         return Err(Error::new(Kind::NotFound, message)
-            .with_kept("nothing was deleted")
+            .with_nothing_deleted()
             .with_hint(format!(
                 "`{}` shows the tags; to keep archives without a tag, add a rule such as \
                  --keep-last",
