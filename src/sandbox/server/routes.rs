@@ -1,6 +1,8 @@
 //! Dispatches a request to its handler. The checks have the order of the real server's framework: path, method,
 //! token, content types, mode.
 
+use percent_encoding::percent_decode_str;
+
 use crate::sandbox::rest::references::{self, Verb};
 use crate::sandbox::rest::{
     access, aliases, batch, batch_delete, graphql, listing, meta, schema, single, tenants,
@@ -359,23 +361,7 @@ fn parse_query(query: &str) -> Vec<(String, String)> {
 
 /// Decodes percent encoding; an invalid escape is kept as it is.
 fn decode(text: &str) -> String {
-    let bytes = text.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while at < bytes.len() {
-        let digits = text.get(at + 1..at + 3).filter(|_| bytes[at] == b'%');
-        match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) => {
-                out.push(byte);
-                at += 3;
-            }
-            None => {
-                out.push(bytes[at]);
-                at += 1;
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// Converts flat JSON to YAML, which is enough to show that the content type is accepted.
