@@ -8,7 +8,7 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{Command, CommandLine, Environment};
 use crate::cli::run::{Run, connect, signals, waiting};
-use crate::cli::screen::{Screen, Settings, Streams};
+use crate::cli::screen::{Screen, Streams};
 use crate::cli::usage::refused;
 use crate::commands::{self, JobOrRun};
 use crate::engine::Context;
@@ -68,10 +68,9 @@ impl JobPlace {
         if self.0.is_none() {
             return Ok(Vec::new());
         }
-        let settings = Settings {
-            log_file: None,
-            ..line.output.settings(false)
-        };
+        let mut settings = line.output.settings(false);
+        // This screen closes the log, which the reader of a pipe would take for its end.
+        settings.log_file.take_if(|it| it.exists() && !it.is_file());
         let streams = Streams::of_process(settings.color);
         let screen = Arc::new(Screen::open(settings, streams)?);
         let fetched = self.fetch(line, &screen);

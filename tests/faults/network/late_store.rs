@@ -271,6 +271,16 @@ fn a_backup_that_waits_for_its_store_is_interrupted_and_not_refused() {
 }
 
 #[test]
+fn the_log_has_the_wait_for_a_checkpoint_before_the_job_is_known() {
+    let site = Site::new();
+    site.go_away(0, OUTAGE);
+    let resume = "col backup --resume --checkpoint s3://backups/jobs --log-file log";
+    site.run(resume).assert_says("outage:");
+    let log = std::fs::read_to_string(site.world.at("log")).unwrap();
+    assert!(log.contains("outage") && log.contains("recovered"), "{log}");
+}
+
+#[test]
 fn nobody_at_a_terminal_waits_for_the_limit_of_a_job_and_a_refusal_is_final() {
     let (site, terminal) = (Site::new(), Pty::open());
     let named = "col restore s3://backups/a/Article_full_20260201_103000 --retry-for 0";
