@@ -1,4 +1,4 @@
-//! Samples of long sweeps. `ELYSIACTL_TEST_WHOLE=1` takes every case.
+//! Samples of long sweeps. `ELYSIACTL_TEST_WHOLE=1` takes every case, and prints a line for each, so they can be counted.
 //!
 //! Only ranges of numbers ([`one_in`], [`points`]) and products of lists ([`table`]) are thinned out. The sample is the
 //! same in every run, so an entry of a written list that it left out would never run.
@@ -39,6 +39,10 @@ pub fn one_in<N: Numbered>(step: usize, numbers: N) -> impl Iterator<Item = N::I
 
 /// The same for one of several sweeps over the same numbers. Any `step` consecutive rows together take every number.
 pub fn of_row<N: Numbered>(row: usize, step: usize, numbers: N) -> impl Iterator<Item = N::Item> {
+    thin_out(row, step, numbers).inspect(|_| report("a point"))
+}
+
+fn thin_out<N: Numbered>(row: usize, step: usize, numbers: N) -> impl Iterator<Item = N::Item> {
     let step = size(step, 1).min(numbers.size_hint().0);
     let numbered = numbers.enumerate();
     numbered.filter_map(move |(at, it)| ((at + row) % step == draw(at / step, step)).then_some(it))
@@ -54,7 +58,8 @@ pub fn table<R, C: Clone>(
     let (rows, columns) = (Vec::from_iter(rows), Vec::from_iter(columns));
     let step = size(step, 1).min(rows.len()).min(columns.len());
     assert!(step > 0, "a list is empty");
-    let taken = |row| of_row(row, step, 0..step).flat_map(|it| (it..columns.len()).step_by(step));
+    (0..rows.len() * columns.len()).for_each(|_| report("a cell"));
+    let taken = |row| thin_out(row, step, 0..step).flat_map(|it| (it..columns.len()).step_by(step));
     let with_columns = |(at, row)| (row, taken(at).map(|it| columns[it].clone()).collect());
     rows.into_iter().enumerate().map(with_columns).collect()
 }
@@ -65,5 +70,13 @@ pub fn points(step: usize, latest_start: usize) -> impl Iterator<Item = usize> {
     let step = size(step, 1);
     let start = 1 + draw("start", step);
     let early = (start > latest_start).then(|| 1 + draw("early", latest_start));
-    early.into_iter().chain((start..).step_by(step))
+    let all = early.into_iter().chain((start..).step_by(step));
+    all.inspect(|_| report("a point"))
+}
+
+#[expect(clippy::print_stdout, reason = "the test runner captures it")]
+fn report(case: &str) {
+    if is_whole() {
+        println!("the whole sweep takes {case}");
+    }
 }
