@@ -3,7 +3,7 @@
 
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, World};
+use support::program::{Moment, World};
 use uuid::Uuid;
 
 const MODULE: &str = "text2vec-ollama";
@@ -53,15 +53,6 @@ fn two_vectors(vectorizer: &Value) -> Value {
     json!({"vectorConfig": {"a": vector, "b": vector}})
 }
 
-fn has(ended: &Ended, words: &str) -> bool {
-    ended.stdout.contains(words) || ended.stderr.contains(words)
-}
-
-#[track_caller]
-fn says(ended: &Ended, words: &str) {
-    assert!(has(ended, words), "{ended:#?}");
-}
-
 #[test]
 #[ignore = "thorough"]
 fn a_merge_keeps_the_vectors_that_a_file_lacks_in_equal_objects() {
@@ -73,18 +64,18 @@ fn a_merge_keeps_the_vectors_that_a_file_lacks_in_equal_objects() {
         let world = restored(&plants(schema.clone(), &all));
         let before = world.store().dump("Plant");
         write(&world, "fewer.json", &plants(schema, &fewer));
-        says(
-            &world.run("col restore fewer.json --merge").with(15),
-            "lose their vectors",
-        );
+        world
+            .run("col restore fewer.json --merge")
+            .with(15)
+            .assert_has("lose their vectors");
         let ended = world
             .run("col restore fewer.json --merge --force --verify")
             .with(0);
-        says(&ended, "lose their vectors");
-        assert!(!has(&ended, "is unknown"), "{ended:#?}");
+        ended.assert_has("lose their vectors");
+        assert!(!ended.has("is unknown"), "{ended:#?}");
         assert_eq!(world.store().dump("Plant"), before);
         let ended = world.run("col restore plants.json --merge --force").with(0);
-        assert!(!has(&ended, "lose their"), "{ended:#?}");
+        assert!(!ended.has("lose their"), "{ended:#?}");
     }
 }
 
@@ -107,13 +98,13 @@ fn vectors_of_an_old_model_are_left_to_the_server_or_kept_with_a_warning() {
         let ended = world
             .run(&format!("{verb} Kept --schema-patch model.json"))
             .with(0);
-        says(&ended, "the old vectors `b` are kept");
+        ended.assert_has("the old vectors `b` are kept");
         let ended = world
             .run(&format!(
                 "{verb} Moved --schema-patch address.json --revectorize"
             ))
             .with(0);
-        says(&ended, "`apiEndpoint` does not choose a model");
+        ended.assert_has("`apiEndpoint` does not choose a model");
         for name in ["Kept", "Moved"] {
             assert_eq!(world.store().dump(name), world.store().dump("Plant"));
         }
@@ -149,7 +140,7 @@ fn centroids_cost_nothing_and_are_lost_without_references() {
     ));
     for verb in VERBS {
         let ended = world.run(&format!("{verb} New --skip-references --dry-run"));
-        says(&ended.with(0), "--vectorizer none keeps them");
+        ended.with(0).assert_has("--vectorizer none keeps them");
     }
 }
 
@@ -164,8 +155,8 @@ fn objects_that_the_target_will_delete_are_announced() {
             let ended = world
                 .run(&format!("{verb} New --schema-patch rule.json {flag}"))
                 .with(0);
-            says(&ended, "will delete 2 expired objects");
-            says(&ended, r#"{"objectTtlConfig":null}"#);
+            ended.assert_has("will delete 2 expired objects");
+            ended.assert_has(r#"{"objectTtlConfig":null}"#);
         }
         let mut renamed = rule.clone();
         renamed["objectTtlConfig"]["deleteOn"] = json!("ends");
@@ -174,7 +165,7 @@ fn objects_that_the_target_will_delete_are_announced() {
         let ended = world.run(&format!(
             "{verb} Renamed --schema-patch renamed.json --dry-run"
         ));
-        says(&ended.with(0), "will delete 2 expired objects");
+        ended.with(0).assert_has("will delete 2 expired objects");
     }
 }
 
@@ -209,12 +200,12 @@ fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences(
             .with(0)
     };
     merge();
-    says(&merge(), "nothing to do");
+    merge().assert_has("nothing to do");
 
     let mut changed = (*store.object("Plant", "", id).unwrap()).clone();
     changed.vector = Some([5.0, 5.0].into());
     store.put("Plant", "", id, Some(changed));
-    says(&merge(), "1 overwritten");
+    merge().assert_has("1 overwritten");
     assert_eq!(store.dump("Plant"), before);
 
     for mut job in world.jobs() {
@@ -225,5 +216,5 @@ fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences(
             &json!(job),
         );
     }
-    says(&merge(), "3 equal");
+    merge().assert_has("3 equal");
 }

@@ -11,14 +11,6 @@ const PATCH: (&str, &str) = ("PATCH", "/v1/objects");
 const REPAIR: &str = "col check Article --repair --force";
 const SYNC: &str = "col copy Article Spare --sync";
 
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    assert!(
-        ended.stdout.contains(words) || ended.stderr.contains(words),
-        "no `{words}` in {ended:#?}"
-    );
-}
-
 /// A recent object may still be on its way into the index.
 fn pass_time(world: &World) {
     world.store().advance_clock(Duration::from_mins(2));
@@ -97,15 +89,12 @@ fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
             holes(&world)
         );
         let ended = world.run(&check).with(13);
-        assert_says(
-            &ended,
-            &format!(
-                "missing from the index: 10 objects by vector: {}",
-                before[0].id
-            ),
-        );
+        ended.assert_has(&format!(
+            "missing from the index: 10 objects by vector: {}",
+            before[0].id
+        ));
         let check = check.replace(" Author", "");
-        assert_says(&ended, &format!("`elysiactl {check} --repair --resume`"));
+        ended.assert_has(&format!("`elysiactl {check} --repair --resume`"));
         let mut writes = world.writes();
         writes.retain(|it| !it.ends_with("/Search") && !it.ends_with("Health/Check"));
         assert_eq!(writes, [""; 0]);
@@ -113,8 +102,8 @@ fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
         let ended = world
             .run(&format!("{check} --repair --resume --force"))
             .with(0);
-        assert_says(&ended, "done: repair of `Article`: 50 objects");
-        assert_says(&ended, "repaired 10 objects");
+        ended.assert_has("done: repair of `Article`: 50 objects");
+        ended.assert_has("repaired 10 objects");
         assert_eq!(world.sandbox.count(PATCH.0, PATCH.1), 20);
         assert_eq!(holes(&world), [""; 0]);
         assert_eq!(world.store().dump("Article"), before);
@@ -159,7 +148,10 @@ fn a_killed_repair_leaves_no_changed_vector_however_it_continues() {
             let world = damaged(10);
             let before = world.store().dump("Article");
             world.run_killed(REPAIR, number, PATCH, moment);
-            assert_says(&world.run(REPAIR).with(8), "earlier repair of `Article`");
+            world
+                .run(REPAIR)
+                .with(8)
+                .assert_has("earlier repair of `Article`");
             pass_time(&world);
             let words = match next {
                 "resume" | "cancel" => format!("jobs {next} {}", world.unfinished().unwrap()),
@@ -184,7 +176,7 @@ fn a_repair_counts_as_no_restore() {
     let job = world.unfinished().unwrap();
     let ended = world.run("col backup Article -o out").with(0);
     assert!(!ended.stderr.contains("unfinished"), "{ended:#?}");
-    assert_says(&world.run("jobs ls").with(0), "repair");
+    world.run("jobs ls").with(0).assert_has("repair");
     world.run(&format!("jobs show {job} --json")).with(0).json();
     world
         .run(&format!("jobs cancel {job} --remove-target --force"))
@@ -207,8 +199,8 @@ fn what_cannot_be_mended_is_a_difference() {
     world.store().unindex_ids("Article", "", &[id]);
     pass_time(&world);
     let ended = world.run(REPAIR).with(13);
-    assert_says(&ended, "1 object could not be repaired");
-    assert_says(&ended, &id.to_string());
+    ended.assert_has("1 object could not be repaired");
+    ended.assert_has(&id.to_string());
 }
 
 #[test]
@@ -223,10 +215,10 @@ fn a_check_that_may_not_search_is_incomplete() {
         .sandbox
         .faults()
         .add(Rule::new("POST", "/v1/graphql", When::Always, forbidden));
-    assert_says(
-        &world.run("col check Article --transport rest").with(3),
-        "not checked",
-    );
+    world
+        .run("col check Article --transport rest")
+        .with(3)
+        .assert_has("not checked");
 }
 
 #[test]
@@ -235,7 +227,7 @@ fn inactive_tenants_are_named_and_only_a_repair_activates_them() {
     let world = with_tenants();
     world.store().set_activity("Article", "b", Activity::Cold);
     let states = world.store().tenants("Article");
-    assert_says(&world.run(REPAIR).with(3), "were not checked: b");
+    world.run(REPAIR).with(3).assert_has("were not checked: b");
     world.run("col check Article").with(3);
     world.run("col check Article --skip-inactive").with(0);
     world.run("col check Article --tenant a,c").with(0);
@@ -269,8 +261,8 @@ fn a_tenant_that_closes_during_the_check_is_a_note() {
                     "col check Article --json --transport rest --retry-for {time}"
                 ))
                 .with(13);
-            assert_says(&ended, "meanwhile were not checked: a");
-            assert_says(&ended, "\"is_complete\":true");
+            ended.assert_has("meanwhile were not checked: a");
+            ended.assert_has("\"is_complete\":true");
             assert_eq!(named(&ended).len(), others.len());
         }
     }
@@ -317,7 +309,7 @@ fn a_repair_does_not_hide_a_write_to_a_standby() {
     change_first(&world, "Spare", retitle);
     make_holes(&world, "Spare");
     world.run("col check Spare --repair --force").with(0);
-    assert_says(&world.run(SYNC).with(8), "no longer a standby");
+    world.run(SYNC).with(8).assert_has("no longer a standby");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, World};
+use support::program::{Moment, World};
 
 fn id(number: u32) -> String {
     format!("00000000-0000-4000-8000-{number:012}")
@@ -29,12 +29,6 @@ fn ids(world: &World, name: &str) -> Vec<String> {
         .iter()
         .map(|it| it.id.to_string())
         .collect()
-}
-
-#[track_caller]
-fn says(ended: Ended, code: i32, words: &str) {
-    let ended = ended.with(code);
-    assert!(ended.stderr.contains(words), "{ended:#?}");
 }
 
 fn with_named_vector(index: &Value) -> Value {
@@ -68,11 +62,10 @@ fn a_setting_that_the_server_drops_is_no_success() {
     let mut definition = class("Herb", "int");
     definition["vectorIndexConfig"] = json!({"metric": "dot"});
     let world = world_with(&[("d.json", definition.to_string())]);
-    says(
-        world.run("col create d.json"),
-        14,
-        "/vectorIndexConfig/metric",
-    );
+    world
+        .run("col create d.json")
+        .with(14)
+        .assert_says("/vectorIndexConfig/metric");
 }
 
 /// Two herbs and a grass, whose property has another type.
@@ -110,11 +103,10 @@ fn the_class_of_objects_counts_before_the_name_of_their_list() {
             ("a.json", document.to_string()),
             ("s.json", schema.to_string()),
         ]);
-        says(
-            world.run("col restore a.json --schema s.json --name Herb"),
-            code,
-            words,
-        );
+        world
+            .run("col restore a.json --schema s.json --name Herb")
+            .with(code)
+            .assert_says(words);
         assert_eq!(ids(&world, "Herb"), [id(1), id(2)][..restored]);
     }
 }
@@ -173,7 +165,10 @@ fn an_object_without_a_known_collection_is_not_passed_over() {
             "a.json",
             json!({"schema": schema, "objects": [moss, fern, reed]}).to_string(),
         )]);
-        says(world.run("col restore a.json"), code, words);
+        world
+            .run("col restore a.json")
+            .with(code)
+            .assert_says(words);
     }
 }
 
@@ -212,11 +207,10 @@ fn the_data_folder_of_a_server_is_named() {
         .map(|it| (it, String::new())),
     );
     for command in ["restore", "verify"] {
-        says(
-            world.run(&format!("col {command} ./data")),
-            14,
-            "the data folder of a Weaviate server",
-        );
+        world
+            .run(&format!("col {command} ./data"))
+            .with(14)
+            .assert_says("the data folder of a Weaviate server");
     }
 }
 

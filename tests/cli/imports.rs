@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Settings, Store};
 use serde_json::{Value, json};
-use support::program::{Ended, World};
+use support::program::World;
 
 const RINGS: &str = "col restore rings.csv --schema bird.json --derive-ids";
 const MERGE: &str = "--name Bird --merge --force --verify";
@@ -49,14 +49,6 @@ fn stored(world: &World) -> Vec<Value> {
         .collect()
 }
 
-/// Requires that the command ends with this code and says these words.
-#[track_caller]
-fn says(world: &World, command: &str, code: i32, words: &str) -> Ended {
-    let ended = world.run(command).with(code);
-    assert!(ended.stderr.contains(words), "{words}: {ended:#?}");
-    ended
-}
-
 #[test]
 fn a_key_that_only_gives_the_id_is_named() {
     let world = world();
@@ -65,13 +57,14 @@ fn a_key_that_only_gives_the_id_is_named() {
         .run(&format!("{keyed} --column ring= --dry-run"))
         .with(0);
     assert!(!ended.stderr.contains("stored nowhere"), "{ended:#?}");
-    says(
-        &world,
-        &format!("{keyed} --column name=other"),
-        14,
-        "also lacks `ring`",
-    );
-    says(&world, &keyed, 0, "`ring` is stored nowhere");
+    world
+        .run(&format!("{keyed} --column name=other"))
+        .with(14)
+        .assert_says("also lacks `ring`");
+    world
+        .run(&keyed)
+        .with(0)
+        .assert_says("`ring` is stored nowhere");
 }
 
 #[test]
@@ -83,12 +76,10 @@ fn the_advice_for_a_key_with_a_reserved_name_keeps_it() {
         let world = world();
         write(&world, file, text);
         let restore = RINGS.replace("rings.csv", file);
-        says(
-            &world,
-            &format!("{restore} --dry-run"),
-            0,
-            "--id-column id --column id=PROPERTY",
-        );
+        world
+            .run(&format!("{restore} --dry-run"))
+            .with(0)
+            .assert_says("--id-column id --column id=PROPERTY");
         let ended = world
             .run(&format!("{restore} --id-column id --column id=name"))
             .with(0);
@@ -99,12 +90,10 @@ fn the_advice_for_a_key_with_a_reserved_name_keeps_it() {
 
 #[test]
 fn ids_that_are_derived_from_all_values_get_a_warning() {
-    says(
-        &world(),
-        &format!("{RINGS} --column ring="),
-        0,
-        "a corrected row becomes a second object",
-    );
+    world()
+        .run(&format!("{RINGS} --column ring="))
+        .with(0)
+        .assert_says("a corrected row becomes a second object");
 }
 
 #[test]
@@ -125,7 +114,10 @@ fn force_schema_adds_the_columns_that_a_collection_lacks() {
     let world = world();
     world.run("col create --name Bird").with(0);
     let merge = format!("col restore rings.csv --derive-ids --id-column ring {MERGE}");
-    says(&world, &merge, 14, "pass --force-schema to add them");
+    world
+        .run(&merge)
+        .with(14)
+        .assert_says("pass --force-schema to add them");
     world.run(&format!("{merge} --force-schema")).with(0);
     assert_eq!(stored(&world), [json!({"ring": "007", "name": "wren"})]);
 
@@ -135,7 +127,10 @@ fn force_schema_adds_the_columns_that_a_collection_lacks() {
         json!([{"id": id(1), "eggs": 2, "embedding": [0.5]}]),
     );
     let merge = format!("col restore a.json --flat --force-schema {MERGE}");
-    says(&world, &merge, 14, "--vector-column embedding");
+    world
+        .run(&merge)
+        .with(14)
+        .assert_says("--vector-column embedding");
     world
         .run(&format!("{merge} --vector-column embedding"))
         .with(0);
@@ -151,14 +146,20 @@ fn objects_under_their_keys_are_refused_briefly_with_a_step_that_works() {
     );
     write(&world, "a.json", &keyed);
     let restore = "col restore a.json --schema bird.json --flat --derive-ids";
-    assert!(says(&world, restore, 14, "jq '{objects: .}'").stderr.len() < 400);
-    write(&world, "a.json", json!({"objects": keyed}));
-    says(
-        &world,
-        restore,
-        0,
-        "the keys of the objects are stored nowhere",
+    assert!(
+        world
+            .run(restore)
+            .with(14)
+            .assert_says("jq '{objects: .}'")
+            .stderr
+            .len()
+            < 400
     );
+    write(&world, "a.json", json!({"objects": keyed}));
+    world
+        .run(restore)
+        .with(0)
+        .assert_says("the keys of the objects are stored nowhere");
     assert_eq!(stored(&world).len(), 100);
 }
 
@@ -166,12 +167,10 @@ fn objects_under_their_keys_are_refused_briefly_with_a_step_that_works() {
 fn a_clear_takes_a_list_of_thousands_and_does_not_print_it() {
     let world = world();
     world.run("col restore birds.json").with(0);
-    says(
-        &world,
-        "col clear Bird --force --where meta.source='a'",
-        2,
-        "cannot test a nested property",
-    );
+    world
+        .run("col clear Bird --force --where meta.source='a'")
+        .with(2)
+        .assert_says("cannot test a nested property");
     let names = Value::from_iter((0..3_000).map(id).chain(["wren".to_owned()]));
     let ended = world
         .run(&format!(
@@ -188,12 +187,10 @@ fn a_rejection_says_that_an_emptied_index_keeps_its_dimensions() {
     world.run("col restore birds.json").with(0);
     world.run("col clear Bird --method by-id --force").with(0);
     write(&world, "wide.json", document(&bird(), &[1, 0, 0, 0]));
-    says(
-        &world,
-        "col restore wide.json --merge --force",
-        3,
-        "after a clear by id",
-    );
+    world
+        .run("col restore wide.json --merge --force")
+        .with(3)
+        .assert_says("after a clear by id");
 }
 
 #[test]
@@ -211,12 +208,10 @@ fn a_table_with_the_columns_of_an_archive_needs_no_flags() {
         format!(r#"{},{time},{time},,,{time},,,"""{offset}""","{{""properties"":{{""late"":1}}}}""#, id(2)),
     ];
     write(&world, "a.csv", rows.join("\n"));
-    says(
-        &world,
-        &format!("col restore a.csv {MERGE}"),
-        0,
-        "`creation_time`, `update_time`",
-    );
+    world
+        .run(&format!("col restore a.csv {MERGE}"))
+        .with(0)
+        .assert_says("`creation_time`, `update_time`");
     assert_eq!(
         stored(&world),
         [
@@ -244,7 +239,10 @@ fn the_hint_of_create_makes_the_missing_collections() {
         json!({"classes": [bird(), {"class": "Nest"}]}),
     );
     let restore = "col restore two.json --skip-data --merge";
-    says(&world, "col create two.json", 7, restore);
+    world
+        .run("col create two.json")
+        .with(7)
+        .assert_says(restore);
     world.run(&format!("{restore} --force")).with(0);
     assert!(world.store().definition("Nest").is_some());
     assert_eq!(stored(&world).len(), 2);
@@ -258,12 +256,10 @@ fn create_makes_all_collections_as_they_are_written_or_none() {
         "two.json",
         json!({"classes": [bird(), {"class": "Nest", "vectorizer": "text2vec-absent"}]}),
     );
-    says(
-        &world,
-        "col create two.json",
-        7,
-        "--skip-data --vectorizer none",
-    );
+    world
+        .run("col create two.json")
+        .with(7)
+        .assert_says("--skip-data --vectorizer none");
     assert_eq!(world.store().definition("Bird"), None);
     let tenants =
         json!({"enabled": true, "autoTenantCreation": true, "autoTenantActivation": true});
@@ -287,7 +283,12 @@ fn a_replace_with_other_dimensions_advises_a_clear() {
     write(&world, "wide.json", document(&bird(), &[1, 0, 0, 0]));
     world.run("col restore wide.json --merge --force").with(0);
     let replace = "col restore --from b --latest Bird --replace --force";
-    let said = says(&world, replace, 14, "col clear").stderr;
+    let said = world
+        .run(replace)
+        .with(14)
+        .assert_says("col clear")
+        .stderr
+        .clone();
     assert!(!said.contains("--skip-vectors"), "{said}");
     for command in said
         .split('`')
@@ -312,12 +313,10 @@ fn a_hint_says_if_its_flag_needs_another_kind_of_restore() {
     world.run("col backup Bird -o b").with(0);
     world.run("col rm Bird Nest --force").with(0);
     let restore = "col restore --from b --latest Bird --force";
-    says(
-        &world,
-        &format!("{restore} --replace"),
-        14,
-        "to use --skip-references, pass --merge in the place of --replace",
-    );
+    world
+        .run(&format!("{restore} --replace"))
+        .with(14)
+        .assert_says("to use --skip-references, pass --merge in the place of --replace");
     world
         .run(&format!("{restore} --merge --skip-references"))
         .with(0);
@@ -342,7 +341,10 @@ fn a_dry_run_refuses_more_replicas_than_nodes() {
         ),
     ] {
         for flag in ["--dry-run", ""] {
-            says(&world, &format!("col {command} {flag}"), 7, hint);
+            world
+                .run(&format!("col {command} {flag}"))
+                .with(7)
+                .assert_says(hint);
         }
     }
 }
@@ -358,12 +360,10 @@ fn a_dry_run_refuses_properties_that_the_server_refuses() {
     ] {
         write(&world, "a.json", json!({"classes": [schema(&[property])]}));
         for command in ["create a.json", "restore a.json --skip-data"] {
-            says(
-                &world,
-                &format!("col {command} --dry-run"),
-                7,
-                "in the schema",
-            );
+            world
+                .run(&format!("col {command} --dry-run"))
+                .with(7)
+                .assert_says("in the schema");
         }
     }
 }
@@ -371,12 +371,10 @@ fn a_dry_run_refuses_properties_that_the_server_refuses() {
 #[test]
 fn create_does_not_advise_the_flags_of_a_restore() {
     let world = world();
-    says(
-        &world,
-        "col create rings.csv",
-        14,
-        "hint: pass a file with only the schema",
-    );
+    world
+        .run("col create rings.csv")
+        .with(14)
+        .assert_says("hint: pass a file with only the schema");
     write(
         &world,
         "a.json",
@@ -389,7 +387,8 @@ fn create_does_not_advise_the_flags_of_a_restore() {
 fn many_undeclared_columns_make_one_list_and_ragged_lists_are_no_vectors() {
     let world = world();
     write(&world, "rings.csv", "a;b;genres\nx;y;[1,2]\nx;y;[1,2,3]\n");
-    let ended = says(&world, RINGS, 14, "the schema lacks: `a`, `b`, `genres`");
+    let ended = world.run(RINGS).with(14);
+    ended.assert_says("the schema lacks: `a`, `b`, `genres`");
     assert!(!ended.stderr.contains("--vector-column"), "{ended:#?}");
 }
 
@@ -399,7 +398,10 @@ fn a_merged_table_with_a_column_of_tenants_is_advised_to_rename_it() {
     world.run("col create bird.json").with(0);
     write(&world, "a.csv", format!("id,tenant\n{},wren\n", id(1)));
     let merge = format!("col restore a.csv {MERGE}");
-    says(&world, &merge, 14, "hint: --column tenant=PROPERTY");
+    world
+        .run(&merge)
+        .with(14)
+        .assert_says("hint: --column tenant=PROPERTY");
     world.run(&format!("{merge} --column tenant=name")).with(0);
 }
 
@@ -411,6 +413,7 @@ fn a_sorted_table_of_an_archive_names_its_exact_values_and_not_its_index_as_keys
         "rings.csv",
         format!(",id,name,exact:name\n7,{},,12\n", id(1)),
     );
-    let ended = says(&world, RINGS, 0, "values of `name` come from `exact:name`");
+    let ended = world.run(RINGS).with(0);
+    ended.assert_says("values of `name` come from `exact:name`");
     assert!(!ended.stderr.contains("may hold keys"), "{ended:#?}");
 }

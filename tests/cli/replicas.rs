@@ -173,14 +173,6 @@ fn updated(store: &Store, dumped: &Dumped, later: i64) -> Object {
     object
 }
 
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    assert!(
-        ended.stderr.contains(words) || ended.stdout.contains(words),
-        "no `{words}` in {ended:#?}"
-    );
-}
-
 #[test]
 #[ignore = "thorough"]
 fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object() {
@@ -216,13 +208,11 @@ fn objects_that_the_answering_replica_lacks_rule_out_success() {
             "col clear Article --force --backup-to cleared",
         ];
         for words in commands {
-            assert_says(
-                &cluster
-                    .world
-                    .run(&format!("{words} --retry-for 50ms"))
-                    .with(5),
-                "is stale",
-            );
+            cluster
+                .world
+                .run(&format!("{words} --retry-for 50ms"))
+                .with(5)
+                .assert_has("is stale");
         }
         assert!(cluster.store().dump("Article") == truth, "{setup:?}");
         assert_eq!(cluster.world.archives("backups"), [""; 0]);
@@ -298,7 +288,7 @@ fn an_inactive_tenant_is_not_read_from_a_stale_replica() {
             .set_activity("Article", tenant, Activity::Cold);
     }
     let words = "col backup Article --activate-tenants --resume --retry-for 50ms";
-    assert_says(&cluster.world.run(words).with(5), "is stale");
+    cluster.world.run(words).with(5).assert_has("is stale");
     cluster.store().repair_replicas();
     cluster.world.run(words).with(0);
     assert!(cluster.archived() == cluster.store().dump("Article"));
@@ -369,18 +359,19 @@ fn too_few_addresses_and_those_of_another_cluster_are_refused() {
         .world
         .run(&format!("col backup Article {first} {first}/v1"))
         .with(2);
-    assert_says(&twice, "2 different nodes, not 1");
+    twice.assert_has("2 different nodes, not 1");
     let by_name = first.replace("127.0.0.1", "localhost");
     let words = format!("col backup Article {first} {by_name}");
-    assert_says(
-        &cluster.world.run(&words).with(2),
-        "2 different nodes, not 1",
-    );
+    cluster
+        .world
+        .run(&words)
+        .with(2)
+        .assert_has("2 different nodes, not 1");
     let foreign = cluster
         .world
         .run(&format!("col backup Article {}", other.node_urls()))
         .with(2);
-    assert_says(&foreign, "is not a node of the cluster");
+    foreign.assert_has("is not a node of the cluster");
 }
 
 #[test]
@@ -400,7 +391,7 @@ fn two_addresses_of_a_stale_node_are_no_majority() {
         MOVE,
     ] {
         let ended = cluster.world.run(&format!("{words} {flags}")).with(5);
-        assert_says(&ended, "lead to the same one");
+        ended.assert_has("lead to the same one");
         assert_eq!(cluster.store().dump("Article").len(), 63);
     }
 }
@@ -456,7 +447,10 @@ fn a_read_without_a_proof_is_marked() {
         1,
         "{ended:#?}"
     );
-    assert_says(&world.run("backups ls").with(0), "replicas:unproven");
+    world
+        .run("backups ls")
+        .with(0)
+        .assert_has("replicas:unproven");
     let metrics = std::fs::read_to_string(world.at("metrics")).unwrap();
     assert!(
         metrics.contains("elysiactl_last_unproven_timestamp_seconds{"),
@@ -469,10 +463,10 @@ fn a_read_without_a_proof_is_marked() {
     world
         .run("col backup Article --output one --consistency one")
         .with(0);
-    assert_says(
-        &world.run("backups ls --from one").with(0),
-        "replicas:not-compared",
-    );
+    world
+        .run("backups ls --from one")
+        .with(0)
+        .assert_has("replicas:not-compared");
     for words in [
         "col backup Article --output all",
         "col copy Article Copy",
@@ -509,10 +503,11 @@ fn what_cannot_be_proven_is_refused_before_any_change() {
     let new = Cluster::new(USUAL);
     for (cluster, flags) in [(&old, ""), (&new, "--consistency one")] {
         for words in [MOVE, "col clear Article --force --backup-to backups"] {
-            assert_says(
-                &cluster.world.run(&format!("{words} {flags}")).with(14),
-                "needs a proof",
-            );
+            cluster
+                .world
+                .run(&format!("{words} {flags}"))
+                .with(14)
+                .assert_has("needs a proof");
         }
         assert_eq!(cluster.world.writes(), [""; 0]);
     }
@@ -661,7 +656,11 @@ fn a_restore_does_not_succeed_while_a_node_is_down() {
             .world
             .at_request(2, BATCH, move || store.set_down(1, true));
         let words = "col restore latest --from backups --name Restored --batch-size 10 --resume --retry-for 50ms";
-        assert_says(&cluster.world.run(words).with(5), "`node1` is down");
+        cluster
+            .world
+            .run(words)
+            .with(5)
+            .assert_has("`node1` is down");
         cluster.store().set_down(1, false);
         cluster.world.run(words).with(0);
         cluster.assert_on_every_replica("Restored", &cluster.store().dump("Article"));
@@ -815,7 +814,7 @@ fn a_replica_that_refuses_writes_is_missing_if_that_is_allowed() {
         let ended = world.run(&format!(
             "{restore} --name Copy --allow-degraded --retry-for 5s"
         ));
-        assert_says(&ended.with(3), "some replicas were missing");
+        ended.with(3).assert_has("some replicas were missing");
         assert_eq!(cluster.store().replica(1).dump("Copy").len(), truth.len());
     }
 }
@@ -834,7 +833,7 @@ fn a_node_in_maintenance_is_found_before_a_listing_waits_for_it() {
     let rule = Rule::new("GET", path, When::Nth(1..=1), fault);
     cluster.world.sandbox.faults().add(rule);
     let ended = cluster.world.run("col backup Article --allow-degraded");
-    assert_says(&ended.with(3), "in maintenance mode");
+    ended.with(3).assert_has("in maintenance mode");
 }
 
 #[test]

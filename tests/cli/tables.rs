@@ -57,13 +57,6 @@ fn arrived(world: &World) -> Vec<Value> {
     objects.collect()
 }
 
-fn says(ended: &Ended, words: &str) {
-    assert!(
-        format!("{}{}", ended.stdout, ended.stderr).contains(words),
-        "{words}: {ended:#?}"
-    );
-}
-
 fn text_table(rows: &[Vec<String>], dialect: &csv::WriterBuilder) -> Vec<u8> {
     let mut writer = dialect.from_writer(Vec::new());
     rows.iter()
@@ -140,8 +133,8 @@ fn a_cell_arrives_exactly_or_costs_one_object_and_names_the_cause() {
                 assert_eq!(arrived(&world), [json!({"p": value}), json!({})], "{cell}");
             }
             Err(cause) => {
-                says(&ended, cause);
-                says(&ended.with(3), "line 2, `p`: `");
+                ended.assert_has(cause);
+                ended.with(3).assert_has("line 2, `p`: `");
                 assert_eq!(arrived(&world), [json!({})], "{cell}");
             }
         }
@@ -300,7 +293,7 @@ fn every_column_has_a_target_or_the_file_is_refused() {
                 "{text}"
             ),
             Err((code, words)) => {
-                says(&ended.with(*code), words);
+                ended.with(*code).assert_has(words);
                 assert_eq!(world.store().collections().is_empty(), *code != 3, "{text}");
             }
         }
@@ -312,9 +305,9 @@ fn the_plan_shows_what_becomes_of_each_column() {
     let world = world(&[("n", "int")]);
     let text = format!(",id,n,vector\n0,{ID},1,[1 2 3]");
     let ended = restore(&world, "a.csv", text, "--dry-run").with(0);
-    says(&ended, "`n` (text) -> property `n` (int)");
-    says(&ended, "`vector` (text) -> vector, 3 dimensions");
-    says(&ended, "left out: it numbers the rows");
+    ended.assert_has("`n` (text) -> property `n` (int)");
+    ended.assert_has("`vector` (text) -> vector, 3 dimensions");
+    ended.assert_has("left out: it numbers the rows");
 }
 
 #[test]
@@ -380,10 +373,9 @@ fn parquet_values_become_what_the_definition_declares() {
         "p",
         Arc::new(Float64Array::from(vec![1.5, f64::INFINITY])),
     )]);
-    says(
-        &restore(&world, "a.parquet", file, "--derive-ids").with(3),
-        "row 2, `p`: `Infinity`",
-    );
+    restore(&world, "a.parquet", file, "--derive-ids")
+        .with(3)
+        .assert_has("row 2, `p`: `Infinity`");
     assert_eq!(arrived(&world), [json!({"p": 1.5})]);
 }
 
@@ -730,14 +722,14 @@ fn a_file_beyond_a_limit_is_refused_in_few_words() {
         ),
     ] {
         let ended = restore(&world(&[]), name, text, "").with(14);
-        says(&ended, words);
+        ended.assert_has(words);
         assert!(ended.stderr.len() < 1_000);
     }
     // Frames of zstd may follow each other.
     let frame = |text: &str| zstd::encode_all(text.as_bytes(), 1).unwrap();
     let bytes = [frame("[{\"a\":\""), frame(&"a".repeat(1 << 20)).repeat(257)].concat();
     let ended = restore(&world(&[]), "a.json.zst", bytes, "").with(14);
-    says(&ended, "the value at byte 1 is longer than 256 MiB");
+    ended.assert_has("the value at byte 1 is longer than 256 MiB");
 }
 
 #[test]
@@ -793,10 +785,10 @@ fn all_collections_of_a_file_are_created_although_they_refer_to_each_other() {
         "both.json",
         json!({"classes": [class("A", "B"), class("B", "A")]}).to_string(),
     );
-    says(
-        &world.run("col create t.json").with(14),
-        "did you mean `text`?",
-    );
+    world
+        .run("col create t.json")
+        .with(14)
+        .assert_has("did you mean `text`?");
     world.run("col create both.json --name A").with(14);
     assert!(world.store().collections().is_empty());
     world.run("col create both.json").with(0);
@@ -819,10 +811,10 @@ fn an_export_that_failed_or_lacks_a_node_is_no_success() {
         std::fs::create_dir(world.path().join("export")).unwrap();
         let metadata = json!({"status": status, "classes": ["T"], "nodeAssignments": {"n": {"T": shards}}, "shardStatus": done});
         write(&world, "export/export_metadata.json", metadata.to_string());
-        says(
-            &world.run("col restore ./export --schema t.json").with(3),
-            words,
-        );
+        world
+            .run("col restore ./export --schema t.json")
+            .with(3)
+            .assert_has(words);
     }
 }
 
@@ -853,12 +845,12 @@ fn a_backup_warns_of_a_reference_to_a_deleted_collection() {
     assert!(!ended.stderr.contains("refers to"), "{ended:#?}");
     world.run("col rm Tag --force").with(0);
     let ended = world.run("col backup T -o out").with(0);
-    says(
-        &ended,
-        "property `old` of `T` refers to `Tag`, which does not exist",
-    );
+    ended.assert_has("property `old` of `T` refers to `Tag`, which does not exist");
     let restore = format!("col restore {} --name New", ended.path().display());
-    says(&world.run(&restore).with(14), "pass --property next");
+    world
+        .run(&restore)
+        .with(14)
+        .assert_has("pass --property next");
     world.run(&format!("{restore} --property next")).with(0);
 }
 
@@ -911,7 +903,7 @@ fn a_backup_of_the_server_itself_is_named() {
         "night/node1/backup.json",
     ] {
         let ended = world.run(&format!("col restore ./{path}")).with(14);
-        says(&ended, "a backup of the server itself");
+        ended.assert_has("a backup of the server itself");
     }
 }
 
@@ -1013,7 +1005,7 @@ fn what_is_left_out_or_made_up_is_named() {
     ] {
         let world = world(&[("title", "text"), ("n", "int")]);
         let ended = restore(&world, name, text.replace('@', ID), flags);
-        says(&ended, words);
+        ended.assert_has(words);
         assert_eq!(ended.code, Some(code), "{text}: {ended:#?}");
     }
     let world = world(&[]);
@@ -1023,7 +1015,7 @@ fn what_is_left_out_or_made_up_is_named() {
         r#"{"class":"T","properties":[{"name":"title","dataType":"text"}]}"#,
     );
     let ended = restore(&world, "a.csv", format!("id,title\n{ID},a"), "");
-    says(&ended.with(14), r#"write "dataType": ["text"]"#);
+    ended.with(14).assert_has(r#"write "dataType": ["text"]"#);
 }
 
 #[test]
@@ -1036,12 +1028,12 @@ fn no_rows_of_a_folder_are_passed_over_in_silence() {
     write(&world, "all/n=2/_SUCCESS", "");
     write(&world, "all/n=2/README", "Two tables.");
     std::fs::copy(world.at("t.json"), world.path().join("all/n=2/t.json")).unwrap();
-    says(
-        &world.run("col restore ./all --schema t.json").with(14),
-        "a partitioned table",
-    );
+    world
+        .run("col restore ./all --schema t.json")
+        .with(14)
+        .assert_has("a partitioned table");
     let ended = world.run("col restore ./all/n=2 --schema t.json").with(0);
-    says(&ended, "`n=2` in the path is not restored");
+    ended.assert_has("`n=2` in the path is not restored");
     assert_eq!(arrived(&world).len(), 2);
     write(&world, "all/n=2/part-3", table("c"));
     write(&world, "all/n=2/d.json", json!([{"id": ID}]).to_string());
@@ -1049,7 +1041,7 @@ fn no_rows_of_a_folder_are_passed_over_in_silence() {
         .run("col restore ./all/n=2 --schema t.json --name U")
         .with(3);
     for words in ["not restored: the rows of", "`part-3`", "`d.json`"] {
-        says(&ended, words);
+        ended.assert_has(words);
     }
 }
 
@@ -1079,10 +1071,7 @@ fn an_index_that_only_the_metadata_of_parquet_has_is_read() {
         ]
     );
     let ended = restore(&world, "b.parquet", file("sku"), "--name U").with(0);
-    says(
-        &ended,
-        "`sku` is left out, although it may hold keys, such as 1001",
-    );
+    ended.assert_has("`sku` is left out, although it may hold keys, such as 1001");
 }
 
 #[test]
@@ -1100,8 +1089,8 @@ fn a_merge_says_what_a_table_with_fewer_columns_erases() {
     let merge = |words: &str| world.run(&format!("col restore {words} --name T --merge"));
     for flag in ["--dry-run", "--no-input", "--force"] {
         let ended = merge(&format!("./b.csv {flag}"));
-        says(&ended, "the file lacks: `title`;");
-        says(&ended, "lose their vectors");
+        ended.assert_has("the file lacks: `title`;");
+        ended.assert_has("lose their vectors");
     }
     for words in ["./a.csv --dry-run", "./b.csv --dry-run --on-conflict skip"] {
         let ended = merge(words).with(0);

@@ -5,9 +5,7 @@ use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::json;
 use support::program::{Moment, World};
 
-use crate::sleeping_tenants::{
-    BLOCK, COPY, MOVE, NODES, assert_migrates, assert_says, at, copy, with_inactive,
-};
+use crate::sleeping_tenants::{BLOCK, COPY, MOVE, NODES, assert_migrates, at, copy, with_inactive};
 
 /// On a real server, this request can hold up the end of a block.
 const SHARDS: (&str, &str) = ("GET", "/v1/schema/Article/shards");
@@ -72,7 +70,7 @@ fn a_shard_that_a_node_leaves_out_is_unblocked_and_its_obligation_kept() {
     world.run_killed(&format!("{COPY} {MOVE}"), 1, BLOCK, Moment::After);
     world.sandbox.faults().add(node_times_out(When::Always));
     let ended = copy(&world, &format!("{MOVE} --retry-for 500ms")).with(5);
-    assert_says(&ended, "not every node shows");
+    ended.assert_says("not every node shows");
     assert_gave_up(&world);
 
     // The node has missed the request.
@@ -93,7 +91,7 @@ fn the_limit_also_ends_a_check_that_follows_the_last_pass() {
     let stall = Rule::new(NODES.0, NODES.1, When::Nth(2..=2), Fault::Stall(None));
     at(&world, BLOCK, move |_| _ = faults.add(stall));
     let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 2s")).with(5);
-    assert_says(&ended, "--block-writes-at-most does not allow that");
+    ended.assert_says("--block-writes-at-most does not allow that");
     assert_gave_up(&world);
     assert_migrates(&world, MOVE);
 }
@@ -112,6 +110,6 @@ fn a_migration_that_cannot_follow_the_tenants_gives_up_and_says_why() {
         }
     });
     let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 4s")).with(5);
-    assert_says(&ended, "because tenants were activated or deactivated");
+    ended.assert_says("because tenants were activated or deactivated");
     assert_gave_up(&world);
 }

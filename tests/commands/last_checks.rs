@@ -8,7 +8,7 @@ use elysiactl::sandbox::{
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Moment, World};
 use support::sample;
 
 type Request = (&'static str, &'static str);
@@ -105,18 +105,13 @@ fn live(world: &World) -> String {
     world.store().aliases()["Live"].clone()
 }
 
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    assert!(ended.stderr.contains(words), "no `{words}`: {ended:#?}");
-}
-
 #[test]
 fn a_resumed_copy_does_not_switch_to_a_target_that_lacks_writes() {
     let world = killed_at_last(plain, MOVE, SWITCH);
     write_more(world.store(), "Article");
     let ended = world.run(MOVE).with(3);
-    assert_says(&ended, "25 objects added to the source");
-    assert_says(&ended, "one whole attempt");
+    ended.assert_says("25 objects added to the source");
+    ended.assert_says("one whole attempt");
     assert_eq!(live(&world), "Article");
 }
 
@@ -153,7 +148,10 @@ fn no_merge_is_advised_for_a_target_with_a_tenant_that_the_source_has_deleted() 
     let (world, words) = (with_tenants(), format!("{MOVE} --activate-tenants"));
     world.run_killed(&words, 1, SWITCH, Moment::Before);
     world.store().remove_tenant("Article", "t07");
-    assert_says(&world.run(&words).with(3), "a merge deletes nothing");
+    world
+        .run(&words)
+        .with(3)
+        .assert_says("a merge deletes nothing");
     assert_eq!(live(&world), "Article");
 }
 
@@ -199,10 +197,9 @@ fn a_merge_counts_the_objects_that_only_its_target_has() {
     world.run("col copy Article Copy").with(0);
     delete_objects(&world, "Article", "");
     let ended = world.run(&format!("{MOVE} --merge --force --verify"));
-    assert_says(
-        &ended.with(0),
-        "other objects that stay in the collection: 10",
-    );
+    ended
+        .with(0)
+        .assert_says("other objects that stay in the collection: 10");
 }
 
 #[test]
@@ -235,7 +232,10 @@ fn an_object_that_was_overwritten_in_the_target_prevents_the_switch() {
     let patch = json!({"class": "Copy", "properties": {"title": "other"}}).to_string();
     let path = format!("/v1/objects/Copy/{id}");
     support::send(world.sandbox.addr(), "PATCH", &path, &patch);
-    assert_says(&world.run(MOVE).with(3), "overwritten by another program");
+    world
+        .run(MOVE)
+        .with(3)
+        .assert_says("overwritten by another program");
     assert_eq!(live(&world), "Article");
 }
 
@@ -246,7 +246,7 @@ fn an_inactive_tenant_that_the_target_loses_during_the_block_prevents_the_switch
     let store = world.store().clone();
     world.at_request(1, BLOCK, move || store.remove_tenant("Copy", "t07"));
     let ended = world.run(&format!("{MOVE} --activate-tenants --block-writes"));
-    assert_says(&ended.with(3), "deleted during the job: t07");
+    ended.with(3).assert_says("deleted during the job: t07");
     assert_eq!(live(&world), "Article");
 }
 
@@ -263,8 +263,8 @@ fn a_new_tenant_of_the_source_makes_a_copy_incomplete_unless_it_is_empty() {
             support::send(world.sandbox.addr(), "POST", "/v1/objects", &object);
         }
         let ended = world.run(words).with(code);
-        assert_says(&ended, "1 tenant created in the source");
-        assert_says(&world.run(words).with(8), "lacks the tenant `y`");
+        ended.assert_says("1 tenant created in the source");
+        world.run(words).with(8).assert_says("lacks the tenant `y`");
     }
 }
 
@@ -321,8 +321,8 @@ fn a_resumed_copy_lists_its_source_again() {
         world.store().set_read_only("Article", false);
         write_more(world.store(), "Article");
         let ended = world.run(&words).with(3);
-        assert_says(&ended, "25 objects added to the source");
-        assert_says(&ended, "the comparison of the ids starts again");
+        ended.assert_says("25 objects added to the source");
+        ended.assert_says("the comparison of the ids starts again");
     }
 }
 
@@ -344,7 +344,10 @@ fn a_copy_whose_verification_has_seen_a_write_is_incomplete() {
             write_more(&store, "Article");
         }
     });
-    assert_says(&world.run(words).with(3), "25 objects added to the source");
+    world
+        .run(words)
+        .with(3)
+        .assert_says("25 objects added to the source");
 }
 
 #[test]
@@ -357,7 +360,10 @@ fn nothing_is_checked_again_in_a_target_that_applications_use() {
         delete_objects(&world, "Copy", "");
         write_more(world.store(), "Copy");
         let used = world.store().dump("Copy");
-        assert_says(&world.run(&words).with(0), "is not checked again");
+        world
+            .run(&words)
+            .with(0)
+            .assert_says("is not checked again");
         assert!(live(&world) == "Copy" && world.store().dump("Copy") == used);
     }
 }
@@ -416,7 +422,10 @@ fn a_resumed_restore_does_not_switch_to_a_target_that_has_lost_objects() {
     );
     world.run_killed(&words, 1, SWITCH, Moment::Before);
     delete_objects(&world, "Copy", "");
-    assert_says(&world.run(&words).with(3), "alias `Live` was not changed");
+    world
+        .run(&words)
+        .with(3)
+        .assert_says("alias `Live` was not changed");
     assert_eq!(live(&world), "Article");
 }
 
@@ -445,7 +454,7 @@ fn a_resume_checks_a_re_created_tenant_again_and_says_how_many_it_has_not() {
         let killed = || killed_after_checks(&words);
         let world = killed();
         let ended = world.run(&words).with(0);
-        assert_says(&ended, "checked by an earlier attempt, and not again: ");
+        ended.assert_says("checked by an earlier attempt, and not again: ");
         world.assert_equal("Article", "Copy");
 
         let world = killed();
@@ -469,7 +478,10 @@ fn a_restore_names_an_inactive_tenant_that_was_deleted_while_it_was_stopped() {
     for world in [early, killed_after_checks(&words)] {
         assert!(world.store().tenants("Copy").contains_key("t09"));
         world.store().remove_tenant("Copy", "t09");
-        assert_says(&world.run(&words).with(3), "deleted during the job: t09");
+        world
+            .run(&words)
+            .with(3)
+            .assert_says("deleted during the job: t09");
         assert_eq!(world.store().count("Copy"), 28);
     }
 }
@@ -486,7 +498,10 @@ fn a_job_whose_source_is_gone_names_the_way_to_end_it() {
         let job = world.unfinished().unwrap();
         support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
         let cancel = format!("jobs cancel {job}");
-        assert_says(&world.run(&format!("{words} --resume")).with(10), &cancel);
+        world
+            .run(&format!("{words} --resume"))
+            .with(10)
+            .assert_says(&cancel);
         world.run(&cancel).with(0);
     }
 }
@@ -503,7 +518,7 @@ fn a_job_that_the_server_refuses_halfway_names_the_ways_to_end_it() {
     world.sandbox.faults().add(refusal);
     let ended = world.run("col copy Article Copy --batch-size 10 --workers 1");
     let job = world.unfinished().unwrap();
-    assert_says(&ended.with(12), &format!("jobs cancel {job}"));
+    ended.with(12).assert_says(&format!("jobs cancel {job}"));
     world.run(&format!("jobs cancel {job}")).with(0);
     assert_eq!(world.unfinished(), None);
 }
@@ -516,8 +531,8 @@ fn a_resumed_copy_that_needs_another_flag_names_a_way_that_works() {
     world.run_killed(words, 1, WRITE, Moment::Before);
     world.store().set_activity("Article", "x", Activity::Cold);
     let ended = world.run(words).with(6);
-    assert_says(&ended, "--restart");
-    assert_says(&ended, "--activate-tenants");
+    ended.assert_says("--restart");
+    ended.assert_says("--activate-tenants");
     let again = words.replace("--resume", "--restart --activate-tenants");
     world.run(&again).with(0);
     assert_eq!(world.store().count("Copy"), 2);
@@ -533,7 +548,10 @@ fn a_restore_ends_if_only_its_inactive_tenants_still_identify_the_target() {
     for tenant in ["t00", "x"] {
         delete_objects(&world, "Copy", tenant);
     }
-    assert_says(&world.run(&words).with(3), "alias `Live` was not changed");
+    world
+        .run(&words)
+        .with(3)
+        .assert_says("alias `Live` was not changed");
 }
 
 #[test]

@@ -120,16 +120,11 @@ pub fn assert_migrates(world: &World, flags: &str) -> Ended {
     ended
 }
 
-#[track_caller]
-pub fn assert_says(ended: &Ended, words: &str) {
-    assert!(ended.stderr.contains(words), "no `{words}`: {ended:#?}");
-}
-
 #[test]
 fn a_migration_copies_the_write_to_a_tenant_that_sleeps_again() {
     let world = with_inactive(3);
     after_objects_pass(&world, |store| write(store, "Article", "t02"));
-    assert_says(&assert_migrates(&world, MOVE), "can miss the writes");
+    assert_migrates(&world, MOVE).assert_says("can miss the writes");
     assert_eq!(world.store().count("Copy"), 11);
 }
 
@@ -138,7 +133,7 @@ fn a_blocked_backup_advises_no_flag_that_it_refuses() {
     let ended = with_inactive(1)
         .run("col backup Article --block-writes")
         .with(6);
-    assert_says(&ended, "activate them on the server first");
+    ended.assert_says("activate them on the server first");
     assert!(!ended.stderr.contains("--activate-tenants"), "{ended:#?}");
 }
 
@@ -146,10 +141,9 @@ fn a_blocked_backup_advises_no_flag_that_it_refuses() {
 fn a_switch_without_a_catch_up_is_refused_after_a_write_to_a_tenant_that_sleeps_again() {
     let world = with_inactive(3);
     after_objects_pass(&world, |store| write(store, "Article", "t02"));
-    assert_says(
-        &copy(&world, "--switch-alias Live").with(3),
-        "1 object added",
-    );
+    copy(&world, "--switch-alias Live")
+        .with(3)
+        .assert_says("1 object added");
     assert_eq!(world.store().aliases()["Live"], "Article");
 }
 
@@ -204,10 +198,9 @@ fn a_tenant_that_cannot_be_read_prevents_the_switch_and_is_named() {
             store.set_activity("Article", tenant, state)
         });
         let ended = world.run(&format!("col copy Article Copy {MOVE} {flag}"));
-        assert_says(
-            &ended.with(3),
-            &format!("could not be compared with the source: {tenant}"),
-        );
+        ended
+            .with(3)
+            .assert_says(&format!("could not be compared with the source: {tenant}"));
         assert_eq!(world.store().aliases()["Live"], "Article");
     }
 }
@@ -375,7 +368,7 @@ fn a_small_remainder_stays_blocked_through_the_switch_and_a_large_one_prevents_i
             assert_migrates(&world, MOVE);
             assert_eq!(blocked.try_recv(), Ok(4));
         } else {
-            assert_says(&copy(&world, MOVE).with(3), "(33 in all)");
+            copy(&world, MOVE).with(3).assert_says("(33 in all)");
             assert_eq!(world.sandbox.count(BLOCK.0, BLOCK.1), 0);
             assert_eq!(world.store().aliases()["Live"], "Article");
         }
@@ -444,16 +437,17 @@ fn verify_tells_a_write_that_was_never_copied_from_a_deletion_in_the_target() {
     let flags = format!("{MOVE} --verify");
     let world = with_inactive(3);
     at(&world, BLOCK, |store| write(store, "Article", "t02"));
-    assert_says(
-        &copy(&world, &flags).with(13),
-        "never copied, and are only in `Article`: t02",
-    );
+    copy(&world, &flags)
+        .with(13)
+        .assert_says("never copied, and are only in `Article`: t02");
 
     let world = with_inactive(3);
     at(&world, SWITCH, |store| {
         store.put("Copy", "t02", sample_id("Article", 1, 2), None)
     });
-    assert_says(&copy(&world, &flags).with(0), "changed since the cut-over");
+    copy(&world, &flags)
+        .with(0)
+        .assert_says("changed since the cut-over");
     assert_eq!(world.store().count("Copy"), 9);
 }
 
@@ -503,7 +497,9 @@ fn a_cancelled_migration_deactivates_its_tenants_and_advises_a_merge_that_works(
         Moment::Before,
     );
     let ended = world.run(&format!("jobs cancel {}", world.unfinished().unwrap()));
-    assert_says(&ended.with(0), "without --catch-up, --block-writes");
+    ended
+        .with(0)
+        .assert_says("without --catch-up, --block-writes");
     assert_eq!(world.store().tenants("Copy")["t00"], Cold);
     assert_migrates(&world, "--merge --on-conflict skip --force");
 }

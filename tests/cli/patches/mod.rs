@@ -69,15 +69,14 @@ fn patched(world: &World, words: &str, patch: &Value) -> Ended {
 /// Requires that the dry run and the real run end with this code and these words, and send no write.
 #[track_caller]
 fn refused(world: &World, words: &str, patch: &Value, code: i32, said: &str) -> Ended {
-    says(
-        &patched(world, &format!("{words} --dry-run"), patch).with(code),
-        said,
-    );
+    patched(world, &format!("{words} --dry-run"), patch)
+        .with(code)
+        .assert_has(said);
     let before = world.writes();
     let ended = world
         .run(&format!("{words} --schema-patch patch.json"))
         .with(code);
-    says(&ended, said);
+    ended.assert_has(said);
     assert_eq!(world.writes(), before);
     assert_eq!(world.unfinished(), None);
     ended
@@ -89,12 +88,6 @@ fn patch_after(ended: &Ended, words: &str) -> Value {
     let (_, rest) = ended.stderr.split_once(words).unwrap();
     let mut values = serde_json::Deserializer::from_str(rest).into_iter();
     values.next().unwrap().unwrap()
-}
-
-#[track_caller]
-fn says(ended: &Ended, words: &str) {
-    let is_said = ended.stdout.contains(words) || ended.stderr.contains(words);
-    assert!(is_said, "{words}: {ended:#?}");
 }
 
 /// The values of a property in the order of the ids.

@@ -6,8 +6,7 @@ use serde_json::{Value, json};
 use support::program::{Moment, World};
 
 use super::{
-    BATCH, VERBS, defined, id, patch_after, patched, property, put, refused, says, values, world,
-    write,
+    BATCH, VERBS, defined, id, patch_after, patched, property, put, refused, values, world, write,
 };
 
 fn seed(state: &str, year: &str, bin: u32) -> Value {
@@ -69,12 +68,11 @@ fn a_patch_by_name_renames_drops_adds_and_keeps_the_rest() {
     }});
     for verb in VERBS {
         let plan = patched(&world, &format!("{verb} --dry-run --json"), &patch).with(0);
-        says(&plan, r#""dropped":"property `sown` is left out""#);
-        says(&plan, "`bin` is renamed to `drawer`");
-        says(
-            &patched(&world, &format!("{verb} --verify"), &patch).with(0),
-            "`sown` is left out",
-        );
+        plan.assert_has(r#""dropped":"property `sown` is left out""#);
+        plan.assert_has("`bin` is renamed to `drawer`");
+        patched(&world, &format!("{verb} --verify"), &patch)
+            .with(0)
+            .assert_has("`sown` is left out");
         assert_eq!(
             world.store().dump("New")[0].properties,
             r#"{"drawer":41,"state":"dry","year":"2021"}"#
@@ -136,16 +134,13 @@ fn a_value_that_does_not_fit_costs_its_object_and_is_named() {
     let world = seeds_of(["2021", "n/a", "2023"]);
     for verb in VERBS {
         let ended = patched(&world, &format!("{verb} --dry-run"), &year_and_drawer()).with(0);
-        says(&ended, "objects will be rejected");
+        ended.assert_has("objects will be rejected");
         let ended = patched(&world, &format!("{verb} --verify"), &year_and_drawer()).with(3);
-        says(
-            &ended,
-            &format!(
-                "{}: property `year` cannot become int: `n/a` is not a number",
-                id(2)
-            ),
-        );
-        says(&ended, "correct the values, or give the property a type");
+        ended.assert_has(&format!(
+            "{}: property `year` cannot become int: `n/a` is not a number",
+            id(2)
+        ));
+        ended.assert_has("correct the values, or give the property a type");
         assert_eq!(values(&world, "New", "year"), json!([2021, 2023]));
         let patch = json!({"properties": {"state": {"dataType": ["int"]}}});
         refused(&world, verb, &patch, 14, "`dry` is not a number");
@@ -319,10 +314,7 @@ fn a_new_property_with_almost_the_name_of_an_old_one_gets_a_warning() {
         let patch =
             json!({"properties": {"yaer": {"dataType": ["int"]}, "note": {"dataType": ["text"]}}});
         let ended = patched(&world, verb, &patch).with(0);
-        says(
-            &ended,
-            "adds an empty property `yaer` and leaves `year` as it is",
-        );
+        ended.assert_has("adds an empty property `yaer` and leaves `year` as it is");
         assert!(!ended.stderr.contains("`note`"), "{ended:#?}");
     }
 }
@@ -418,7 +410,7 @@ fn a_live_migration_converts_late_writes_and_keeps_its_alias_if_one_does_not_fit
             );
             assert_eq!(values(&world, "New", "drawer"), json!([45, 42, 43, 44]));
         } else {
-            says(&ended, "`soon` is not a number");
+            ended.assert_has("`soon` is not a number");
         }
     }
 }
@@ -435,7 +427,7 @@ fn every_sync_converts_and_tries_a_rejected_object_again() {
     };
     sync(0);
     put(world.sandbox.addr(), numbered(2, seed("wet", "soon", 45)));
-    says(&sync(3), "`soon` is not a number");
+    sync(3).assert_has("`soon` is not a number");
     put(world.sandbox.addr(), numbered(2, seed("wet", "1999", 45)));
     sync(0);
     assert_eq!(values(&world, "New", "year"), json!([2021, 1999, 2023]));

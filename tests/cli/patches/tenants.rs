@@ -6,7 +6,7 @@ use elysiactl::sandbox::Activity;
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
-use super::{BATCH, VERBS, id, patched, property, put, refused, says, values, world, write};
+use super::{BATCH, VERBS, id, patched, property, put, refused, values, world, write};
 
 fn plant(number: u128, crop: &str, tenant: &str) -> Value {
     json!({"id": id(number).to_string(), "properties": {"crop": crop}, "vector": [1, 0], "tenant": tenant})
@@ -102,10 +102,9 @@ fn a_tenant_gets_another_name_and_the_others_stay_as_they_are() {
         .with(0);
     assert_eq!(crops(&world, "New"), "east:corn west:leek west:kale");
     let ended = world.run("col copy Old Old --tenant east --tenant-for-all north --merge --force");
-    says(
-        &ended.with(2),
-        "restore it with --tenant, --tenant-for-all and --merge",
-    );
+    ended
+        .with(2)
+        .assert_has("restore it with --tenant, --tenant-for-all and --merge");
 }
 
 #[test]

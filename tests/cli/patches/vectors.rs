@@ -11,7 +11,7 @@ use support::program::World;
 
 use super::{
     COHERE, OLLAMA, VERBS, defined, id, patch_after, patched, plain_vector, property, refused,
-    says, world, write,
+    world, write,
 };
 
 fn bits(numbers: [f32; 2]) -> Vec<Vec<u32>> {
@@ -63,7 +63,7 @@ fn a_named_vector_is_dropped_with_a_note() {
             &format!("{verb} --verify"),
             &json!({"vectorConfig": {"colour": null}}),
         );
-        says(&ended.with(0), "vector `colour` is left out");
+        ended.with(0).assert_has("vector `colour` is left out");
         assert_eq!(
             vectors(&world, "New"),
             [("shape".to_owned(), bits([1.0, 0.0]))]
@@ -73,7 +73,7 @@ fn a_named_vector_is_dropped_with_a_note() {
             &format!("{verb} --dry-run"),
             &json!({"vectorConfig": {"color": null}}),
         );
-        says(&ended.with(0), "did you mean `colour`?");
+        ended.with(0).assert_has("did you mean `colour`?");
     }
 }
 
@@ -126,7 +126,7 @@ fn other_source_properties_give_new_vectors_or_a_warning() {
             ("", json!({"properties": {"blurb": null}})),
         ] {
             let ended = patched(&world, &format!("{verb} {flag}"), &patch).with(0);
-            says(&ended, "it reads `name` instead of `blurb`, `name`");
+            ended.assert_has("it reads `name` instead of `blurb`, `name`");
             assert!(!world.store().dump("New")[0].vector.is_empty());
             let ended = patched(
                 &world,
@@ -134,19 +134,15 @@ fn other_source_properties_give_new_vectors_or_a_warning() {
                 &patch,
             )
             .with(0);
-            says(
-                &ended,
-                "`text2vec-ollama` computes the vectors of 1 object from `name`\n",
-            );
+            ended.assert_has("`text2vec-ollama` computes the vectors of 1 object from `name`\n");
             assert!(world.store().dump("New")[0].vector.is_empty());
         }
         let renamed = json!({"properties": {"blurb": {"name": "text"}, "lot": null}});
         let ended = patched(&world, verb, &renamed).with(0);
         assert!(!ended.stderr.contains("are kept"), "{ended:#?}");
-        says(
-            &patched(&world, &format!("{verb} --revectorize"), &renamed).with(0),
-            "--revectorize replaces no vector",
-        );
+        patched(&world, &format!("{verb} --revectorize"), &renamed)
+            .with(0)
+            .assert_has("--revectorize replaces no vector");
     }
 }
 
@@ -165,7 +161,7 @@ fn a_new_module_reads_no_property_that_the_old_one_skipped() {
     for patch in [short, listed, added] {
         for verb in VERBS {
             let ended = patched(&world, &format!("{verb} --revectorize --verify"), &patch).with(0);
-            says(&ended, "of 1 object from `blurb`, `name`\n");
+            ended.assert_has("of 1 object from `blurb`, `name`\n");
             assert_eq!(
                 defined(&world, "lot")["moduleConfig"],
                 json!({COHERE: {"skip": true}})
@@ -185,10 +181,10 @@ fn a_new_module_reads_no_property_that_the_old_one_skipped() {
             "{} --merge --force --force-schema --revectorize",
             verb.replace("New", "Open")
         );
-        says(
-            &world.run(&words).with(14),
-            "would send `lot` to `text2vec-cohere`",
-        );
+        world
+            .run(&words)
+            .with(14)
+            .assert_has("would send `lot` to `text2vec-cohere`");
         assert_eq!(world.store().count("Open"), 0);
     }
 }
@@ -241,10 +237,7 @@ fn a_model_in_the_place_for_the_unnamed_vector_is_refused_with_the_patch_for_the
         let words = format!("{verb} --revectorize");
         let ended = refused(&world, &words, &patch, 2, "which no vector uses");
         let ended = patched(&world, &words, &patch_after(&ended, "use the patch ")).with(0);
-        says(
-            &ended,
-            "computes the vectors `taste` of 1 object from `blurb`, `name`",
-        );
+        ended.assert_has("computes the vectors `taste` of 1 object from `blurb`, `name`");
         assert_eq!(vectors(&world, "New"), []);
     }
 }
@@ -265,7 +258,7 @@ fn a_missing_or_wrong_key_of_the_vectorizer_stops_the_job_and_leaves_nothing() {
                 .sandbox
                 .faults()
                 .fail_object(id(1), ObjectFault::Says(said));
-            says(&patched(&world, &words, &patch).with(14), hint);
+            patched(&world, &words, &patch).with(14).assert_has(hint);
             assert_eq!(
                 (world.store().definition("New"), world.unfinished()),
                 (None, None)

@@ -4,7 +4,7 @@ use elysiactl::sandbox::Activity;
 use serde_json::json;
 use support::program::{Moment, World};
 
-use super::{filled, printed, says, send, use_profile};
+use super::{filled, printed, send, use_profile};
 
 /// Cuts the `state.json` of the unfinished job short, and runs the command that `status` prints for it.
 fn cancel_damaged_job(world: &World) {
@@ -72,7 +72,9 @@ fn a_merge_continues_without_a_collection_that_is_not_loaded() {
         world.run("col clear Orders --force").with(0);
         world.store().damage("Lamps", "", is_lazy);
         let ended = world.run("col restore --all --from n --merge --force --retry-for 200ms");
-        says(ended, 5, "lists collection `Lamps`, but has not loaded");
+        ended
+            .with(5)
+            .assert_has("lists collection `Lamps`, but has not loaded");
         assert_eq!(world.store().count("Orders"), 10);
     }
 }

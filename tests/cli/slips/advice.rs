@@ -4,7 +4,7 @@ use elysiactl::sandbox::sample_definition;
 use serde_json::json;
 use support::program::World;
 
-use super::{create_with_tenants, filled, in_shell, printed, says, shop, write_titles};
+use super::{create_with_tenants, filled, in_shell, printed, shop, write_titles};
 
 /// The lines of the fix for the first problem that `status` prints.
 fn steps(world: &World) -> Vec<String> {
@@ -74,11 +74,8 @@ fn a_deleted_tenant_returns_from_the_last_backup_and_overwrites_no_other_collect
     }
     world.run("col backup --all --verify").with(0);
     let bring_back = || {
-        let said = says(
-            world.run("status"),
-            0,
-            "vanished since the last backup: north",
-        );
+        let said = world.run("status").with(0);
+        said.assert_has("vanished since the last backup: north");
         let fix = said.stdout.split_once("bring them back").unwrap().1;
         let command = printed(fix, "col restore");
         world.run(&format!("{command} --force")).with(0);
@@ -117,24 +114,27 @@ fn the_patch_for_a_collection_with_the_vector_default_is_named_and_works() {
     world.store().create(&schema).unwrap();
     let hint = "pass --schema-patch default-vector.json";
     let restore = |flags| world.run(&format!("col restore {flags} --force"));
-    says(restore("--latest Lamps --merge"), 14, hint);
-    says(
-        restore("--latest Lamps --merge --force-schema --dry-run"),
-        0,
-        hint,
-    );
+    restore("--latest Lamps --merge").with(14).assert_has(hint);
+    restore("--latest Lamps --merge --force-schema --dry-run")
+        .with(0)
+        .assert_has(hint);
     for flags in ["--latest Lamps --replace", "--all --replace"] {
-        says(
-            says(restore(flags), 14, hint),
-            14,
-            "--merge in the place of",
-        );
+        restore(flags)
+            .with(14)
+            .assert_has(hint)
+            .assert_has("--merge in the place of");
     }
     let text = steps(&world).join(" ");
     let commands = Vec::from_iter(text.split('`').skip(1).step_by(2));
     let line = format!("{} && {} --force", commands[0], commands[1]);
     let merged = support::program::start(in_shell(&world, &line)).wait();
-    assert!(!says(merged, 0, "verified").stderr.contains("differ"));
+    assert!(
+        !merged
+            .with(0)
+            .assert_has("verified")
+            .stderr
+            .contains("differ")
+    );
     assert_eq!(world.store().count("Lamps"), 10);
 }
 
@@ -144,7 +144,11 @@ fn a_restore_says_that_only_the_schema_is_saved() {
     world.run("col backup Lamps --schema-only").with(0);
     world.store().restore(&shop().store().snapshot());
     let ended = world.run("col restore --latest Lamps");
-    let said = says(ended, 10, "only the schema of `Lamps` is saved").stderr;
+    let said = ended
+        .with(10)
+        .assert_has("only the schema of `Lamps` is saved")
+        .stderr
+        .clone();
     assert!(!said.contains("--exclude"), "{said}");
     world.run(&printed(&said, "col restore")).with(0);
     assert_eq!(world.store().collections(), ["Lamps"]);

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
-use super::{in_shell, printed, says};
+use super::{in_shell, printed};
 
 /// A folder with the files of the Python layout's Parquet backup in `herbs`.
 fn python_backup() -> World {
@@ -69,16 +69,18 @@ fn a_folder_that_lacks_objects_or_its_manifest_is_no_success() {
         serde_json::from_slice(&fs::read(world.at("herbs/metadata.json")).unwrap()).unwrap();
     described["metadata"]["object_count"] = json!(4);
     write(&world, "herbs/metadata.json", &described);
-    says(
-        world.run("col restore herbs --name Short"),
-        3,
-        "says that it has 4",
-    );
+    world
+        .run("col restore herbs --name Short")
+        .with(3)
+        .assert_has("says that it has 4");
     fs::remove_file(world.at("herbs/objects.parquet")).unwrap();
     world.run("col restore herbs").with(13);
     described["metadata"]["options"]["include_data"] = json!(false);
     write(&world, "herbs/metadata.json", &described);
-    says(world.run("col restore herbs"), 0, "schema only");
+    world
+        .run("col restore herbs")
+        .with(0)
+        .assert_has("schema only");
 
     let ours = world
         .run("col backup Article --format parquet")
@@ -110,7 +112,12 @@ fn replace_is_advised_only_where_it_is_accepted() {
         ("whole/*.json --skip-references", false),
         ("whole/*.json", true),
     ] {
-        let said = says(world.run(&format!("col restore {words}")), 7, "--merge").stderr;
+        let said = world
+            .run(&format!("col restore {words}"))
+            .with(7)
+            .assert_has("--merge")
+            .stderr
+            .clone();
         assert_eq!(said.contains("--replace"), is_accepted, "{said}");
         let tried = world.run(&format!("col restore {words} --replace --dry-run"));
         assert_eq!(tried.code == Some(0), is_accepted, "{tried:#?}");
@@ -165,7 +172,10 @@ fn a_name_selects_among_the_classes_of_one_list() {
         ("tool.json --name Tool=Kit", "Kit"),
     ] {
         let ended = world.run(&format!("col restore reply.json --verify --schema {flags}"));
-        says(says(ended, 0, "left out: `Herb`"), 0, "verified");
+        ended
+            .with(0)
+            .assert_has("left out: `Herb`")
+            .assert_has("verified");
         assert_eq!(world.store().count(target), 2);
     }
     assert_eq!(world.store().definition("Herb"), None);
@@ -176,11 +186,10 @@ fn a_name_selects_among_the_classes_of_one_list() {
         "stray.json",
         &json!({"schema": schema("Tool"), "objects": objects}),
     );
-    says(
-        world.run("col restore stray.json --name Tool=Box"),
-        3,
-        "not restored: 1 object",
-    );
+    world
+        .run("col restore stray.json --name Tool=Box")
+        .with(3)
+        .assert_has("not restored: 1 object");
 }
 
 #[test]
@@ -188,11 +197,10 @@ fn a_pipe_that_is_named_like_a_file_leads_to_standard_input() {
     let world = World::with(0);
     for verb in ["restore", "verify"] {
         let line = format!("echo '[]' | elysiactl col {verb} /dev/stdin");
-        says(
-            support::program::start(in_shell(&world, &line)).wait(),
-            1,
-            "pass `-`",
-        );
+        support::program::start(in_shell(&world, &line))
+            .wait()
+            .with(1)
+            .assert_has("pass `-`");
     }
 }
 
@@ -224,7 +232,12 @@ fn a_restore_continues_with_an_archive_that_has_moved() {
         );
         fs::rename(world.at("usb"), world.at("usb1")).unwrap();
 
-        let said = says(world.run(&restore("usb1")), 7, "--use-archive").stderr;
+        let said = world
+            .run(&restore("usb1"))
+            .with(7)
+            .assert_has("--use-archive")
+            .stderr
+            .clone();
         let said = world.run(&printed(&said, "jobs resume")).with(10).stderr;
         let hinted = printed(said.split_once("has moved").expect(&said).1, "jobs resume");
         if !is_ours {
@@ -235,12 +248,14 @@ fn a_restore_continues_with_an_archive_that_has_moved() {
             );
             world.run(&hinted.replace("<FILE>", "a.json")).with(8);
         }
-        says(
-            world.run(&hinted.replace("<FILE>", &format!("usb1/{name}"))),
-            0,
-            "verified",
-        );
+        world
+            .run(&hinted.replace("<FILE>", &format!("usb1/{name}")))
+            .with(0)
+            .assert_has("verified");
         assert_eq!(world.store().count("Back"), 30);
-        says(world.run("jobs resume --help"), 0, "has moved");
+        world
+            .run("jobs resume --help")
+            .with(0)
+            .assert_has("has moved");
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use support::program::World;
 
-use super::{printed, says, send, shop};
+use super::{printed, send, shop};
 
 fn write(world: &World, name: &str, value: &Value) {
     std::fs::write(world.at(name), value.to_string()).unwrap();
@@ -43,7 +43,8 @@ fn create_does_not_read_the_objects_beside_a_schema() {
     let mut file = lamps["schema"].clone();
     file["objects"] = lamps["objects"].clone();
     write(&world, "both.json", &file);
-    let ended = says(world.run("col create both.json"), 0, "not read: `objects`");
+    let ended = world.run("col create both.json").with(0);
+    ended.assert_has("not read: `objects`");
     assert!(!ended.stderr.contains("lantern"));
     assert_eq!(world.store().count("Lamps"), 0);
 }
@@ -52,7 +53,7 @@ fn create_does_not_read_the_objects_beside_a_schema() {
 fn collections_that_name_leaves_out_are_no_gap() {
     let world = shop();
     let ended = world.run("col restore toys.json --schema toys.schema.json --name Kite --verify");
-    says(says(ended, 0, "verified"), 0, "Yoyo");
+    ended.with(0).assert_has("verified").assert_has("Yoyo");
     assert_eq!(world.store().collections(), ["Kite"]);
 }
 
@@ -61,15 +62,14 @@ fn only_repeated_rows_that_differ_lose_something() {
     let flags = "--schema toys.schema.json --name Kite --derive-ids";
     let world = shop();
     let ended = world.run(&format!("col restore kites.csv {flags} --verify"));
-    says(ended, 0, "the repeated objects are equal");
+    ended.with(0).assert_has("the repeated objects are equal");
     assert_eq!(world.store().count("Kite"), 2);
     let world = shop();
     std::fs::write(world.at("other.csv"), "id,name\n7,box kite\n7,red kite\n").unwrap();
-    says(
-        world.run(&format!("col restore other.csv {flags}")),
-        3,
-        "2 times",
-    );
+    world
+        .run(&format!("col restore other.csv {flags}"))
+        .with(3)
+        .assert_has("2 times");
 }
 
 #[test]
@@ -83,8 +83,12 @@ fn the_hint_for_lists_of_tenants_names_tenant_for_all() {
     );
     let restore =
         |words: &str| world.run(&format!("col restore {words} --schema memo.schema.json"));
-    says(restore("memos.json"), 14, "--tenant-for-all north");
-    says(restore("users.json"), 14, "--tenant-for-all user-17");
+    restore("memos.json")
+        .with(14)
+        .assert_has("--tenant-for-all north");
+    restore("users.json")
+        .with(14)
+        .assert_has("--tenant-for-all user-17");
     for (tenant, flags) in [("north", ""), ("south", "--merge --force")] {
         write(&world, "one.json", &json!({"objects": memos[tenant]}));
         restore(&format!("one.json --tenant-for-all {tenant} {flags}")).with(0);
@@ -96,7 +100,7 @@ fn the_hint_for_lists_of_tenants_names_tenant_for_all() {
 fn the_hint_for_a_folder_of_documents_names_them() {
     let world = shop();
     let restore = |what: &str| world.run(&format!("col restore {what} --schema toys.schema.json"));
-    says(restore("dump"), 14, "dump/*.json");
+    restore("dump").with(14).assert_has("dump/*.json");
     restore("dump/*.json").with(0);
 }
 
@@ -141,5 +145,5 @@ fn an_int_that_is_a_number_in_the_target_is_no_change_of_another_program() {
         send(&world, "POST", "objects", &object);
     }
     let ended = world.run("col restore --from n --latest Scale --replace --force-schema --force");
-    says(ended, 0, "20 overwritten");
+    ended.with(0).assert_has("20 overwritten");
 }

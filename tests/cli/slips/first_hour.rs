@@ -3,7 +3,7 @@
 use elysiactl::sandbox::Activity;
 use support::program::{Moment, Pty, World, start};
 
-use super::{create_with_tenants, printed, says};
+use super::{create_with_tenants, printed};
 
 const READS: (&str, &str) = ("GET", "/v1/objects");
 const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
@@ -18,20 +18,21 @@ fn kill(world: &World, words: &str, request: (&str, &str)) -> String {
 #[test]
 fn resume_alone_continues_the_only_backup() {
     let world = World::with(50);
-    says(world.run("col backup --resume"), 2, "no unfinished backup");
+    world
+        .run("col backup --resume")
+        .with(2)
+        .assert_has("no unfinished backup");
     let job = kill(&world, "col backup Article -o out", READS);
     std::fs::write(world.at("nobody"), "").unwrap();
     world.run("col backup @nobody --resume").with(10);
-    says(
-        world.run("col backup --resume -o other"),
-        2,
-        &format!("jobs resume {job}"),
-    );
-    says(
-        world.run("col backup --resume -o out --verify"),
-        0,
-        "verified",
-    );
+    world
+        .run("col backup --resume -o other")
+        .with(2)
+        .assert_has(&format!("jobs resume {job}"));
+    world
+        .run("col backup --resume -o out --verify")
+        .with(0)
+        .assert_has("verified");
     assert_eq!((world.unfinished(), world.jobs().len()), (None, 1));
     assert_eq!(world.archives("out").len(), 1);
 }
@@ -52,7 +53,12 @@ fn resume_alone_names_a_clear_or_a_copy_and_changes_nothing() {
         let job = kill(&world, &format!("col {verb} {words}"), request);
         let before = world.writes();
         world.run("col backup --resume").with(2);
-        let said = says(world.run(&format!("col {verb} --resume --force")), 2, &job).stderr;
+        let said = world
+            .run(&format!("col {verb} --resume --force"))
+            .with(2)
+            .assert_has(&job)
+            .stderr
+            .clone();
         assert_eq!(world.writes(), before);
         world.run(&printed(&said, "jobs resume")).with(0);
         assert_eq!(world.unfinished(), None);
@@ -71,7 +77,10 @@ fn resume_with_verify_continues_and_verifies() {
             &format!("col restore latest --name Copy {flags}"),
             WRITES,
         );
-        says(world.run("col restore --resume --verify"), 0, "verified");
+        world
+            .run("col restore --resume --verify")
+            .with(0)
+            .assert_has("verified");
         world.assert_equal("Article", "Copy");
     }
 }
@@ -105,11 +114,10 @@ fn every_reader_takes_the_path_that_a_backup_has_printed() {
         ended.with(0).path().display().to_string()
     };
     let (older, path) = (backup(""), backup("--format jsonl"));
-    says(
-        world.run(&format!("backups show {}", world.at(&older))),
-        0,
-        &older,
-    );
+    world
+        .run(&format!("backups show {}", world.at(&older)))
+        .with(0)
+        .assert_has(&older);
     for words in [
         "backups show",
         "backups drill --same-cluster",
@@ -119,11 +127,10 @@ fn every_reader_takes_the_path_that_a_backup_has_printed() {
     ] {
         world.run(&format!("{words} {path}/")).with(0);
     }
-    says(
-        world.run(&format!("backups drill {older} --same-cluster")),
-        2,
-        "col restore",
-    );
+    world
+        .run(&format!("backups drill {older} --same-cluster"))
+        .with(2)
+        .assert_has("col restore");
 }
 
 #[cfg(target_os = "linux")]
@@ -179,7 +186,7 @@ fn short_help_is_short_and_has_the_first_flags() {
     command.env("COLUMNS", "80");
     let short = start(command).wait().with(0).stdout;
     assert!(short.lines().count() <= 30, "{short}");
-    says(world.run("--help"), 0, "--state-dir");
+    world.run("--help").with(0).assert_has("--state-dir");
     for (verb, own) in [("backup", "--schema-only -z,"), ("restore", "--skip-data")] {
         let short = world.run(&format!("col {verb} -h")).with(0).stdout;
         let mut flags = own.split(' ').chain(["--batch-size", "--retry-for"]);
@@ -219,7 +226,7 @@ fn a_job_without_objects_says_schema_only() {
         "col restore bare/*.json --name One",
         "col restore latest --skip-data --name Two",
     ] {
-        says(world.run(words), 0, "`: schema only, ");
+        world.run(words).with(0).assert_has("`: schema only, ");
     }
 }
 

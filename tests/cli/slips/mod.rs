@@ -17,7 +17,7 @@ use std::path::Path;
 
 use elysiactl::sandbox::{Activity, Settings, sample_id};
 use serde_json::{Value, json};
-use support::program::{Ended, World};
+use support::program::World;
 
 /// An empty server, and a folder with the files of `tests/data/shop`.
 fn shop() -> World {
@@ -92,17 +92,6 @@ fn send(world: &World, method: &str, path: &str, body: &Value) {
     let path = format!("/v1/{path}");
     let reply = support::send(world.sandbox.addr(), method, &path, &body.to_string());
     assert!(reply.starts_with("HTTP/1.1 20"), "{reply}");
-}
-
-/// Requires the exit code, and the words on one of the two streams.
-#[track_caller]
-fn says(ended: Ended, code: i32, words: &str) -> Ended {
-    let ended = ended.with(code);
-    assert!(
-        ended.stderr.contains(words) || ended.stdout.contains(words),
-        "{words}: {ended:#?}"
-    );
-    ended
 }
 
 /// The command for a shell that runs this line, in which `elysiactl` is the program under test.

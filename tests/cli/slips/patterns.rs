@@ -1,12 +1,15 @@
 //! A pattern is treated like a name.
 
-use super::{filled, says, shop, use_profile};
+use super::{filled, shop, use_profile};
 
 #[test]
 fn status_reports_a_pattern_without_a_match() {
     let world = filled(&["Lamps"]);
     std::fs::create_dir(world.at("n")).unwrap();
-    says(world.run("status Lmap* --from n"), 13, "matches: Lmap*");
+    world
+        .run("status Lmap* --from n")
+        .with(13)
+        .assert_has("matches: Lmap*");
 }
 
 #[test]
@@ -15,11 +18,14 @@ fn a_pattern_without_a_match_lets_the_others_be_saved() {
     use_profile(&world, "keep_last = 1");
     for _ in 0..2 {
         let ended = world.run("col backup --json");
-        says(ended, 10, "no collection matches `Order*`");
+        ended.with(10).assert_has("no collection matches `Order*`");
         assert_eq!(world.archives("n").len(), 1);
     }
-    says(world.run("status"), 13, "matches: Order*");
-    says(world.run("col check Lamps Order*"), 10, "Lamps");
+    world.run("status").with(13).assert_has("matches: Order*");
+    world
+        .run("col check Lamps Order*")
+        .with(10)
+        .assert_has("Lamps");
     world.store().fill("Orders", 1, 4, 1);
     world.run("col backup").with(0);
     world.run("status").with(0);
@@ -61,6 +67,8 @@ fn an_exclusion_without_a_match_gets_a_warning() {
         "col copy * --to : --name-suffix Copy",
     ] {
         let ended = world.run(&format!("{words} --exclude Odrers"));
-        says(ended, 0, "--exclude `Odrers` matches no collection");
+        ended
+            .with(0)
+            .assert_has("--exclude `Odrers` matches no collection");
     }
 }

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_id};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
-use super::{create_with_tenants, filled, printed, says, send, shop};
+use super::{create_with_tenants, filled, printed, send, shop};
 
 const BACKUP: &str =
     "col backup --all -o n --with-access --verify --keep-last 1 --cluster-label prod";
@@ -63,7 +63,8 @@ fn the_hints_after_a_restore_without_roles_bring_the_users() {
     let restore = "col restore --all --from n --verify --resume";
     for is_repeated in [false, true] {
         let world = replacement_of(&old);
-        let mut ended = says(world.run(restore), 0, "leaves out");
+        let mut ended = world.run(restore).with(0);
+        ended.assert_has("leaves out");
         if is_repeated {
             let words = format!("{restore} --with-access --new-keys-to keys.json");
             ended = world.run(&words).with(8);
@@ -81,7 +82,7 @@ fn vanished_roles_are_reported_and_kept_until_they_are_back_or_given_up() {
         let old = with_saved_roles();
         let world = replacement_of(&old);
         world.run("col restore --all --from n").with(0);
-        says(world.run(STATUS), 13, "have vanished");
+        world.run(STATUS).with(13).assert_has("have vanished");
         let is_kept_for_roles = || {
             let plan = world.run("backups prune --from n --keep-last 1 --dry-run");
             plan.with(0)
@@ -89,10 +90,11 @@ fn vanished_roles_are_reported_and_kept_until_they_are_back_or_given_up() {
                 .contains("roles and users that the server has lost")
         };
         for _ in 0..2 {
-            says(world.run(BACKUP), 0, "1 role, 1 user");
+            world.run(BACKUP).with(0).assert_has("1 role, 1 user");
         }
         assert!(is_kept_for_roles());
-        let status = says(world.run(STATUS), 13, "have vanished");
+        let status = world.run(STATUS).with(13);
+        status.assert_has("have vanished");
         let command = printed(&status.stdout, fix);
         world.run(&format!("{command} --force")).with(0);
         assert_eq!(world.store().key_of("shop").is_some(), is_back);
@@ -109,8 +111,14 @@ fn vanished_roles_are_reported_although_a_user_stays() {
     let world = replacement_of(&old);
     world.run("col restore --all --from n").with(0);
     send(&world, "POST", "users/db/shop", &json!({}));
-    says(world.run(STATUS), 13, "all roles have vanished");
-    says(world.run(BACKUP), 0, "all roles have vanished");
+    world
+        .run(STATUS)
+        .with(13)
+        .assert_has("all roles have vanished");
+    world
+        .run(BACKUP)
+        .with(0)
+        .assert_has("all roles have vanished");
     let status = world.run(STATUS).with(13);
     let finding = status.stdout.split_once("have vanished").unwrap().1;
     world.run(&printed(finding, "col restore")).with(0);
@@ -128,11 +136,8 @@ fn status_prints_one_resume_for_a_killed_backup_and_its_tenants() {
         }
         let backup = format!("col backup {names} -o n --verify --activate-tenants");
         world.run_killed(&backup, 1, ("PUT", "/v1/schema/A/tenants"), Moment::After);
-        let status = says(
-            world.run("status --from n"),
-            13,
-            "has left tenants of `A` active",
-        );
+        let status = world.run("status --from n").with(13);
+        status.assert_has("has left tenants of `A` active");
         assert_eq!(
             status.stdout.matches("jobs resume").count(),
             1,
@@ -205,26 +210,28 @@ fn roles_that_cannot_be_read_are_kept_when_the_server_has_none() {
     std::fs::remove_dir_all(old.at("n")).unwrap();
     old.run(&backup).with(0);
     forget_summaries_of_roles(&old);
-    says(old.run(STATUS), 0, "not compared with the server");
+    old.run(STATUS)
+        .with(0)
+        .assert_has("not compared with the server");
     let world = replacement_of(&old);
     let with_key = format!("--decrypt-with {}", old.at("k"));
     world
         .run(&format!("col restore --all --from n {with_key}"))
         .with(0);
-    says(world.run(STATUS), 13, "may have vanished");
+    world.run(STATUS).with(13).assert_has("may have vanished");
     // Retention also keeps the last archive that was decrypted, so a newer one is decrypted.
     for _ in 0..2 {
-        says(world.run(&backup), 0, "may have vanished");
+        world.run(&backup).with(0).assert_has("may have vanished");
         world
             .run(&format!("col verify latest --from n {with_key}"))
             .with(0);
     }
-    says(
-        world.run("backups prune --from n --keep-last 1 --dry-run"),
-        0,
-        "roles and users that the server has lost",
-    );
-    let status = says(world.run(STATUS), 13, "with the key of the archives");
+    world
+        .run("backups prune --from n --keep-last 1 --dry-run")
+        .with(0)
+        .assert_has("roles and users that the server has lost");
+    let status = world.run(STATUS).with(13);
+    status.assert_has("with the key of the archives");
     let restore = printed(&status.stdout, "col restore");
     world.run(&format!("{restore} {with_key}")).with(0);
     assert!(world.store().key_of("shop").is_some());
@@ -244,11 +251,8 @@ fn the_merge_for_a_shrunk_collection_verifies_and_names_the_need_for_a_key() {
         ))
         .with(0);
     world.run("col clear Lamps --force").with(0);
-    let status = says(
-        world.run("status --from n"),
-        13,
-        "--passphrase-file) brings the objects back",
-    );
+    let status = world.run("status --from n").with(13);
+    status.assert_has("--passphrase-file) brings the objects back");
     let merge = printed(&status.stdout, "col restore");
     assert!(merge.contains(" --verify"), "{merge}");
     world
@@ -260,7 +264,10 @@ fn the_merge_for_a_shrunk_collection_verifies_and_names_the_need_for_a_key() {
 #[test]
 fn a_negative_time_is_not_taken_for_a_flag() {
     let ended = shop().run("col backup --all --activate-every -1d");
-    says(says(ended, 2, "cannot be negative"), 2, "--activate-every");
+    ended
+        .with(2)
+        .assert_has("cannot be negative")
+        .assert_has("--activate-every");
 }
 
 #[test]
@@ -399,7 +406,8 @@ fn a_tenant_stays_awaited_while_a_merge_leaves_it_without_references() {
         .run("col restore --all --from n --merge --force")
         .with(3);
     let fix = printed(&world.run("status --from n").with(13).stdout, "col restore") + " --force";
-    let merged = says(world.run(&fix), 3, "without some of its references");
+    let merged = world.run(&fix).with(3);
+    merged.assert_has("without some of its references");
     world.run("status --from n").with(13);
     world
         .run(&printed(&merged.stderr, "col restore --retry-rejects"))

@@ -2,14 +2,16 @@
 
 use support::program::start;
 
-use super::{filled, says, use_profile};
+use super::{filled, use_profile};
 
 #[test]
 fn a_bare_m_keeps_for_months_and_warns_despite_quiet() {
     let world = filled(&["Lamps", "Orders"]);
     use_profile(&world, "keep_within = '6m'");
     let advice = "write `6months` or `6min`";
-    let run = |words| says(world.run(words), 0, advice);
+    let run = |words| {
+        world.run(words).with(0).assert_has(advice);
+    };
     run("col backup -q");
     run("backups prune -q --force");
     let job = &world.jobs()[0].job;
@@ -38,7 +40,7 @@ fn kept_tags_add_to_those_of_the_profile() {
     start(command).wait().with(0);
     let all = world.archives("n");
     let removal = format!("backups rm {} --keep-tag audit --force", all[0]);
-    says(world.run(&removal), 2, "a tag that is kept");
+    world.run(&removal).with(2).assert_has("a tag that is kept");
     assert_eq!(all.len(), 3);
 }
 
@@ -48,11 +50,11 @@ fn tags_that_no_archive_has_delete_none_of_eight() {
     world.run("col backup Lamps -o n --tag upgrade").with(0);
     for _ in 0..7 {
         let ended = world.run("col backup Lamps -o n -q --keep-tag upgarde");
-        says(ended, 0, "deletes no archive");
+        ended.with(0).assert_has("deletes no archive");
     }
     for mode in ["--force", "--dry-run"] {
         let ended = world.run(&format!("backups prune --from n --keep-tag upgarde {mode}"));
-        says(ended, 10, "`upgarde` matches no archive");
+        ended.with(10).assert_has("`upgarde` matches no archive");
     }
     assert_eq!(world.archives("n").len(), 8);
     world

@@ -5,7 +5,7 @@ use serde_json::json;
 use support::program::{Moment, World};
 use support::sample;
 
-use super::{create_with_tenants, says, send, shop, write_titles};
+use super::{create_with_tenants, send, shop, write_titles};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const REPLACE: &str = "col restore --all --from n --replace --force --resume --workers 1";
@@ -82,11 +82,10 @@ fn rejects_are_not_sent_to_a_collection_that_was_created_again() {
         if is_killed {
             world.run_killed(&retry, 1, ("PUT", "/v1/schema/Doc/tenants"), Moment::After);
         }
-        says(
-            world.run(&format!("{retry} --resume")),
-            8,
-            "cannot be identified",
-        );
+        world
+            .run(&format!("{retry} --resume"))
+            .with(8)
+            .assert_has("cannot be identified");
         assert!(world.store().dump("Doc") == before);
         if !is_killed {
             assert_eq!(world.store().tenants("Doc")["x"], Activity::Cold);

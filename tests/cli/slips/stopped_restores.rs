@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
-use super::{filled, printed, says, shop};
+use super::{filled, printed, shop};
 
 const BATCHES: (&str, &str) = ("POST", "/v1/batch/objects");
 const ONE_BY_ONE: &str = "--batch-size 1 --workers 1";
@@ -42,7 +42,8 @@ fn jobs_show_counts_the_written_objects_of_each_collection() {
     assert!(!shown.contains("not complete"), "{shown}");
     let json = world.run(&format!("jobs show {job} --json")).with(0).json();
     assert_eq!(json[0]["unfinished_changes"].as_array().unwrap().len(), 3);
-    let refused = says(world.run(&restore), 8, "in the target collections");
+    let refused = world.run(&restore).with(8);
+    refused.assert_has("in the target collections");
     assert_eq!(refused.stderr.matches("pond.json").count(), 1);
     world.run(&format!("jobs resume {job}")).with(0);
 }
@@ -58,7 +59,12 @@ fn a_refusal_shortens_the_list_of_the_archives_of_an_unfinished_restore() {
         ("--latest A", 7),
         ("--latest A --merge --force", 8),
     ] {
-        let said = says(world.run(&format!("col restore {flags}")), code, "`, … `").stderr;
+        let said = world
+            .run(&format!("col restore {flags}"))
+            .with(code)
+            .assert_has("`, … `")
+            .stderr
+            .clone();
         let mut lines = said.lines().filter(|it| !it.starts_with("note: "));
         assert!(!lines.any(|it| it.contains("B_full")), "{said}");
     }
@@ -72,7 +78,12 @@ fn the_hint_for_a_deleted_target_says_that_a_restart_restores_everything() {
     world.run_killed(&restore, 3, BATCHES, Moment::After);
     world.store().restore(&shop().store().snapshot());
     let resume = format!("jobs resume {}", world.unfinished().unwrap());
-    let said = says(world.run(&resume), 8, "` to restore everything again").stderr;
+    let said = world
+        .run(&resume)
+        .with(8)
+        .assert_has("` to restore everything again")
+        .stderr
+        .clone();
     world.run(&printed(&said, "jobs resume")).with(0);
     assert_eq!(world.store().count("Back"), 10);
 }
@@ -83,6 +94,8 @@ fn a_note_names_the_collections_of_the_schema_that_are_not_created() {
     write_json(&world, "pond.schema.json", &pond_schema());
     write_json(&world, "newts.json", &animals("Newt", 2).into());
     let ended = world.run("col restore newts.json --schema pond.schema.json");
-    says(ended, 0, "does not create: `Snail`, `Toad`\n");
+    ended
+        .with(0)
+        .assert_has("does not create: `Snail`, `Toad`\n");
     assert_eq!(world.store().collections(), ["Newt"]);
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use support::program::{Ended, World};
 
-use super::{says, shop};
+use super::shop;
 
 /// Restores an archive whose schema has these settings, which the sandbox does not know.
 fn restore_with(settings: Value) -> (World, Ended) {
@@ -26,7 +26,7 @@ fn a_dropped_setting_that_only_tunes_speed_is_a_warning() {
         json!({"vectorIndexConfig": {"xq": {"enabled": false, "bits": 3}}}),
     ] {
         let (world, ended) = restore_with(settings);
-        says(ended, 0, "only tune its speed");
+        ended.with(0).assert_has("only tune its speed");
         assert_eq!(world.store().count("Lamps"), 3);
     }
 }
@@ -40,7 +40,7 @@ fn any_other_dropped_setting_is_refused() {
         json!({"invertedIndexConfig": {"stemming": "en"}}),
     ] {
         let (world, ended) = restore_with(settings);
-        says(ended, 14, "found null");
+        ended.with(14).assert_has("found null");
         assert!(world.store().collections().is_empty());
     }
 }
@@ -66,7 +66,7 @@ fn a_description_never_stops_a_merge() {
         }
         world.run("col create own-parcel.schema.json").with(0);
         let merged = world.run("col restore own-parcels.json --merge --force");
-        says(merged, 0, "keeps its settings");
+        merged.with(0).assert_has("keeps its settings");
         assert_eq!(world.store().count("Parcel"), 2);
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use support::program::{Moment, World};
 use support::sample;
 
-use crate::drill::fixture::{assert_says, lines};
+use crate::drill::fixture::lines;
 
 fn post(world: &World, path: &str, body: &Value) {
     let path = format!("/v1/{path}");
@@ -45,7 +45,7 @@ fn source() -> World {
     let body = json!({"roles": ["reader"], "groupType": "oidc"});
     post(&world, "authz/groups/team%2Fa/assign", &body);
     let ended = world.run("col backup Article -o out --with-access").with(0);
-    assert_says(&ended, "2 roles, 2 users and 5 assignments");
+    ended.assert_says("2 roles, 2 users and 5 assignments");
     world
 }
 
@@ -96,7 +96,7 @@ fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
     assert_eq!(target.store().key_of("shop"), None);
 
     let ended = target.run(&format!("{restore} -vv")).with(0);
-    assert_says(&ended, "added 2 roles, 2 users, 5 assignments");
+    ended.assert_says("added 2 roles, 2 users, 5 assignments");
     assert_keys(&target, &target, &format!("{ended:?}"));
     assert_eq!(diff(&source, &target, "Article"), "");
     let archive = source.at(&format!("out/{}", source.archives("out")[0]));
@@ -112,7 +112,7 @@ fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
 fn users_wait_for_a_file_for_their_keys() {
     let (source, target) = (source(), with_roles());
     let ended = target.run(&restore(&source)).with(3);
-    assert_says(&ended, "only with --new-keys-to");
+    ended.assert_says("only with --new-keys-to");
     assert_eq!(target.store().count("Article"), 3);
     assert!(diff(&source, &target, "Article").contains("user `shop` is only in A"));
     let again = format!("{} --resume --new-keys-to keys.json", restore(&source));
@@ -130,7 +130,7 @@ fn a_copy_lets_permissions_follow_the_new_name_and_removes_nothing() {
     let words = format!("col copy Article New --target-url {url} --target-grpc-url {grpc}");
     let ended = source.run(&format!("{words} --with-access --new-keys-to keys.json"));
     let ended = ended.with(0);
-    assert_says(&ended, "only the target has permission `delete_data`");
+    ended.assert_says("only the target has permission `delete_data`");
     assert_keys(&source, &target, &format!("{ended:?}"));
     let found = diff(&source, &target, "New");
     assert_eq!(found.lines().count(), 1, "{found}");
@@ -187,7 +187,7 @@ fn what_cannot_work_is_refused_before_any_effect() {
     let restore = restore(&source);
     let refused = |world: &World, words: &str, code, reason: &str| {
         let before = world.writes();
-        assert_says(&world.run(words).with(code), reason);
+        world.run(words).with(code).assert_says(reason);
         assert_eq!(world.writes(), before, "{words}");
         assert_eq!(world.unfinished(), None, "{words}");
     };
@@ -230,7 +230,7 @@ fn a_job_that_its_target_refuses_adds_no_user() {
     let ended = target
         .run(&format!("{} {flags}", restore(&source)))
         .with(14);
-    assert_says(&ended, "nothing was written");
+    ended.assert_says("nothing was written");
     let (url, grpc) = (target.sandbox.url(), target.sandbox.grpc_url());
     let copy = format!("col copy Article Article --target-url {url} --target-grpc-url {grpc}");
     source
@@ -251,13 +251,11 @@ fn a_permission_on_a_group_without_a_name_is_refused() {
         &json!({"name": "lead", "permissions": [on(""), on("team")]}),
     );
     let says = "cannot be restored or copied";
-    assert_says(
-        &source
-            .run("col backup Article -o out --with-access")
-            .with(0),
-        says,
-    );
-    assert_says(&target.run(&restore(&source)).with(3), says);
+    source
+        .run("col backup Article -o out --with-access")
+        .with(0)
+        .assert_says(says);
+    target.run(&restore(&source)).with(3).assert_says(says);
     let found = diff(&source, &target, "Article");
     assert!(
         found.contains("group ``") && !found.contains("team"),
@@ -274,6 +272,9 @@ fn damage_in_the_file_of_roles_fails_a_verification_and_a_check() {
     let file = files.find(|it| it.to_string_lossy().ends_with("access.json"));
     std::fs::write(file.unwrap(), "{}").unwrap();
     for words in ["col verify latest --from out", "backups check --from out"] {
-        assert_says(&world.run(words).with(13), "the roles and users of run");
+        world
+            .run(words)
+            .with(13)
+            .assert_says("the roles and users of run");
     }
 }

@@ -6,7 +6,7 @@ use elysiactl::sandbox::{Fault, Rule, Settings, When, sample_definition};
 use serde_json::json;
 use support::program::World;
 
-use crate::drill::fixture::{assert_clean, assert_says, back_up, library, lines, spare};
+use crate::drill::fixture::{assert_clean, back_up, library, lines, spare};
 
 const CHECK: &str = "backups check --from out --max-drill-age 8d";
 
@@ -14,7 +14,10 @@ const CHECK: &str = "backups check --from out --max-drill-age 8d";
 #[ignore = "thorough"]
 fn a_drill_passes_one_group_at_a_time_and_leaves_only_its_marks() {
     let source = library(12);
-    assert_says(&source.run(CHECK).with(13), "`Author` was never drilled");
+    source
+        .run(CHECK)
+        .with(13)
+        .assert_says("`Author` was never drilled");
     let (world, drill) = spare(&source);
     world.run(&format!("{drill} --dry-run")).with(0);
     assert_eq!(world.writes(), [""; 0]);
@@ -42,7 +45,7 @@ fn a_drill_passes_one_group_at_a_time_and_leaves_only_its_marks() {
     let checked = lines(&source.run(&format!("{CHECK} --json")).with(0), "freshness");
     assert!(checked[0]["drill"]["restore_seconds"].as_f64().unwrap() > 0.0);
     let old = source.run("backups check --from out --max-drill-age 1ms");
-    assert_says(&old.with(13), "has no drill from the last 1ms");
+    old.with(13).assert_says("has no drill from the last 1ms");
 
     // The numbers of the other collections outlive this run.
     world
@@ -89,11 +92,11 @@ fn the_own_cluster_is_recognised_under_a_label_and_needs_the_flag() {
     let writes = source.writes().len();
     for words in ["--from out Book", "--from labelled Book", "--from labelled"] {
         let refused = source.run(&format!("backups drill {words}")).with(2);
-        assert_says(&refused, "--same-cluster");
+        refused.assert_says("--same-cluster");
     }
     assert_eq!(source.writes().len(), writes);
     let ended = source.run("backups drill --from out Book --same-cluster");
-    assert_says(&ended.with(0), "`Author` is drilled, too");
+    ended.with(0).assert_says("`Author` is drilled, too");
     assert_eq!(source.store().collections(), ["Author", "Book", "Shop"]);
 
     // A restored copy is another cluster.
@@ -121,8 +124,8 @@ fn scratch_collections_have_no_vectorizer_and_no_time_to_live() {
     // This server refuses both.
     let (world, drill) = spare(&source);
     let ended = world.run(&drill).with(0);
-    assert_says(&ended, "not proven");
-    assert_says(&ended, "`text2vec-openai` (left out), the time to live");
+    ended.assert_says("not proven");
+    ended.assert_says("`text2vec-openai` (left out), the time to live");
 }
 
 #[test]
@@ -135,7 +138,7 @@ fn a_reference_to_a_collection_without_an_archive_stops_only_its_group() {
     let (world, _) = spare(&source);
     let drill = format!("backups drill --from {}", source.at("some"));
     let ended = world.run(&drill).with(14);
-    assert_says(&ended, "`Author`, which has no usable archive");
+    ended.assert_says("`Author`, which has no usable archive");
     assert!(ended.stdout.contains("Shop"), "{ended:#?}");
     world.run(&format!("{drill} --skip-references")).with(0);
     assert_clean(&world);
@@ -155,7 +158,10 @@ fn a_damaged_archive_fails_the_drill_and_the_check() {
     let listed = lines(&source.run("backups ls --from out --json"), "backup");
     assert_eq!(listed[0]["drill"]["result"], "failed");
     back_up(&source);
-    assert_says(&source.run(CHECK).with(13), "has not passed its last drill");
+    source
+        .run(CHECK)
+        .with(13)
+        .assert_says("has not passed its last drill");
     world.run(&drill).with(0);
     source.run(CHECK).with(0);
 }
@@ -210,5 +216,8 @@ fn a_mark_that_cannot_be_written_is_a_warning() {
     let mark = format!("out/.{}.drilled.json/file", source.archives("out")[0]);
     std::fs::create_dir_all(source.at(&mark)).unwrap();
     let (world, drill) = spare(&source);
-    assert_says(&world.run(&drill).with(0), "the drill is not recorded");
+    world
+        .run(&drill)
+        .with(0)
+        .assert_says("the drill is not recorded");
 }

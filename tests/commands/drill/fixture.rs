@@ -64,11 +64,6 @@ pub fn lines(ended: &Ended, kind: &str) -> Vec<Value> {
 }
 
 #[track_caller]
-pub fn assert_says(ended: &Ended, words: &str) {
-    assert!(ended.stderr.contains(words), "not `{words}`: {ended:#?}");
-}
-
-#[track_caller]
 pub fn assert_clean(world: &World) {
     assert_eq!(world.store().collections(), [""; 0]);
     assert_eq!(world.store().aliases().len(), 0);

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{RequestInfo, Rule, When};
 use rustix::process::Signal;
 use support::program::{Moment, World};
 
-use crate::drill::fixture::{assert_clean, assert_says, back_up, library, lines, spare};
+use crate::drill::fixture::{assert_clean, back_up, library, lines, spare};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 
@@ -62,10 +62,10 @@ fn a_resume_continues_the_restore_and_then_drills_the_other_groups() {
     let drill = format!("{drill} --workers 1 --batch-size 2");
     world.run_killed(&drill, 3, BATCH, Moment::After);
     let job = world.unfinished().unwrap();
-    assert_says(
-        &world.run(&format!("{drill} Book")).with(8),
-        "earlier drill",
-    );
+    world
+        .run(&format!("{drill} Book"))
+        .with(8)
+        .assert_says("earlier drill");
     let ended = world.run(&format!("jobs resume {job} --json")).with(0);
     assert_eq!(lines(&ended, "drill").len(), 3);
     assert_eq!(world.sandbox.count("DELETE", "/v1/schema"), 3);
@@ -94,10 +94,10 @@ fn what_a_lost_job_has_left_is_not_backed_up_and_needs_a_restart() {
     world.run_killed(&drill, 1, BATCH, Moment::After);
     std::fs::remove_dir_all(world.state_dir()).unwrap();
     world.run("col backup --all").with(10);
-    assert_says(
-        &world.run(&format!("{drill} --resume")).with(8),
-        "--restart",
-    );
+    world
+        .run(&format!("{drill} --resume"))
+        .with(8)
+        .assert_says("--restart");
     assert_eq!(world.store().collections().len(), 1);
     world.run(&format!("{drill} --restart")).with(0);
     assert_clean(&world);

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When};
 use serde_json::{Value, json};
 use support::program::World;
 
-use crate::drill::fixture::{assert_clean, assert_says, back_up, insert, lines, spare};
+use crate::drill::fixture::{assert_clean, back_up, insert, lines, spare};
 
 const METRICS: [&str; 5] = ["cosine", "dot", "hamming", "l2-squared", "manhattan"];
 
@@ -71,7 +71,7 @@ fn a_server_that_finds_half_of_the_neighbours_fails_only_below_the_minimum() {
     assert_eq!(found["recall"], 0.5);
     assert_eq!(found["vectors"][0]["searches"], 100);
     let ended = world.run(&format!("{drill} --min-recall 0.6")).with(13);
-    assert_says(&ended, "recall@10 is 0.500, below --min-recall 0.6");
+    ended.assert_says("recall@10 is 0.500, below --min-recall 0.6");
     assert_clean(&world);
     let check = source.run("backups check --from out --max-drill-age 1d");
     check.with(13);

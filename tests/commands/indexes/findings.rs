@@ -7,7 +7,7 @@ use serde_json::json;
 use support::program::World;
 use uuid::Uuid;
 
-use super::{assert_says, back_up, says, world_with};
+use super::{back_up, world_with};
 
 const FLUSH: (&str, &str) = ("DELETE", "/v1/batch/objects");
 const UNREACHED: &str = "indexed, but not reached by a search";
@@ -37,14 +37,14 @@ fn near_duplicates_in_hfresh_are_no_damage_and_hide_none() {
     let restore = back_up(&world, "") + " --verify --switch-alias Live";
     world.store().add_alias("Live", "Article");
     let ended = world.run(&format!("{restore} --force")).with(0);
-    assert_says(&ended, "could not be checked, because near-duplicates");
+    ended.assert_has("could not be checked, because near-duplicates");
     assert_ne!(world.store().aliases()["Live"], "Article");
     assert_eq!(rewrites(&world), 0);
 
     world.store().unindex("Article", "", &ids[110..], None);
     world.store().advance_clock(Duration::from_mins(2));
     let ended = world.run("col check Article").with(13);
-    assert_says(&ended, "missing from the index: 10 objects by vector");
+    ended.assert_has("missing from the index: 10 objects by vector");
 }
 
 #[test]
@@ -56,16 +56,16 @@ fn objects_that_duplicates_cut_off_are_rewritten_once_and_fail_no_restore() {
         let (restore, store) = (back_up(&world, ""), world.store().clone());
         world.at_request(1, FLUSH, move || store.cut_off("Copy", "", &ids[58..]));
         let ended = world.run(&format!("{restore} --verify")).with(0);
-        assert_says(&ended, &format!("{UNREACHED}: 2 objects"));
+        ended.assert_has(&format!("{UNREACHED}: 2 objects"));
         let cause = "40 objects have the same vector";
-        assert_eq!(says(&ended, cause), duplicates > 0, "{ended:#?}");
+        assert_eq!(ended.has(cause), duplicates > 0, "{ended:#?}");
         assert_eq!(rewrites(&world), 2 * tries);
 
         world.store().advance_clock(Duration::from_mins(2));
         let ended = world.run("col check Copy").with(13);
-        assert_says(&ended, &format!("{UNREACHED}: 2 objects by vector"));
-        assert_eq!(says(&ended, cause), duplicates > 0, "{ended:#?}");
-        assert_eq!(says(&ended, "--repair"), duplicates == 0, "{ended:#?}");
+        ended.assert_has(&format!("{UNREACHED}: 2 objects by vector"));
+        assert_eq!(ended.has(cause), duplicates > 0, "{ended:#?}");
+        assert_eq!(ended.has("--repair"), duplicates == 0, "{ended:#?}");
         let lines = world.run("col check Copy --json").with(13).json();
         assert_eq!(
             lines.iter().filter(|it| it["is_indexed"] == true).count(),
@@ -79,7 +79,7 @@ fn objects_that_duplicates_cut_off_are_rewritten_once_and_fail_no_restore() {
             store.advance_clock(Duration::from_mins(2))
         });
         let ended = world.run("col check Copy --repair --force").with(13);
-        assert_eq!(says(&ended, cause), duplicates > 0, "{ended:#?}");
+        assert_eq!(ended.has(cause), duplicates > 0, "{ended:#?}");
         assert_eq!(rewrites(&world), 4 * tries);
     }
 }
@@ -97,9 +97,9 @@ fn a_drill_calls_low_recall_no_difference() {
     });
     let ended = world.run("backups drill --from out --same-cluster --min-recall 0.9");
     let ended = ended.with(13);
-    assert_says(&ended, "failed: drill");
-    assert_says(&ended, &format!("the missed neighbours are {UNREACHED}"));
-    assert!(!says(&ended, "difference"), "{ended:#?}");
+    ended.assert_has("failed: drill");
+    ended.assert_has(&format!("the missed neighbours are {UNREACHED}"));
+    assert!(!ended.has("difference"), "{ended:#?}");
 }
 
 #[test]
@@ -109,9 +109,9 @@ fn the_plan_says_that_the_order_by_time_changes() {
         world.store().fill("Article", 3, 4, 1);
         for words in [back_up(&world, ""), "col copy Article Copy".to_owned()] {
             let ended = world.run(&format!("{words} --dry-run")).with(0);
-            assert_eq!(says(&ended, "`indexTimestamps`"), is_indexed, "{ended:#?}");
+            assert_eq!(ended.has("`indexTimestamps`"), is_indexed, "{ended:#?}");
         }
         let ended = world.run("backups drill --from out --same-cluster").with(0);
-        assert!(!says(&ended, "`indexTimestamps`"), "{ended:#?}");
+        assert!(!ended.has("`indexTimestamps`"), "{ended:#?}");
     }
 }

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use support::program::{Moment, World};
 
-use super::{back_up, says};
+use super::back_up;
 
 const WAIT: &str = "until every replica has cleaned up its geo index";
 
@@ -58,7 +58,7 @@ fn damaged_cluster(version: &str) -> (World, String) {
         .into();
     store.put("Article", "", id, Some(object));
     let restore = back_up(&world, "");
-    assert!(!says(&world.run(&restore).with(0), WAIT));
+    assert!(!world.run(&restore).with(0).has(WAIT));
     store.unindex("Copy", "", &[id], None);
     (world, format!("{restore} --merge --force --resume -v"))
 }
@@ -82,6 +82,6 @@ fn after_a_repair_by_coordinates_every_attempt_waits_for_the_cleanup() {
 #[ignore = "thorough"]
 fn a_server_that_keeps_replaced_coordinates_needs_no_cleanup() {
     let (world, merge) = damaged_cluster("1.40.0");
-    assert!(!says(&world.run(&merge).with(0), WAIT));
+    assert!(!world.run(&merge).with(0).has(WAIT));
     assert_eq!(world.store().unfindable("Copy"), []);
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use support::program::{Ended, World};
 use uuid::Uuid;
 
-use super::{assert_says, back_up, says, world_with};
+use super::{back_up, world_with};
 
 const FLUSH: (&str, &str) = ("DELETE", "/v1/batch/objects");
 const UNCHECKED: &str = "not checked for islands";
@@ -57,7 +57,7 @@ fn assert_counts_rewrites(world: &World, ended: &Ended) {
     let patches = requests.iter().filter(|it| it.method == "PATCH");
     let count = BTreeSet::from_iter(patches.map(|it| &it.path)).len();
     assert!(count > 5, "{count}");
-    assert_says(ended, &format!("a new update time: {count} objects"));
+    ended.assert_has(&format!("a new update time: {count} objects"));
 }
 
 #[test]
@@ -67,12 +67,12 @@ fn a_disturbed_restore_repairs_an_island_that_hides_objects_of_earlier_batches()
     disturb(&world, &ids, 20..25, false);
     let ended = world.run(&format!("{restore} --batch-size 10")).with(0);
     assert_has_no_island(&world, "Copy", &ids);
-    assert_says(&ended, "; searches had missed 5\n");
+    ended.assert_has("; searches had missed 5\n");
     let repeated = ["indexed again", "written again", "of the search"];
     let counts = repeated.map(|it| ended.stderr.matches(it).count());
     assert_eq!(counts, [1, 0, 0], "{ended:#?}");
     assert_counts_rewrites(&world, &ended);
-    assert!(!says(&ended, UNCHECKED), "{ended:#?}");
+    assert!(!ended.has(UNCHECKED), "{ended:#?}");
     world.assert_equal("Article", "Copy");
 }
 
@@ -96,16 +96,10 @@ fn a_check_counts_the_objects_that_an_island_hides_and_repairs_the_island() {
     store.split_graph("Article", "", &ids[110..], &ids[20..25]);
     store.advance_clock(Duration::from_mins(2));
     let ended = world.run("col check Article").with(13);
-    assert_says(&ended, "not reached by a search: 5 objects");
+    ended.assert_has("not reached by a search: 5 objects");
     let ended = world.run("col check Article --repair --force -v").with(0);
-    assert_says(
-        &ended,
-        "round 1 of the search in `Article`: 5 objects missed, 0 still missed",
-    );
-    assert_says(
-        &ended,
-        "round 2 of the search in `Article`: no object missed",
-    );
+    ended.assert_has("round 1 of the search in `Article`: 5 objects missed, 0 still missed");
+    ended.assert_has("round 2 of the search in `Article`: no object missed");
     assert_counts_rewrites(&world, &ended);
     assert_has_no_island(&world, "Article", &ids);
 }
@@ -143,8 +137,8 @@ fn a_check_says_why_a_graph_gets_no_check_for_islands() {
         let world = world_with(&json!({"vectorIndexType": kind, "vectorIndexConfig": index}));
         world.store().fill("Article", 3, 4, 1);
         let ended = world.run("col check Article").with(0);
-        assert_eq!(says(&ended, UNCHECKED), why.is_some(), "{ended:#?}");
-        assert!(why.is_none_or(|why| says(&ended, why)), "{ended:#?}");
+        assert_eq!(ended.has(UNCHECKED), why.is_some(), "{ended:#?}");
+        assert!(why.is_none_or(|why| ended.has(why)), "{ended:#?}");
     }
 }
 
@@ -175,10 +169,10 @@ fn a_job_names_an_unchecked_graph_only_after_an_outage() {
             .extend(settings.as_object().unwrap().clone());
         world.store().create(&definition).unwrap();
         world.store().fill("Article", OBJECTS, 4, 1);
-        assert_says(&world.run("col check Article").with(0), why);
+        world.run("col check Article").with(0).assert_has(why);
         let restore = back_up(&world, "--batch-size 60");
         let calm = world.run(&format!("{restore}Calm --verify")).with(0);
-        assert!(!says(&calm, UNCHECKED), "{calm:#?}");
+        assert!(!calm.has(UNCHECKED), "{calm:#?}");
         let outage = Rule::new(
             "POST",
             "/v1/batch/objects",
@@ -187,6 +181,6 @@ fn a_job_names_an_unchecked_graph_only_after_an_outage() {
         );
         world.sandbox.faults().add(outage);
         let ended = world.run(&restore).with(0);
-        assert_eq!(says(&ended, UNCHECKED), !is_sampled, "{ended:#?}");
+        assert_eq!(ended.has(UNCHECKED), !is_sampled, "{ended:#?}");
     }
 }

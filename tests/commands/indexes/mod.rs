@@ -10,7 +10,7 @@ mod vectors;
 
 use elysiactl::sandbox::{Settings, sample_definition};
 use serde_json::Value;
-use support::program::{Ended, World};
+use support::program::World;
 
 /// An empty `Article` with these settings.
 fn world_with(settings: &Value) -> World {
@@ -27,13 +27,4 @@ fn world_with(settings: &Value) -> World {
 fn back_up(world: &World, flags: &str) -> String {
     let ended = world.run(&format!("col backup Article -o out {flags}"));
     format!("col restore {} --name Copy", ended.with(0).path().display())
-}
-
-fn says(ended: &Ended, words: &str) -> bool {
-    ended.stderr.contains(words) || ended.stdout.contains(words)
-}
-
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    assert!(says(ended, words), "`{words}` is not in {ended:#?}");
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elysiactl::sandbox::{Rule, When};
 use serde_json::json;
 
-use super::{assert_says, back_up, world_with};
+use super::{back_up, world_with};
 
 #[test]
 #[ignore = "thorough"]
@@ -20,7 +20,7 @@ fn the_wait_for_the_queue_ends_although_every_other_poll_fails() {
         world.sandbox.faults().add(polls);
         let ended = world.run(&format!("{restore} --retry-for 2s")).with(code);
         if code != 0 {
-            assert_says(&ended, "the server does not finish the index of `Copy`");
+            ended.assert_has("the server does not finish the index of `Copy`");
         }
     }
 }
@@ -58,6 +58,6 @@ fn a_queue_that_stands_still_excuses_only_the_writes_during_a_check() {
         check.says("until the server has indexed");
         store.advance_clock(Duration::from_mins(2));
         write(2);
-        assert_says(&check.wait().with(code), words);
+        check.wait().with(code).assert_has(words);
     }
 }

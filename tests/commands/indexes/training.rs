@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use support::program::{Moment, World};
 use support::sample;
 
-use super::{assert_says, back_up, says, world_with};
+use super::{back_up, world_with};
 
 const UPDATE: (&str, &str) = ("PUT", "/v1/schema/Copy");
 const SMALL: &str = "--batch-size 10 --workers 1";
@@ -81,7 +81,7 @@ fn the_target_is_trained_only_if_the_source_was() {
             let words = flags.map_or(COPY.to_owned(), |it| back_up(&world, it));
             let ended = world.run(&format!("{words} {SMALL}")).with(0);
             assert_eq!(is_trained(&world), was_trained, "{limit} {words}");
-            assert!(!says(&ended, HOW), "{ended:#?}");
+            assert!(!ended.has(HOW), "{ended:#?}");
         }
     }
 }
@@ -124,7 +124,7 @@ fn an_unknown_source_is_trained_only_from_the_limit_on() {
         let world = World::with(50);
         std::fs::write(world.at("patch.json"), sq(limit).to_string()).unwrap();
         let ended = world.run(&format!("{COPY} --schema-patch patch.json"));
-        assert_eq!(says(&ended.with(0), HOW), !is_due);
+        assert_eq!(ended.with(0).has(HOW), !is_due);
         assert_eq!(is_trained(&world), is_due);
 
         // The flag of the source has two possible meanings.
@@ -139,7 +139,7 @@ fn an_unknown_source_is_trained_only_from_the_limit_on() {
         support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
         world.store().train("Article");
         let ended = world.run(&back_up(&world, "")).with(0);
-        assert_eq!(says(&ended, HOW), !is_due, "{ended:#?}");
+        assert_eq!(ended.has(HOW), !is_due, "{ended:#?}");
         assert_eq!(is_trained(&world), is_due);
     }
 }
@@ -149,7 +149,7 @@ fn a_few_selected_objects_train_nothing() {
     let world = source(1_000, true);
     let id = world.store().dump("Article")[0].id;
     let ended = world.run(&format!("{} --ids {id}", back_up(&world, "")));
-    assert_says(&ended.with(0), HOW);
+    ended.with(0).assert_has(HOW);
     assert!(!is_trained(&world));
 }
 
@@ -184,7 +184,7 @@ fn each_tenant_is_trained_as_in_the_source() {
                 back_up(&world, "--activate-tenants")
             };
             let ended = world.run(&format!("{words} --batch-size 10")).with(0);
-            assert!(!says(&ended, HOW), "{ended:#?}");
+            assert!(!ended.has(HOW), "{ended:#?}");
             assert_like_source(&world);
         }
     }
@@ -242,12 +242,8 @@ fn a_clear_warns_only_of_a_compression_that_was_trained() {
         let world = source(20, was_trained);
         let ended = world.run(&format!("col clear Article --force --method {method}"));
         let (ended, is_lost) = (ended.with(0), was_trained && method == "auto");
-        assert_eq!(
-            says(&ended, "trained SQ compression"),
-            is_lost,
-            "{ended:#?}"
-        );
-        assert_eq!(says(&ended, HOW), is_lost);
+        assert_eq!(ended.has("trained SQ compression"), is_lost, "{ended:#?}");
+        assert_eq!(ended.has(HOW), is_lost);
     }
 }
 

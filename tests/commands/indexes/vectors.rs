@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use support::program::World;
 use uuid::Uuid;
 
-use super::{assert_says, back_up, says};
+use super::back_up;
 
 const MODULE: &str = "text2vec-ollama";
 const RESTORE: &str = "col restore herbs.json --schema schema.json";
@@ -50,7 +50,7 @@ fn a_restore_warns_if_a_vector_index_stays_empty() {
         assert_eq!(plan.stdout.contains(NO_VECTOR), warns, "{plan:#?}");
         let ended = world.run(RESTORE).with(0);
         assert_eq!(
-            says(&ended, &format!("warning: {NO_VECTOR}")),
+            ended.has(&format!("warning: {NO_VECTOR}")),
             warns,
             "{ended:#?}"
         );
@@ -62,7 +62,7 @@ fn a_restore_warns_of_an_archive_that_was_made_without_vectors() {
     for flags in ["--skip-vectors", ""] {
         let world = World::with(3);
         let ended = world.run(&back_up(&world, flags)).with(0);
-        assert_eq!(says(&ended, NO_VECTOR), !flags.is_empty(), "{ended:#?}");
+        assert_eq!(ended.has(NO_VECTOR), !flags.is_empty(), "{ended:#?}");
     }
 }
 
@@ -73,8 +73,8 @@ fn a_check_counts_the_objects_without_a_vector() {
         world.run(RESTORE).with(0);
         for flags in ["", "--json"] {
             let ended = world.run(&format!("col check Herb {flags}")).with(0);
-            assert_says(&ended, "4 objects have no vector");
-            assert!(!says(&ended, "none is missed"), "{ended:#?}");
+            ended.assert_has("4 objects have no vector");
+            assert!(!ended.has("none is missed"), "{ended:#?}");
         }
     }
 }
@@ -91,5 +91,5 @@ fn a_short_restore_begins_with_a_small_write_if_the_server_computes_vectors() {
     let ended = world.run(&format!("{RESTORE} --revectorize")).with(0);
     assert_eq!(stored.try_recv(), Ok(100));
     assert_eq!(world.store().count("Herb"), 150);
-    assert!(!says(&ended, NO_VECTOR), "{ended:#?}");
+    assert!(!ended.has(NO_VECTOR), "{ended:#?}");
 }

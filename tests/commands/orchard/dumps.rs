@@ -4,7 +4,7 @@ use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
 use support::program::World;
 
-use super::{assert_says, file, orchard, properties};
+use super::{file, orchard, properties};
 
 const GROWER: &str = "00000000-0000-4000-8000-000000000001";
 
@@ -14,7 +14,7 @@ fn files_that_are_named_after_several_collections_are_not_mixed() {
     let (dump, schema) = (file("dump"), file("fruit.schema.json"));
     for name in ["", "--name Pear"] {
         let refused = world.run(&format!("col restore {dump} --schema {schema} {name}"));
-        assert_says(&refused.with(14), "pass each file");
+        refused.with(14).assert_has_words("pass each file");
         assert_eq!(world.store().collections(), [""; 0]);
     }
     let each =
@@ -47,10 +47,9 @@ fn an_id_is_a_reference_if_its_property_has_one_target() {
     )
     .unwrap();
     let refused = world.run(&format!("col restore {trees} --schema two.json"));
-    assert_says(
-        &refused.with(14),
-        r#"[{"beacon": "weaviate://localhost/Grower/UUID"}]"#,
-    );
+    refused
+        .with(14)
+        .assert_has_words(r#"[{"beacon": "weaviate://localhost/Grower/UUID"}]"#);
 
     let objects = json!([{"id": GROWER, "properties": {"grower": [GROWER]}}]);
     let document = json!({"schema": schema(json!(["Grower"])), "objects": objects});

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::Activity;
 use support::program::World;
 
-use super::{NIGHT, assert_says, file, orchard, properties};
+use super::{NIGHT, file, orchard, properties};
 
 #[track_caller]
 fn assert_lacks_only_email(world: &World, suffix: &str) {
@@ -21,7 +21,9 @@ fn a_property_of_a_patch_must_fit_one_collection() {
     std::fs::write(world.at("typo.json"), r#"{"properties": {"emial": null}}"#).unwrap();
     for command in [copy, "col restore --all --from n --name-suffix Copy"] {
         let refused = world.run(&format!("{command} --schema-patch typo.json"));
-        assert_says(&refused.with(2), "any of the collections: Apple, Grower");
+        refused
+            .with(2)
+            .assert_has_words("any of the collections: Apple, Grower");
     }
     for _ in 0..2 {
         world.run(&format!("{copy} --sync {patch}")).with(0);
@@ -45,9 +47,9 @@ fn a_word_of_tenant_must_fit_one_collection() {
     world.store().remove_tenant("Ladder", "east");
     let restore = "col restore --all --from n --merge --force --verify --tenant";
     let typo = world.run(&format!("{restore} west,wset")).with(10);
-    assert_says(&typo, "none of the archives has a tenant `wset`");
+    typo.assert_has_words("none of the archives has a tenant `wset`");
     let plan = world.run(&format!("{restore} west --dry-run")).with(0);
-    assert_says(&plan, "not touched Ladder");
+    plan.assert_has_words("not touched Ladder");
     assert_eq!(world.store().count("Crate"), 2);
     world.run(&format!("{restore} w*")).with(0);
     assert!(world.store().dump("Crate") == crates && world.store().tenants("Ladder").is_empty());
@@ -77,12 +79,9 @@ fn a_tenant_that_only_an_older_archive_has_is_no_success() {
     world.store().remove_tenant("Ladder", "west");
     let restore = "col restore --from n --tenant west --merge --force";
     let alone = world.run(&format!("{restore} --latest Crate")).with(10);
-    assert_says(
-        &alone,
-        &format!("has no tenant `west`, but the older `{older}`"),
-    );
+    alone.assert_has_words(&format!("has no tenant `west`, but the older `{older}`"));
     let all = world.run(&format!("{restore} --all")).with(10);
-    assert_says(&all, &older);
+    all.assert_has_words(&older);
     assert!(world.store().tenants("Ladder").contains_key("west"));
     let hint = all
         .stderr

@@ -9,7 +9,7 @@ mod unloaded;
 use std::path::Path;
 
 use elysiactl::sandbox::Settings;
-use support::program::{Ended, World};
+use support::program::World;
 
 const NIGHT: &str = "col backup --all -o n --format jsonl --verify";
 
@@ -29,20 +29,6 @@ fn orchard(names: &str) -> World {
     world
 }
 
-/// Both outputs, with one space for each run of spaces.
-fn output(ended: &Ended) -> String {
-    let all = [&ended.stdout, &ended.stderr].map(|it| it.split_whitespace());
-    Vec::from_iter(all.into_iter().flatten()).join(" ")
-}
-
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    assert!(
-        output(ended).contains(words),
-        "never said `{words}`: {ended:#?}"
-    );
-}
-
 /// The properties of each object, as JSON.
 fn properties(world: &World, name: &str) -> Vec<String> {
     Vec::from_iter(world.store().dump(name).into_iter().map(|it| it.properties))
@@ -57,9 +43,12 @@ fn a_check_says_that_it_has_not_checked_keyword_searches() {
             .stdout
             .contains("keyword searches and filters on properties are not checked")
     );
-    assert_says(
-        &world.run("col check Apple --json").with(0),
-        "keyword searches",
-    );
-    assert_says(&world.run("col check --help").with(0), "Keyword searches");
+    world
+        .run("col check Apple --json")
+        .with(0)
+        .assert_has_words("keyword searches");
+    world
+        .run("col check --help")
+        .with(0)
+        .assert_has_words("Keyword searches");
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elysiactl::sandbox::{Activity, Fault, Rule, When};
 use support::program::{Ended, World};
 
-use super::{NIGHT, assert_says, file, orchard, output};
+use super::{NIGHT, file, orchard};
 
 const BRIEFLY: &str = "--retry-for 200ms";
 const APPLE: &str = "lists collection `Apple`, but has not loaded";
@@ -37,15 +37,15 @@ fn remedy(status: &Ended, name: &str) -> String {
 #[test]
 fn only_rm_deletes_it_and_says_that_nothing_was_counted() {
     let world = damaged(false);
-    assert_says(
-        &world.run("col rm Apple").with(15),
-        "objects could not be counted",
-    );
+    world
+        .run("col rm Apple")
+        .with(15)
+        .assert_has_words("objects could not be counted");
     for flag in ["", "--delete-schema"] {
         let cleared = world.run(&format!("col clear Apple --force {flag} {BRIEFLY}"));
-        assert_says(&cleared.with(5), APPLE);
+        cleared.with(5).assert_has_words(APPLE);
     }
-    assert_says(&world.run("col ls").with(0), CRATE);
+    world.run("col ls").with(0).assert_has_words(CRATE);
     assert_eq!(world.store().collections().len(), 3);
     world.run("col rm Apple Crate --force").with(0);
     assert_eq!(world.store().collections(), ["Grower"]);
@@ -62,11 +62,11 @@ fn a_restore_of_everything_continues_with_the_collections_that_load() {
     world.run("col rm Grower --force").with(0);
     world.store().damage("Crate", "west", false);
     let all = format!("col restore --all --from n --verify --resume {BRIEFLY}");
-    assert_says(&world.run(&all).with(5), CRATE);
+    world.run(&all).with(5).assert_has_words(CRATE);
     assert_eq!(world.store().dump("Grower"), before);
     let merged = world.run(&format!("{all} --merge --force")).with(5);
-    assert_says(&merged, "`Crate` is left out");
-    assert_says(&merged, "done: restore of `Grower`");
+    merged.assert_has_words("`Crate` is left out");
+    merged.assert_has_words("done: restore of `Grower`");
 }
 
 #[test]
@@ -79,16 +79,16 @@ fn rm_keeps_a_protected_collection_and_one_that_loads_after_its_plan() {
     std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
     std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
     let refused = world.run("col rm Crate --force --profile p");
-    assert_says(&refused, "protect");
+    refused.assert_has_words("protect");
     let store = world.store().clone();
     // The plan asks for the aliases last.
     world.at_request(1, ("GET", "/v1/aliases"), move || {
         store.set_activity("Crate", "west", Activity::Cold)
     });
-    assert_says(
-        &world.run("col rm Crate --force").with(13),
-        "the server has loaded it",
-    );
+    world
+        .run("col rm Crate --force")
+        .with(13)
+        .assert_has_words("the server has loaded it");
     assert_eq!(world.store().collections().len(), 3);
 }
 
@@ -100,7 +100,7 @@ fn a_restore_names_the_state_and_the_way_back() {
         for (name, state) in [("Apple", APPLE), ("Crate", CRATE)] {
             let restore =
                 format!("col restore --from n --latest {name} --replace --force {BRIEFLY}");
-            let text = output(&world.run(&restore).with(5));
+            let text = world.run(&restore).with(5).words();
             assert!(
                 text.contains(state) && text.contains("copy the server's data folder"),
                 "{text}"
@@ -170,8 +170,8 @@ fn a_copy_continues_with_the_collections_that_need_no_broken_one() {
     world.store().damage("Crate", "west", false);
     let copy = format!("col copy Apple Crate Grower Tree --to : --name-suffix Copy {BRIEFLY}");
     let copied = world.run(&copy).with(5);
-    assert_says(&copied, "`Tree` is left out, because it refers to `Grower`");
-    assert_says(&copied, CRATE);
+    copied.assert_has_words("`Tree` is left out, because it refers to `Grower`");
+    copied.assert_has_words(CRATE);
     assert_eq!(
         world.store().collections(),
         ["Apple", "AppleCopy", "Crate", "Grower", "Tree"]
@@ -192,7 +192,7 @@ fn a_sync_updates_the_intact_standby_and_leaves_the_others_as_they_are() {
         world
             .store()
             .damage(&format!("Crate{suffix}"), "west", is_lazy);
-        assert_says(&world.run(&sync).with(5), "--exclude");
+        world.run(&sync).with(5).assert_has_words("--exclude");
         let counts = ["AppleCopy", "CrateCopy", "GrowerCopy"].map(|it| world.store().count(it));
         assert_eq!(counts, [3, 3, 3], "{suffix} {is_lazy}");
     }
@@ -210,7 +210,7 @@ fn a_backup_names_a_broken_tenant_and_its_hint_saves_the_others() {
     let failed = world
         .run(&format!("{night} --timeout 300ms {BRIEFLY}"))
         .with(5);
-    assert_says(&failed, &format!("{CRATE} its tenant `west`"));
+    failed.assert_has_words(&format!("{CRATE} its tenant `west`"));
     world.sandbox.faults().clear();
 
     let printed = failed.stderr.split('`').find(|it| it.starts_with("curl"));
@@ -218,10 +218,10 @@ fn a_backup_names_a_broken_tenant_and_its_hint_saves_the_others() {
     let path = words[3].strip_prefix(&world.sandbox.url()).unwrap();
     support::send(world.sandbox.addr(), &words[2], path, words.last().unwrap());
     for _ in 0..3 {
-        assert_says(
-            &world.run(&format!("{night} --skip-inactive")).with(0),
-            "2 objects",
-        );
+        world
+            .run(&format!("{night} --skip-inactive"))
+            .with(0)
+            .assert_has_words("2 objects");
     }
     assert!(world.path().join(last_copy).exists());
     world.store().remove_tenant("Crate", "west");

@@ -4,8 +4,7 @@ use jiff::Timestamp;
 use support::program::{Moment, World};
 
 use crate::recovery::shop::{
-    NIGHT, assert_says, contents, counts, follow_hint, listed_runs, new_machine, newest, plain,
-    shop,
+    NIGHT, contents, counts, follow_hint, listed_runs, new_machine, newest, plain, shop,
 };
 
 /// What a restore with these flags leaves on an empty server.
@@ -50,7 +49,7 @@ fn a_run_has_no_collection_that_was_deleted_before_it() {
     let ended = new_machine(&world)
         .run("col restore --from out --latest")
         .with(0);
-    assert_says(&ended, "pass --exclude Old if it was deleted on purpose");
+    ended.assert_says("pass --exclude Old if it was deleted on purpose");
     assert_eq!(ended.stderr.matches("older than the last run").count(), 1);
 }
 
@@ -66,7 +65,7 @@ fn later_runs_of_less_do_not_hide_the_night() {
     assert_eq!(restored(&world, "--run latest"), "Cold=10 Hot=10");
     assert_eq!(restored(&world, "--run latest Hot"), "Hot=11");
     let ended = new_machine(&world).run("col restore --from out --run latest --dry-run");
-    assert_says(&ended.with(0), "has not ended");
+    ended.with(0).assert_says("has not ended");
 }
 
 #[test]
@@ -98,7 +97,7 @@ fn a_run_that_lacks_an_archive_is_refused_with_the_command_that_fills_the_gap() 
     follow_hint(&new, &refused).with(0);
     assert_eq!(counts(&new), "A2=10 B2=10");
     let refused = new.run("col restore --from out --run latest C").with(10);
-    assert_says(&refused, "there is no other archive");
+    refused.assert_says("there is no other archive");
     let secret = "--ping-url=http://127.0.0.1:1/s3cret";
     let refused = new.run(&format!(
         "col restore --from out --run latest --dry-run {secret}"
@@ -135,7 +134,7 @@ fn the_label_chooses_between_two_clusters() {
         ))
         .with(10);
         let refused = new.run(&format!("col restore --from out {point}")).with(2);
-        assert_says(&refused, "--cluster-label old");
+        refused.assert_says("--cluster-label old");
         assert_eq!(
             restored(&world, &format!("{point} --cluster-label old")),
             "A=10 B=10"

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use support::program::World;
 
-use crate::recovery::shop::{NIGHT, archives, assert_says, counts, new_machine, plain};
+use crate::recovery::shop::{NIGHT, archives, counts, new_machine, plain};
 
 /// Writes an empty archive of `A` whose backup took an hour.
 fn add_archive(world: &World, started: &str) {
@@ -53,10 +53,9 @@ fn an_archive_from_the_future_hides_and_replaces_no_other() {
     assert_eq!(archives(&world, "A").len(), 2);
     world.run("backups check --from out").with(0);
     let new = new_machine(&world);
-    assert_says(
-        &new.run("col restore --from out --latest").with(0),
-        "dated in the future",
-    );
+    new.run("col restore --from out --latest")
+        .with(0)
+        .assert_says("dated in the future");
     assert_eq!(counts(&new), "A=10");
 }
 

@@ -4,7 +4,7 @@ use std::fs::{read_dir, remove_dir_all, remove_file};
 
 use support::program::World;
 
-use super::shop::{NIGHT, archives, assert_says, counts, new_machine, newest, plain};
+use super::shop::{NIGHT, archives, counts, new_machine, newest, plain};
 
 const ALL: &str = "col restore --all --from out";
 
@@ -38,7 +38,10 @@ fn an_older_archive_is_not_taken_in_silence() {
         );
         for words in ["--all", "--latest --name B", "latest --name C"] {
             let restore = format!("col restore --from out {words} --dry-run");
-            assert_says(&new_machine(&world).run(&restore).with(0), &warning);
+            new_machine(&world)
+                .run(&restore)
+                .with(0)
+                .assert_says(&warning);
         }
     }
 }
@@ -57,6 +60,6 @@ fn without_the_records_of_runs_deleted_collections_come_back_with_a_warning() {
             .contains("no records")
     );
     remove_hidden(&world, ".");
-    assert_says(&new.run(ALL).with(0), "has no records of runs");
+    new.run(ALL).with(0).assert_says("has no records of runs");
     assert_eq!(counts(&new), "A=10 B=10 C=10");
 }

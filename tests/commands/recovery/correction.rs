@@ -3,7 +3,7 @@
 use elysiactl::sandbox::Activity;
 use support::program::{Moment, World};
 
-use super::shop::{NIGHT, assert_says, contents, counts, new_machine, plain, shop};
+use super::shop::{NIGHT, contents, counts, new_machine, plain, shop};
 
 const CORRECT: &str = "col restore --all --from out --replace --force --verify --resume";
 
@@ -30,22 +30,10 @@ fn everything_that_still_differs_is_named() {
     world.store().fill("Old", 1, 4, 1);
     world.store().add_alias("Former", "Note");
     let ended = world.run(CORRECT).with(0);
-    assert_says(
-        &ended,
-        "`Customer` stay inactive, although they are active in the archive: east",
-    );
-    assert_says(
-        &ended,
-        "`Order` stay active, although they are inactive in the archive: west",
-    );
-    assert_says(
-        &ended,
-        "collections are not in the backup, and stay on the server: Old\n",
-    );
-    assert_says(
-        &ended,
-        "aliases are not in the backup, and stay on the server: Former (of Note)\n",
-    );
+    ended.assert_says("`Customer` stay inactive, although they are active in the archive: east");
+    ended.assert_says("`Order` stay active, although they are inactive in the archive: west");
+    ended.assert_says("collections are not in the backup, and stay on the server: Old\n");
+    ended.assert_says("aliases are not in the backup, and stay on the server: Former (of Note)\n");
 }
 
 #[test]
@@ -60,10 +48,9 @@ fn a_changed_schema_stops_only_the_linked_collections() {
         let expected = contents(&world);
         world.store().restore(&own_backup);
         let ended = world.run(CORRECT).with(14);
-        assert_says(
-            &ended,
-            &format!("`{linked}` is not replaced, because references link it to `{changed}`"),
-        );
+        ended.assert_says(&format!(
+            "`{linked}` is not replaced, because references link it to `{changed}`"
+        ));
         assert_eq!(world.store().count("Note"), 12);
         world.run(&format!("{CORRECT} --force-schema")).with(0);
         assert_eq!(contents(&world), expected);
@@ -79,10 +66,10 @@ fn a_moved_alias_stops_only_its_collection() {
     for name in ["New", "Old"] {
         world.store().fill(name, 1, 4, 2);
     }
-    assert_says(
-        &world.run(CORRECT).with(2),
-        "point it to `New` with `curl -X PUT",
-    );
+    world
+        .run(CORRECT)
+        .with(2)
+        .assert_says("point it to `New` with `curl -X PUT");
     assert_eq!(counts(&world), "New=11 Old=10");
 }
 

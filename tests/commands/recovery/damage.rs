@@ -3,8 +3,8 @@
 use support::program::{Moment, World};
 
 use crate::recovery::shop::{
-    NIGHT, assert_says, column, contents, counts, damage, flip, follow_hint, lines, listed_runs,
-    new_machine, newest, plain, shop,
+    NIGHT, column, contents, counts, damage, flip, follow_hint, lines, listed_runs, new_machine,
+    newest, plain, shop,
 };
 
 const RESTORE: &str = "col restore --from out --run latest --verify";
@@ -102,7 +102,7 @@ fn an_archive_that_cannot_be_opened_is_no_longer_listed_as_verified() {
     let ended = new_machine(&world)
         .run("col restore --from out --latest")
         .with(0);
-    assert_says(&ended, "is used, because the newer");
+    ended.assert_says("is used, because the newer");
 }
 
 #[test]

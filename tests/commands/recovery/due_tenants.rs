@@ -11,8 +11,7 @@ use support::program::{Moment, World};
 
 use super::points::{ALL, night, objects_in, write};
 use super::shop::{
-    assert_says, contents, fix, follow, new_machine, newest, problems, saved, shop, tenanted,
-    write_profiles,
+    contents, fix, follow, new_machine, newest, problems, saved, shop, tenanted, write_profiles,
 };
 
 const EVERY_WEEK: &str = "activate_every = '7d'\nformat = 'jsonl'";
@@ -224,7 +223,7 @@ fn a_changed_tenant_that_backups_skip_gives_3_until_the_fix_of_status_has_read_i
         "{message}"
     );
     assert_eq!(objects_read(&world, "a"), 10);
-    assert_says(&new_machine(&world).run(ALL).with(3), ": b");
+    new_machine(&world).run(ALL).with(3).assert_says(": b");
     fix(&world, "");
     world.run("status").with(0);
     assert_recovers(&world);
@@ -270,7 +269,7 @@ fn the_summary_file_of_a_large_archive_hides_no_damage() {
     std::fs::write(&summary, stored).unwrap();
     std::fs::write(archive.join("manifest.json"), "{").unwrap();
     let damaged = world.run("backups ls");
-    assert_says(&damaged, name);
+    damaged.assert_says(name);
     assert_eq!(damaged.stdout.lines().count(), 1, "{damaged:#?}");
 }
 
@@ -303,7 +302,7 @@ fn the_merge_after_a_loss_names_a_tenant_that_was_created_again_while_it_rested(
     night(&world, "");
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
     let merged = follow(&world, &remedy, 0, "--force").with(3);
-    assert_says(&merged, "fewer objects than their older archives: c");
+    merged.assert_says("fewer objects than their older archives: c");
     follow(&world, &merged.stderr, 0, "--force").with(0);
     assert_eq!(world.store().count("Doc"), before + 1);
 }
@@ -313,7 +312,7 @@ fn the_merge_after_a_loss_names_a_tenant_that_was_created_again_while_it_rested(
 fn a_refused_recovery_prints_no_command_that_brings_back_only_a_part() {
     let (world, before) = created_again();
     let refused = world.run(ALL).with(7);
-    assert_says(&refused, "lacks tenants that older archives hold: d, e, f;");
+    refused.assert_says("lacks tenants that older archives hold: d, e, f;");
     follow(&world, &refused.stderr, 0, "--force").with(3);
     fix(&world, "--force");
     assert_eq!(world.store().count("Doc"), before + 1);

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use support::program::{Moment, World};
 
 use super::shop::{
-    NIGHT, archives, assert_says, contents, counts, damage, follow, lines, new_machine, plain,
-    shop, write_profiles,
+    NIGHT, archives, contents, counts, damage, follow, lines, new_machine, plain, shop,
+    write_profiles,
 };
 
 const ALL: &str = "col restore --all --from out --verify --resume";
@@ -35,7 +35,7 @@ fn everything_comes_back_after_a_kill_whatever_is_backed_up_meanwhile() {
     assert_eq!(contents(&new), contents(&old));
     let label = format!("--cluster-label {}", old.sandbox.url());
     let other = new_machine(&old);
-    assert_says(&other.run(ALL).with(2), &label);
+    other.run(ALL).with(2).assert_says(&label);
     other.run(&format!("{ALL} {label}")).with(0);
     assert_eq!(contents(&other), contents(&old));
 }
@@ -110,10 +110,9 @@ fn the_deletion_of_half_the_server_must_be_accepted() {
         old.run(&format!("{NIGHT} --keep-last 1")).with(0);
     }
     let by_run = new_machine(&old).run("col restore --run latest --from out");
-    assert_says(
-        &by_run.with(0),
-        "`Big` (200 objects); half of the server's objects",
-    );
+    by_run
+        .with(0)
+        .assert_says("`Big` (200 objects); half of the server's objects");
     let new = new_machine(&old);
     let stopped = new.run(ALL).with(15);
     assert_eq!(counts(&new), "Small=10");
@@ -138,10 +137,9 @@ fn an_open_loss_stops_its_collection_and_offers_both_choices() {
     let whole = &archives(&old, "Leaf")[0];
     for words in ["--latest Leaf", "--run latest", "latest:Leaf"] {
         let restored = new_machine(&old).run(&format!("col restore {words} --from out"));
-        assert_says(
-            &restored.with(0),
-            &format!("the earlier `{whole}` holds 10"),
-        );
+        restored
+            .with(0)
+            .assert_says(&format!("the earlier `{whole}` holds 10"));
     }
     for (choice, expected) in [(0, "Leaf=10 Other=10"), (1, "Leaf=3 Other=10")] {
         let new = new_machine(&old);
@@ -167,7 +165,7 @@ fn collections_that_applications_have_created_again_are_filled() {
     new.run_killed(&format!("{ALL} --batch-size 2"), 1, BATCH, Moment::After);
     new.run(ALL).with(0);
     assert_eq!(contents(&new), contents(&old));
-    assert_says(&new.run(ALL).with(0), "nothing to do");
+    new.run(ALL).with(0).assert_says("nothing to do");
     new.run("col rm Order Customer Note --force").with(0);
     new.run(ALL).with(0);
     assert_eq!(contents(&new), contents(&old));
@@ -218,10 +216,10 @@ fn collections_that_refer_to_each_other_come_from_one_run() {
     old.run("backups prune --from out --keep-last 1 --force")
         .with(0);
     let new = new_machine(&old);
-    assert_says(&new.run(ALL).with(0), "is newer");
+    new.run(ALL).with(0).assert_says("is newer");
     assert_eq!(counts(&new), "Customer=8 Note=10 Order=8");
     let mixed = new_machine(&old).run("col restore --latest --from out");
-    assert_says(&mixed.with(0), "not from one run");
+    mixed.with(0).assert_says("not from one run");
 }
 
 #[test]
@@ -233,12 +231,12 @@ fn an_archive_of_a_half_filled_collection_replaces_no_whole_one() {
     let restore = "col restore --latest Leaf --from out --batch-size 1 --workers 1";
     world.run_killed(restore, 7, BATCH, Moment::After);
     let resume = format!("jobs resume {}", world.unfinished().unwrap());
-    assert_says(
-        &world.run(&format!("{NIGHT} --keep-last 1 -q")).with(3),
-        &resume,
-    );
+    world
+        .run(&format!("{NIGHT} --keep-last 1 -q"))
+        .with(3)
+        .assert_says(&resume);
     let new = new_machine(&world);
-    assert_says(&new.run(ALL).with(0), "still filling");
+    new.run(ALL).with(0).assert_says("still filling");
     assert_eq!(counts(&new), "Leaf=10");
     let half = archives(&world, "Leaf").pop().unwrap();
     world
@@ -271,10 +269,9 @@ fn two_profiles_share_a_destination_and_keep_to_their_own_archives() {
     drop(held);
     production.run("col backup").with(0);
     let before = archives(&production, "Leaf");
-    assert_says(
-        &on_staging("backups prune --force").with(0),
-        "--cluster-label",
-    );
+    on_staging("backups prune --force")
+        .with(0)
+        .assert_says("--cluster-label");
     assert_eq!(archives(&production, "Leaf"), before);
     let label = format!("--cluster-label {}", staging.sandbox.url());
     let replace = format!("col restore --latest Leaf --replace --dry-run {label}");
@@ -312,7 +309,7 @@ fn a_clear_prints_its_undo_and_latest_names_the_part_that_it_passes_over() {
         .run("col clear Order --tenant east --backup-to out --force")
         .with(0);
     let dry = world.run("col restore --latest Order --from out --name Old --dry-run");
-    assert_says(&dry, "holds only a part");
+    dry.assert_says("holds only a part");
     follow(&world, &cleared.stderr, 0, "--force").with(0);
     assert_eq!(contents(&world), before);
 }

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, Snapshot, Store, sample_definition};
 use serde_json::json;
 use support::program::{Ended, World};
 
-use crate::recovery::shop::{archives, assert_says, flip, lines, newest, plain};
+use crate::recovery::shop::{archives, flip, lines, newest, plain};
 
 const NIGHT: &str = "col backup A -o out --verify --keep-last 1";
 const CHECK: &str = "backups check --from out";
@@ -55,7 +55,7 @@ fn the_archive_from_before_a_loss_stays_until_the_loss_is_accepted() {
     night_with(&world, 12);
     world.run(PRUNE).with(0);
     assert_eq!(kept(&world), [2, 10, 12]);
-    assert_says(&world.run(CHECK).with(0), "`A` has shrunk");
+    world.run(CHECK).with(0).assert_says("`A` has shrunk");
     accept(&world);
     assert_eq!(kept(&world), [2, 10, 12]);
     let said = world.run(CHECK).with(0).stderr;
@@ -104,7 +104,7 @@ fn two_clusters_keep_their_archives(has_tenants: bool) {
     night_of(0);
     assert!(!night_of(1).stderr.contains("two clusters"));
     for _ in 0..2 {
-        assert_says(&night_of(0), "come from two clusters");
+        night_of(0).assert_says("come from two clusters");
     }
     assert_eq!(kept(&world), [10, 10, 11]);
     accept(&world);
@@ -168,10 +168,9 @@ fn no_hint_names_the_archive_of_another_cluster() {
     let last = newest(&world, "A");
     flip(&last.join("manifest.json"));
     let failed = world.run(&format!("col restore {} --name B", last.display()));
-    assert_says(
-        &failed.with(13),
-        &format!("(`{}` of", archives(&world, "A")[0]),
-    );
+    failed
+        .with(13)
+        .assert_says(&format!("(`{}` of", archives(&world, "A")[0]));
 }
 
 #[test]
@@ -190,6 +189,6 @@ fn a_folder_that_lacks_a_part_is_not_listed_as_verified() {
     world.run(&format!("{NIGHT} --format jsonl")).with(0);
     std::fs::remove_dir_all(newest(&world, "A").join("objects")).unwrap();
     let listed = world.run("backups ls --from out").with(0);
-    assert_says(&listed, "is missing");
+    listed.assert_says("is missing");
     assert!(!listed.stdout.contains("verified"));
 }

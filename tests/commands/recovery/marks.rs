@@ -6,9 +6,7 @@ use support::budget;
 use support::program::{Moment, World};
 
 use super::points::{night, objects_in, write};
-use super::shop::{
-    archives, assert_says, flip, follow, newest, problems, tenanted, write_profiles,
-};
+use super::shop::{archives, flip, follow, newest, problems, tenanted, write_profiles};
 
 const WHICH_BACKUP: &str = "make the next backup with --activate-tenants";
 
@@ -59,11 +57,8 @@ fn a_destination_that_refuses_the_mark_causes_a_warning_and_the_other_one_gets_i
         archive.display()
     );
     let replaced = world.run(&replace).with(0);
-    assert_says(
-        &replaced,
-        "cannot record that tenants of `Doc` were restored",
-    );
-    assert_says(&replaced, WHICH_BACKUP);
+    replaced.assert_says("cannot record that tenants of `Doc` were restored");
+    replaced.assert_says(WHICH_BACKUP);
     assert!(has_mark(&world));
 }
 
@@ -85,10 +80,7 @@ fn a_replace_takes_the_copy_before_a_damaged_holder_only_with_the_printed_time()
     let replace = "col restore --all --tenant b --replace --force";
     let before = world.writes();
     let refused = world.run(replace).with(14);
-    assert_says(
-        &refused,
-        &format!("`{}` is damaged", archives(&world, "Doc")[1]),
-    );
+    refused.assert_says(&format!("`{}` is damaged", archives(&world, "Doc")[1]));
     assert_eq!(world.writes(), before);
     let time = refused
         .stderr
@@ -117,10 +109,7 @@ fn the_merge_after_a_loss_warns_of_the_tenants_that_it_cannot_count() {
     world.store().set_activity("Doc", "e", Frozen);
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
     let merged = follow(&world, &remedy, 0, "--force").with(0);
-    assert_says(
-        &merged,
-        "not counted: 1 inactive or offloaded tenant of `Doc`",
-    );
+    merged.assert_says("not counted: 1 inactive or offloaded tenant of `Doc`");
 }
 
 /// A collection that has lost its active tenant `a`, while each of the `sleeping` tenants has lost one of its ten objects
@@ -149,7 +138,7 @@ fn the_merge_after_a_loss_names_a_shrunken_tenant_also_through_another_address()
     let (world, remedy) = site_after_partial_loss(&["z"]);
     let other = world.sandbox.url().replace("127.0.0.1", "localhost");
     let merged = follow(&world, &remedy, 0, &format!("--force --url {other}")).with(3);
-    assert_says(&merged, "fewer objects than their older archives: z");
+    merged.assert_says("fewer objects than their older archives: z");
 }
 
 #[test]

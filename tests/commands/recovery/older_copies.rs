@@ -3,9 +3,7 @@
 use support::program::World;
 
 use super::points::{ALL, night, objects_in};
-use super::shop::{
-    archives, assert_says, counts, damage, new_machine, newest, plain, saved, tenanted,
-};
+use super::shop::{archives, counts, damage, new_machine, newest, plain, saved, tenanted};
 
 #[test]
 #[ignore = "thorough"]
@@ -63,9 +61,12 @@ fn grown() -> World {
 fn a_repeated_replace_takes_the_archive_before_a_damaged_one_only_if_it_is_chosen() {
     let (world, replace) = (grown(), "col restore --latest A --replace --force --resume");
     damage(&world, "A");
-    assert_says(&world.run(replace).with(13), "deletes all later changes");
+    world
+        .run(replace)
+        .with(13)
+        .assert_says("deletes all later changes");
     let choice = format!("--use-archive {}", archives(&world, "A")[0]);
-    assert_says(&world.run(replace).with(14), &choice);
+    world.run(replace).with(14).assert_says(&choice);
     assert_eq!(counts(&world), "A=40");
     world.run(&format!("{replace} {choice}")).with(0);
     assert_eq!(counts(&world), "A=10");
@@ -90,7 +91,9 @@ fn no_form_of_replace_passes_over_a_lost_archive() {
             "--all --at 2999-01-01T00:00:00Z",
         ] {
             let ended = world.run(&format!("col restore {form} --from out --replace --force"));
-            assert_says(&ended.with(14), "would be replaced with an older copy");
+            ended
+                .with(14)
+                .assert_says("would be replaced with an older copy");
         }
         world.run("col restore --latest A --name B").with(0);
         assert_eq!(counts(&world), "A=40 B=10");

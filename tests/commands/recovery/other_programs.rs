@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::shop::{assert_says, follow_hint, plain};
+use super::shop::{follow_hint, plain};
 
 #[test]
 fn the_catalogue_of_another_program_stays_as_it_is() {
@@ -43,11 +43,14 @@ fn the_backups_of_another_program_are_named_but_neither_chosen_nor_pruned() {
         std::fs::write(world.at(&format!("out/{name}")), text).unwrap();
     }
     let named = "Herb_1, Herb_2.json; restore one by its path";
-    assert_says(&world.run("backups ls --from out").with(0), named);
-    assert_says(
-        &world.run("backups check --from out --max-age 1d").with(10),
-        named,
-    );
+    world
+        .run("backups ls --from out")
+        .with(0)
+        .assert_says(named);
+    world
+        .run("backups check --from out --max-age 1d")
+        .with(10)
+        .assert_says(named);
     world
         .run("backups prune --from out --keep-last 1 --force")
         .with(0);

@@ -7,8 +7,8 @@ use support::program::{Ended, Moment, World};
 use uuid::Uuid;
 
 use super::shop::{
-    archives, assert_says, contents, counts, damage, flip, follow, lines, new_machine, newest,
-    problems, tenanted, write_profiles,
+    archives, contents, counts, damage, flip, follow, lines, new_machine, newest, problems,
+    tenanted, write_profiles,
 };
 
 pub(super) const ALL: &str = "col restore --all --from out --verify --resume";
@@ -86,10 +86,7 @@ fn one_job_restores_each_tenant_from_the_last_archive_that_has_read_it() {
         "{planned}"
     );
     let restored = new.run(ALL).with(0);
-    assert_says(
-        &restored,
-        "restored 3 inactive tenants from 2 older archives, the oldest of",
-    );
+    restored.assert_says("restored 3 inactive tenants from 2 older archives, the oldest of");
     assert_eq!(contents(&new), contents(&world));
     assert_eq!(new.jobs().len(), 1);
     new.run(ALL).with(0);
@@ -99,10 +96,10 @@ fn one_job_restores_each_tenant_from_the_last_archive_that_has_read_it() {
         "{status}"
     );
     let holder = &archives(&world, "Doc")[1];
-    assert_says(
-        &world.run(&format!("backups rm {holder} --force")).with(2),
-        "left out some",
-    );
+    world
+        .run(&format!("backups rm {holder} --force"))
+        .with(2)
+        .assert_says("left out some");
 }
 
 #[test]
@@ -208,7 +205,7 @@ fn a_merge_uses_a_holder_for_an_existing_tenant_only_if_it_is_named() {
     world.store().remove_tenant("Doc", "c");
     let replace = "col restore --latest Doc --replace --force --verify";
     let left = world.run(replace).with(3);
-    assert_says(&left, "may be newer than their older archives: b, d");
+    left.assert_says("may be newer than their older archives: b, d");
     let objects = || ["a", "b", "c"].map(|it| objects_in(&world, it));
     assert_eq!(objects(), [10, 12, 10]);
     for pattern in ["b*", "?"] {
@@ -220,7 +217,7 @@ fn a_merge_uses_a_holder_for_an_existing_tenant_only_if_it_is_named() {
     assert_eq!(objects(), [10, 11, 10]);
     assert_eq!(world.store().tenants("Doc")["b"], Cold);
     let cleared = world.run("col clear Doc --with-inactive --force").with(0);
-    assert_says(&cleared, "a restore brings their objects back");
+    cleared.assert_says("a restore brings their objects back");
 }
 
 #[test]
@@ -231,20 +228,23 @@ fn a_holder_that_is_gone_gives_3_although_an_older_copy_is_left() {
     let remove = |name: &str| std::fs::remove_dir_all(world.at(&format!("out/{name}"))).unwrap();
     remove(&all[1]);
     let new = new_machine(&world);
-    assert_says(
-        &new.run(ALL).with(3),
-        &format!("later changes, because `{}` is missing: b", all[1]),
-    );
+    new.run(ALL).with(3).assert_says(&format!(
+        "later changes, because `{}` is missing: b",
+        all[1]
+    ));
     assert_eq!(counts(&new), "Doc=40");
     new.run(ALL).with(3);
     world.run("status").with(13);
     remove(&all[0]);
     let new = new_machine(&world);
-    assert_says(&new.run(ALL).with(3), "is missing: c, d");
+    new.run(ALL).with(3).assert_says("is missing: c, d");
     assert_eq!(counts(&new), "Doc=10");
     new.run(ALL).with(3);
     let switch = "col restore --latest Doc --name Next --switch-alias Live --force";
-    assert_says(&world.run(switch).with(14), "lacks inactive tenants");
+    world
+        .run(switch)
+        .with(14)
+        .assert_says("lacks inactive tenants");
     assert_eq!(world.store().collections(), ["Doc"]);
 }
 
@@ -263,7 +263,7 @@ fn a_damaged_holder_is_marked_and_the_next_older_one_takes_its_place() {
     );
     for _ in 0..2 {
         let new = new_machine(&world);
-        assert_says(&new.run(ALL).with(3), "is damaged: b");
+        new.run(ALL).with(3).assert_says("is damaged: b");
         assert_eq!(objects_in(&new, "b"), 10);
         world.run("backups prune --force").with(0);
     }
@@ -294,8 +294,8 @@ fn a_holder_that_does_not_fit_or_has_another_key_leaves_only_its_tenants_out() {
     let new = new_machine(&world);
     let with_new = format!("{ALL} --decrypt-with {}", world.at("new"));
     let restored = new.run(&with_new).with(3);
-    assert_says(&restored, "does not open it): b");
-    assert_says(&restored, "in no archive and are not restored: c");
+    restored.assert_says("does not open it): b");
+    restored.assert_says("in no archive and are not restored: c");
     let adding = restored.stderr.split_once("to add them").unwrap().1;
     follow(
         &new,
@@ -317,7 +317,7 @@ fn a_holder_that_does_not_fit_or_has_another_key_leaves_only_its_tenants_out() {
     let restored = new_machine(&world)
         .run("col restore --latest Doc --from out")
         .with(3);
-    assert_says(&restored, "does not fit the newest schema");
+    restored.assert_says("does not fit the newest schema");
 }
 
 #[test]
@@ -330,10 +330,9 @@ fn a_new_tenant_does_not_get_the_objects_of_a_deleted_one() {
     world.store().add_tenant("Doc", "b", Cold);
     (0..2).for_each(|_| night(&world, "ac"));
     let new = new_machine(&world);
-    assert_says(
-        &new.run(ALL).with(3),
-        "in no archive and are not restored: b",
-    );
+    new.run(ALL)
+        .with(3)
+        .assert_says("in no archive and are not restored: b");
     assert_eq!(counts(&new), "Doc=30");
 }
 

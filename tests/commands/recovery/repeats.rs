@@ -4,9 +4,7 @@ use elysiactl::sandbox::Activity::Cold;
 use serde_json::Value;
 use support::program::{Moment, World};
 
-use super::shop::{
-    archives, assert_says, counts, follow, new_machine, plain, saved, shop, tenanted,
-};
+use super::shop::{archives, counts, follow, new_machine, plain, saved, shop, tenanted};
 
 const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
 
@@ -47,7 +45,7 @@ fn a_new_job_starts_if_the_target_of_the_killed_one_is_gone() {
         world.store().fill("A", 3, 4, 2);
         world.run("col backup A").with(0);
         world.run("col rm Copy --force").with(0);
-        assert_says(&world.run(&command).with(0), "a new job starts");
+        world.run(&command).with(0).assert_says("a new job starts");
         let expected = if sees_new_objects { 13 } else { 10 };
         assert_eq!(world.store().count("Copy"), expected, "{command}");
         assert_eq!(world.unfinished(), None);
@@ -94,7 +92,7 @@ fn a_replace_that_has_rested_for_weeks_is_continued_only_by_its_id() {
     .unwrap();
     let_the_job_rest(&world, 20);
     let refused = world.run(&format!("{replace} --resume")).with(8);
-    assert_says(&refused, "elysiactl jobs resume");
+    refused.assert_says("elysiactl jobs resume");
     assert_eq!(counts(&world), "A=15");
     world.run(&format!("{replace} --restart")).with(0);
     assert_eq!(

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use serde_json::json;
 use support::program::{Ended, World, start};
 
-use crate::recovery::shop::{assert_says, contents, flip, follow_hint_with, shop};
+use crate::recovery::shop::{contents, flip, follow_hint_with, shop};
 use support::object_store::{BUCKET, ObjectStore};
 
 /// A server with a role and a user, and the bucket of its backups.
@@ -114,7 +114,7 @@ fn one_collection_was_emptied_last_tuesday() {
     let expected = contents(server);
     server.run("col clear Note --force --method by-id").with(0);
     server.store().fill("Note", 1, 4, 2);
-    assert_says(&site.night(), "`Note` has shrunk");
+    site.night().assert_says("`Note` has shrunk");
     let adapted = |line: &String| {
         line.replace("Article", "Note")
             .replace("2026-02-03 09:00", &tuesday.to_string())

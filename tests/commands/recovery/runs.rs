@@ -4,7 +4,7 @@ use elysiactl::sandbox::Activity;
 use support::program::{Moment, World};
 
 use crate::recovery::shop::{
-    NIGHT, archives, assert_says, column, lines, listed_runs, new_machine, plain, shop,
+    NIGHT, archives, column, lines, listed_runs, new_machine, plain, shop,
 };
 
 const PAGE_OF_B: (&str, &str) = ("GET", "/v1/objects?class=B");
@@ -76,7 +76,7 @@ fn a_fresh_archive_does_not_excuse_the_last_run() {
     world.store().set_activity("Order", "west", Activity::Cold);
     world.run("col backup --all -o out").with(6);
     let ended = world.run(CHECK).with(13);
-    assert_says(&ended, "was to save `Order`");
+    ended.assert_says("was to save `Order`");
     assert!(ended.stdout.contains("not saved"), "{ended:#?}");
     world.run(&format!("{CHECK} Note Customer")).with(0);
 }
@@ -97,7 +97,7 @@ fn a_run_at_work_passes_the_check_and_a_killed_one_does_not() {
         column(&listed_runs(&world), "status"),
         "complete complete unfinished"
     );
-    assert_says(&world.run(CHECK).with(13), "was to save `B`");
+    world.run(CHECK).with(13).assert_says("was to save `B`");
     let before = run_files(&world);
     world.run(night).with(0);
     assert_eq!(
@@ -128,7 +128,10 @@ fn a_vanished_collection_is_reported_until_it_is_retired() {
     world.run(NIGHT).with(0);
     world.run("col rm B --force").with(0);
     world.run(NIGHT).with(0);
-    assert_says(&world.run(CHECK).with(0), "`B` was not on the server");
+    world
+        .run(CHECK)
+        .with(0)
+        .assert_says("`B` was not on the server");
     world
         .run("backups prune --from out --retire --force")
         .with(2);
@@ -166,18 +169,21 @@ fn an_emptied_collection_causes_a_warning_that_names_the_earlier_archive() {
         archives(&world, "A")[0]
     );
     let ended = world.run(NIGHT).with(0);
-    assert_says(&ended, &warning);
+    ended.assert_says(&warning);
     assert!(
         !ended.stderr.contains("`B` has shrunk"),
         "more than half is left"
     );
     assert!(!world.run(NIGHT).with(0).stderr.contains("shrunk"));
-    assert_says(&world.run(CHECK).with(0), &warning);
+    world.run(CHECK).with(0).assert_says(&warning);
     let restored = new_machine(&world).run("col restore --from out --latest");
-    assert_says(&restored.with(0), &warning);
+    restored.with(0).assert_says(&warning);
     world.run("col clear B --force").with(0);
     world.store().fill("B", 3, 4, 1);
-    assert_says(&world.run("col backup B -o out").with(0), "`B` has shrunk");
+    world
+        .run("col backup B -o out")
+        .with(0)
+        .assert_says("`B` has shrunk");
 }
 
 #[test]
@@ -190,7 +196,7 @@ fn a_damaged_record_is_ignored_with_a_warning() {
     }
     assert_eq!(column(&listed_runs(&world), "status"), "unfinished");
     let restored = new_machine(&world).run("col restore --from out --latest");
-    assert_says(&restored.with(0), &format!("{end}` is ignored"));
+    restored.with(0).assert_says(&format!("{end}` is ignored"));
 }
 
 #[test]

@@ -130,14 +130,6 @@ pub fn column(lines: &[Value], member: &str) -> String {
     values.join(" ")
 }
 
-#[track_caller]
-pub fn assert_says(ended: &Ended, words: &str) {
-    assert!(
-        ended.stderr.contains(words),
-        "never said `{words}`: {ended:#?}"
-    );
-}
-
 /// Runs the only command that the hint of an error has.
 #[track_caller]
 pub fn follow_hint(world: &World, failed: &Ended) -> Ended {

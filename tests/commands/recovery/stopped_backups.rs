@@ -9,7 +9,7 @@ use support::program::{Ended, Running, World};
 
 use super::points::{ALL, write};
 use super::shop::{
-    archives, assert_says, contents, follow, new_machine, plain, saved, tenanted, write_profiles,
+    archives, contents, follow, new_machine, plain, saved, tenanted, write_profiles,
 };
 
 const SLOWLY: &str = "--batch-size 2 --workers 1";
@@ -123,7 +123,7 @@ fn a_restored_collection_is_saved_again_however_its_backup_is_resumed() {
             fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
         }
         let ended = world.run(&resume.replace("ID", &job)).with(0);
-        assert_says(&ended, "began before a restore into `A`");
+        ended.assert_says("began before a restore into `A`");
         assert_recovers(&world);
     }
 }
@@ -166,7 +166,10 @@ fn a_backup_that_cannot_identify_its_restored_collection_starts_over_unless_it_i
         assert_eq!(contents(&world), with_data);
         world.run(&format!("jobs resume {job}")).with(8);
         assert_eq!(world.unfinished(), Some(job));
-        assert_says(&world.run("col backup").with(0), "the backup starts over");
+        world
+            .run("col backup")
+            .with(0)
+            .assert_says("the backup starts over");
         assert_recovers(&world);
     }
 }
@@ -184,7 +187,7 @@ fn a_bare_resume_starts_over_if_a_restore_or_an_import_has_filled_the_collection
         fs::write(world.at("feed.json"), feed.to_string()).unwrap();
         world.run(&format!("col restore {file}")).with(0);
         let ended = world.run("col backup --resume").with(0);
-        assert_says(&ended, "the backup starts over");
+        ended.assert_says("the backup starts over");
         assert_eq!((world.unfinished(), world.archives("out").len()), (None, 2));
     }
 }
@@ -240,7 +243,7 @@ fn an_unfinished_archive_stays_only_if_it_is_the_only_copy_of_a_lost_collection(
         let ended = world.run(&format!("{backup} -q")).with(0);
         if is_lost && !has_archive {
             world.run(&backup).with(0);
-            assert_says(&ended, "to remove it, run `rm -r ");
+            ended.assert_says("to remove it, run `rm -r ");
             assert_salvages(&world, &ended);
         } else {
             assert_eq!((ended.stderr.as_str(), world.hidden("out").len()), ("", 0));
@@ -257,8 +260,11 @@ fn commands_that_find_no_archive_name_the_unfinished_one() {
         .into_iter()
         .find(|it| it.ends_with(".partial"));
     let path = format!("out/{}", hidden.unwrap());
-    assert_says(&world.run("backups ls --from out").with(0), &path);
-    assert_says(&world.run(ALL).with(10), &path);
+    world
+        .run("backups ls --from out")
+        .with(0)
+        .assert_says(&path);
+    world.run(ALL).with(10).assert_says(&path);
     assert!(
         world
             .run(&format!("jobs show {job}"))
@@ -287,7 +293,7 @@ fn a_resume_waits_for_a_destination_that_is_gone() {
         let job = stop(&world, backup, "Article");
         fs::rename(world.at("out"), world.at("away")).unwrap();
         for words in [backup, &format!("jobs resume {job}")] {
-            assert_says(&world.run(words).with(10), "mount the disk");
+            world.run(words).with(10).assert_says("mount the disk");
             assert!(!world.path().join("out").exists());
         }
         let status = world.run("status").with(13).stdout;
@@ -318,10 +324,10 @@ fn only_its_own_output_or_a_new_folder_starts_an_old_backup_without_a_destinatio
             fs::create_dir(world.at("out")).unwrap();
             world.run(&resume).with(0);
         } else {
-            assert_says(
-                &world.run("col backup Article -o out -q").with(0),
-                "is created again",
-            );
+            world
+                .run("col backup Article -o out -q")
+                .with(0)
+                .assert_says("is created again");
         }
         assert_eq!((world.unfinished(), world.archives("out").len()), (None, 1));
     }
@@ -346,11 +352,11 @@ fn the_advice_and_the_cancellation_are_true_while_the_destination_is_gone() {
     let world = spoilt();
     let job = stop(&world, "col backup A", "A");
     fs::rename(world.at("out"), world.at("away")).unwrap();
-    assert_says(
-        &world.run("col backup").with(10),
-        "create the folder and run",
-    );
+    world
+        .run("col backup")
+        .with(10)
+        .assert_says("create the folder and run");
     let cancelled = world.run(&format!("jobs cancel {job} --force")).with(0);
-    assert_says(&cancelled, "its unfinished archive is not");
+    cancelled.assert_says("its unfinished archive is not");
     assert!(!world.path().join("out").exists());
 }

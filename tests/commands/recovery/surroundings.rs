@@ -5,9 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, symlink};
 
 use support::program::{Ended, Moment, World, start};
 
-use super::shop::{
-    NIGHT, archives, assert_says, contents, new_machine, plain, shop, write_profiles,
-};
+use super::shop::{NIGHT, archives, contents, new_machine, plain, shop, write_profiles};
 
 /// Runs a line of the shell, in which `$0` is the program.
 fn shell(world: &World, line: &str) -> Ended {
@@ -49,7 +47,7 @@ fn as_root_new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
     let resumed = world
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
         .with(0);
-    assert_says(&resumed, "the hook --on-success");
+    resumed.assert_says("the hook --on-success");
     assert_eq!(not_of(owner, "state out"), "");
 
     world.run("key new out/key").with(0);
@@ -57,7 +55,10 @@ fn as_root_new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
     world.run("col backup A -o empty").with(0);
     fs::remove_dir_all(world.at("out/.runs")).unwrap();
     symlink("../elsewhere", world.at("out/.runs")).unwrap();
-    assert_says(&world.run(NIGHT).with(0), "still belongs to root");
+    world
+        .run(NIGHT)
+        .with(0)
+        .assert_says("still belongs to root");
     assert_eq!(not_of(me, "empty elsewhere"), "");
 }
 
@@ -96,7 +97,7 @@ fn an_unreadable_job_and_an_unreadable_cache_stop_no_backup() {
     let ended = world
         .run(&format!("{NIGHT} --differential --keep-last 1"))
         .with(0);
-    assert_says(&ended, "job 0badc0de cannot be read");
+    ended.assert_says("job 0badc0de cannot be read");
     assert_eq!(archives(&world, "A").len(), 1);
 }
 
@@ -113,7 +114,7 @@ fn a_restore_may_have_more_collections_than_the_soft_limit_on_files() {
             &format!("ulimit {limit} 40 && \"$0\" col restore --all --from out --resume"),
         )
     };
-    assert_says(&restore("-n").with(5), "`ulimit -n`");
+    restore("-n").with(5).assert_says("`ulimit -n`");
     restore("-S -n").with(0);
     assert_eq!(contents(&new), contents(&world));
 }

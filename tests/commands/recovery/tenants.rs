@@ -5,8 +5,8 @@ use elysiactl::sandbox::Activity::{Cold, Frozen, Hot};
 use support::program::Moment;
 
 use super::shop::{
-    archives, assert_says, contents, counts, fix, lines, new_machine, recover_by_status, saved,
-    shop, tenanted, write_profiles,
+    archives, contents, counts, fix, lines, new_machine, recover_by_status, saved, shop, tenanted,
+    write_profiles,
 };
 
 const ALL: &str = "col restore --all --from out --verify --resume";
@@ -27,10 +27,10 @@ fn an_offloaded_tenant_is_restored_from_the_last_archive_that_holds_it() {
     assert_eq!(archives(&world, "Order").len(), 2);
     assert_eq!(counts(&recover_by_status(&world)), counts(&world));
     world.run("col rm Order Customer Note --force").with(0);
-    assert_says(
-        &world.run(ALL).with(0),
-        "restored 1 inactive tenant from 1 older archive",
-    );
+    world
+        .run(ALL)
+        .with(0)
+        .assert_says("restored 1 inactive tenant from 1 older archive");
     assert_eq!(counts(&world), "Customer=8 Note=10 Order=8");
     world.run(ALL).with(0);
     world.run("status").with(0);
@@ -42,13 +42,15 @@ fn an_offloaded_tenant_that_is_not_skipped_leaves_backup_and_restore_incomplete(
     world.store().set_activity("Doc", "a", Frozen);
     world.store().set_activity("Doc", "b", Cold);
     write_profiles(&world, &[("default", &world, "activate_tenants = true")]);
-    assert_says(&world.run("col backup").with(3), "--skip-inactive");
+    world
+        .run("col backup")
+        .with(3)
+        .assert_says("--skip-inactive");
     let restore = || {
         let new = new_machine(&world);
-        assert_says(
-            &new.run(ALL).with(3),
-            "in no archive and are not restored: a",
-        );
+        new.run(ALL)
+            .with(3)
+            .assert_says("in no archive and are not restored: a");
         assert_eq!(counts(&new), "Doc=20");
     };
     restore();
@@ -78,7 +80,9 @@ fn the_first_backup_without_some_tenants_is_completed_by_the_one_before_it() {
     world.run("status").with(0);
     world.run("backups check").with(0);
     let new = new_machine(&world);
-    assert_says(&new.run(ALL).with(0), "restored 2 inactive tenants");
+    new.run(ALL)
+        .with(0)
+        .assert_says("restored 2 inactive tenants");
     assert_eq!(contents(&new), contents(&world));
 }
 

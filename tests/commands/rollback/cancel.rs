@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, Settings, Store, sample_definition};
 use serde_json::json;
 use support::program::{Ended, Moment, World};
 
-use super::{WRITE, assert_says, back_up, import, with_tenants};
+use super::{WRITE, back_up, import, with_tenants};
 
 fn cancel(world: &World) -> Ended {
     let job = world.unfinished().unwrap();
@@ -26,7 +26,7 @@ fn the_interrupted_batch_of_a_replace_is_indexed() {
         Moment::After,
     );
     assert!(!world.store().unfindable("Article").is_empty());
-    assert_says(&cancel(&world), "indexed again in `Article`");
+    cancel(&world).assert_has_words("indexed again in `Article`");
     support::assert_findable(world.store(), "Article", "the cancellation");
     assert!(world.store().dump("Article") == expected);
 }
@@ -49,7 +49,7 @@ fn objects_without_their_references_are_announced() {
         WRITE,
         Moment::After,
     );
-    assert_says(&cancel(&world), "may lack their references");
+    cancel(&world).assert_has_words("may lack their references");
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn a_collection_that_was_never_created_is_not_called_kept() {
     for words in [&restore, "col copy Article Copy"] {
         world.run_killed(words, 1, ("POST", "/v1/schema"), Moment::Before);
         let ended = cancel(&world);
-        assert_says(&ended, "collection `Copy` does not exist");
+        ended.assert_has_words("collection `Copy` does not exist");
         assert!(!ended.stderr.contains("is kept"), "{ended:#?}");
         assert!(!ended.stderr.contains("col check"), "{ended:#?}");
     }
@@ -71,7 +71,7 @@ fn the_interrupted_batch_of_a_copy_is_indexed() {
     let copy = "col copy Article Copy --workers 1 --transport rest";
     world.run_killed(copy, 1, WRITE, Moment::After);
     assert!(!world.store().unfindable("Copy").is_empty());
-    assert_says(&cancel(&world), "indexed again in `Copy`");
+    cancel(&world).assert_has_words("indexed again in `Copy`");
     support::assert_findable(world.store(), "Copy", "the cancellation");
     world.assert_equal("Article", "Copy");
 }
@@ -96,13 +96,12 @@ fn a_cancelled_restore_of_everything_has_one_hint_and_a_check_that_reaches_its_s
     let restore = "col restore --all --from all --workers 1";
     world.run_killed(restore, 1, WRITE, Moment::After);
     let ended = cancel(&world);
-    assert_says(&ended, "partly restored: Article, Author; to add");
+    ended.assert_has_words("partly restored: Article, Author; to add");
     assert_eq!(ended.stderr.matches("--merge").count(), 1, "{ended:#?}");
     let (url, grpc) = (world.sandbox.url(), world.sandbox.grpc_url());
-    assert_says(
-        &ended,
-        &format!("col check Article Author --url {url} --grpc-url {grpc}"),
-    );
+    ended.assert_has_words(&format!(
+        "col check Article Author --url {url} --grpc-url {grpc}"
+    ));
     world
         .run(&format!("{restore} --merge --on-conflict skip --force"))
         .with(0);

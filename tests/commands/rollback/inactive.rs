@@ -5,7 +5,7 @@ use serde_json::json;
 use support::program::{Moment, World};
 use support::sample;
 
-use super::{WRITE, assert_says, back_up, import, with_tenants};
+use super::{WRITE, back_up, import, with_tenants};
 
 const SET_TENANTS: (&str, &str) = ("PUT", "/v1/schema/Article/tenants");
 
@@ -37,16 +37,16 @@ fn inactive_tenants_are_counted_saved_and_put_back() {
     }
     let (restore, expected) = spoil(&world, &tenants);
     let (states, writes) = (world.store().tenants("Article"), world.writes());
-    assert_says(
-        &world.run(&format!("{restore} --dry-run")).with(0),
-        "are not in these numbers",
-    );
+    world
+        .run(&format!("{restore} --dry-run"))
+        .with(0)
+        .assert_has_words("are not in these numbers");
     assert_eq!(world.writes(), writes);
 
-    assert_says(
-        &world.run(&restore).with(15),
-        "objects to write 1 (1 changed, 0 missing) objects to delete 10",
-    );
+    world
+        .run(&restore)
+        .with(15)
+        .assert_has_words("objects to write 1 (1 changed, 0 missing) objects to delete 10");
     assert_eq!(world.store().tenants("Article"), states);
     assert_eq!(world.unfinished(), None);
 

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Settings, UsageLimits};
 use serde_json::json;
 use support::program::{Moment, World};
 
-use super::{WRITE, assert_says, back_up, has_title, import};
+use super::{WRITE, back_up, has_title, import};
 
 /// `Article` with 20 objects, on a server with room for `limit`.
 fn limited(limit: usize) -> World {
@@ -36,7 +36,7 @@ fn a_replace_makes_room_with_the_objects_that_its_plan_has_counted() {
         let ended = world.run(&format!(
             "{restore} --replace --force --transport {transport}"
         ));
-        assert_says(&ended.with(0), "deleted: 5 objects");
+        ended.with(0).assert_has_words("deleted: 5 objects");
         assert!(world.store().dump("Article") == expected);
         support::assert_findable(world.store(), "Article", "the replacement");
     }
@@ -50,7 +50,10 @@ fn a_replace_at_the_limit_keeps_an_object_that_is_newer_than_its_plan() {
     spoil(&world, 8..24);
     world.run_killed(&restore, 1, WRITE, Moment::Before);
     import(&world, "", &[99], &json!({"title": "later"}));
-    assert_says(&world.run(&restore).with(3), "not deleted: 1 object");
+    world
+        .run(&restore)
+        .with(3)
+        .assert_has_words("not deleted: 1 object");
     assert!(has_title(world.store(), 99, "later") && world.store().count("Article") == 21);
 }
 

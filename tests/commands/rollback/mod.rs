@@ -56,17 +56,6 @@ fn has_title(store: &Store, at: usize, title: &str) -> bool {
     found.is_some_and(|it| it.properties.contains(title))
 }
 
-/// Any run of spaces in the output counts as one.
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    let all =
-        [&ended.stdout, &ended.stderr].map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
-    assert!(
-        all.concat().contains(words),
-        "never said `{words}`: {ended:#?}"
-    );
-}
-
 /// Sends the request that the program has printed.
 fn run_curl(world: &World, ended: &Ended) {
     let printed = ended

@@ -2,8 +2,6 @@
 
 use support::program::{Moment, World};
 
-use super::assert_says;
-
 fn collections(world: &World) -> Vec<String> {
     let archives = world.archives("out").into_iter();
     archives
@@ -52,10 +50,10 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
         .run("col restore --from out --latest Article --name Old")
         .with(0);
     assert_eq!(world.store().count("Old"), 10);
-    assert_says(
-        &world.run("backups ls Live --from out").with(0),
-        "by-alias:Live",
-    );
+    world
+        .run("backups ls Live --from out")
+        .with(0)
+        .assert_has_words("by-alias:Live");
     let metrics = std::fs::read_to_string(world.at("night.prom")).unwrap();
     assert!(
         metrics.contains("\"Live\"") && !metrics.contains("\"Article\""),
@@ -83,7 +81,9 @@ fn nights_may_change_from_the_name_of_a_collection_to_its_alias() {
         Moment::Before,
     );
     let resumed = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
-    assert_says(&resumed.with(0), "alias `Live` leads to `Article`");
+    resumed
+        .with(0)
+        .assert_has_words("alias `Live` leads to `Article`");
     assert_eq!(collections(&world), ["Article", "Article", "Note"]);
     world
         .run("col restore --from out --latest --name-suffix Copy")

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definitio
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
-use super::{WRITE, assert_says, back_up, import};
+use super::{WRITE, back_up, import};
 
 fn referring_to(at: usize) -> Value {
     json!({"next": [{"beacon": format!("weaviate://localhost/Article/{}", sample_id("Article", 1, at))}]})
@@ -112,7 +112,7 @@ fn an_existing_object_has_references_at_every_request_and_needs_none_of_its_own(
         let ended = world
             .run(&format!("{restore} {flags} --force --batch-size 7"))
             .with(0);
-        assert_says(&ended, "0 equal (not written again), 39 overwritten");
+        ended.assert_has_words("0 equal (not written again), 39 overwritten");
         assert!(world.store().dump("Article") == expected);
         assert!(!lacked.try_iter().any(|it| it));
         assert!(
@@ -137,8 +137,8 @@ fn an_object_that_is_written_between_the_passes_gets_no_archived_references() {
         import(&world, "", &[3], &referring_to(1));
 
         let ended = world.run(&restore).with(3);
-        assert_says(&ended, "2 objects, such as");
-        assert_says(&ended, "it has changed since the job wrote it");
+        ended.assert_has_words("2 objects, such as");
+        ended.assert_has_words("it has changed since the job wrote it");
         let refers_to = |from, to| refers_to(&world, from, to);
         assert!(!refers_to(2, 0) && refers_to(3, 1) && !refers_to(3, 0) && refers_to(4, 0));
     }
@@ -202,7 +202,10 @@ fn an_object_that_refers_to_an_inactive_tenant_stays_as_it_is() {
     });
 
     let restore = restore + " --replace --force";
-    assert_says(&world.run(&restore).with(3), "tenant not active");
+    world
+        .run(&restore)
+        .with(3)
+        .assert_has_words("tenant not active");
     assert!(world.store().dump("Article") == spoilt);
 
     world.run(&restore).with(0);
@@ -227,10 +230,10 @@ fn an_object_that_is_changed_after_an_interrupted_write_is_reported_without_its_
         .put("Article", "", sample_id("Article", 1, 1), None);
     world.run_killed(&restore, 1, WRITE, Moment::After);
     import(&world, "", &[1], &json!({"title": "later"}));
-    assert_says(
-        &world.run(&restore).with(3),
-        "without some of its references",
-    );
+    world
+        .run(&restore)
+        .with(3)
+        .assert_has_words("without some of its references");
 }
 
 #[test]
@@ -310,7 +313,7 @@ fn an_object_that_is_deleted_between_the_passes_does_not_count_as_added() {
         store.put("Article", "", last.unwrap(), None)
     });
     let ended = world.run(&restore).with(3);
-    assert_says(&ended, "1 overwritten, 0 kept; 0 objects added");
+    ended.assert_has_words("1 overwritten, 0 kept; 0 objects added");
 }
 
 #[test]
@@ -322,7 +325,7 @@ fn a_copy_that_may_not_add_references_says_how_to_add_them() {
     let copy = kept_in("collection", &world) + " --merge --force --on-conflict";
     import(&world, "", &[1], &json!({}));
     let ended = world.run(&format!("{copy} skip")).with(3);
-    assert_says(&ended, "--on-conflict overwrite --ids @");
+    ended.assert_has_words("--on-conflict overwrite --ids @");
     assert!(!refers_to(&world, 1, 0));
     let id = sample_id("Article", 1, 1);
     world.run(&format!("{copy} overwrite --ids {id}")).with(0);

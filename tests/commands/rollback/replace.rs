@@ -6,7 +6,7 @@ use serde_json::json;
 use support::program::schema::{check_line, schema};
 use support::program::{Moment, World, start};
 
-use super::{WRITE, assert_says, back_up, has_title, import, with_tenants};
+use super::{WRITE, back_up, has_title, import, with_tenants};
 
 const DELETE: (&str, &str) = ("DELETE", "/v1/batch/objects");
 const INCOMPATIBLE: Kind = Kind::Incompatible;
@@ -46,10 +46,7 @@ fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
     let (spoilt, times) = (dump(&world), Vec::from_iter(expected.iter().map(updated)));
 
     let question = world.run(&restore).with(15);
-    assert_says(
-        &question,
-        "objects to write 3 (2 changed, 1 missing) objects to delete 4",
-    );
+    question.assert_has_words("objects to write 3 (2 changed, 1 missing) objects to delete 4");
     let lines = world
         .run(&format!("{restore} --dry-run --json"))
         .with(0)
@@ -62,10 +59,10 @@ fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
     );
     assert!(dump(&world) == spoilt);
 
-    assert_says(
-        &world.run(&format!("{restore} --force")).with(0),
-        "deleted: 4 objects",
-    );
+    world
+        .run(&format!("{restore} --force"))
+        .with(0)
+        .assert_has_words("deleted: 4 objects");
     assert!(dump(&world) == expected);
     let written = expected
         .iter()
@@ -85,7 +82,10 @@ fn what_is_written_after_the_question_is_not_deleted() {
         spoil(&world, "");
         world.run_killed(&restore, 1, DELETE, Moment::Before);
         import(&world, "", &[100, 200], &json!({"title": "later"}));
-        assert_says(&world.run(&restore).with(3), "not deleted: 2 objects");
+        world
+            .run(&restore)
+            .with(3)
+            .assert_has_words("not deleted: 2 objects");
         assert!(has_title(world.store(), 100, "later") && has_title(world.store(), 200, "later"));
         assert_eq!(world.store().count("Article"), 12);
         world.run(&restore).with(0);
@@ -161,7 +161,10 @@ fn what_is_written_after_the_question_is_not_overwritten() {
         spoil(&world, "");
         world.run_killed(&restore, 1, WRITE, Moment::Before);
         import(&world, "", &[0], &json!({"title": "later"}));
-        assert_says(&world.run(&restore).with(3), "not overwritten: 1 object");
+        world
+            .run(&restore)
+            .with(3)
+            .assert_has_words("not overwritten: 1 object");
         assert!(has_title(world.store(), 0, "later") && !has_title(world.store(), 3, "spoilt"));
         assert!(flags.is_empty() || world.archives("before").len() == 1);
     }
@@ -193,10 +196,9 @@ fn a_partial_or_damaged_archive_changes_nothing() {
     let spoilt = dump(&world);
     for restore in refused {
         let ended = world.run(&format!("{restore} --replace --force"));
-        assert_says(
-            &ended.with(INCOMPATIBLE.exit_code().into()),
-            "needs a whole archive",
-        );
+        ended
+            .with(INCOMPATIBLE.exit_code().into())
+            .assert_has_words("needs a whole archive");
     }
     for flags in [
         "--skip-data",
@@ -249,10 +251,10 @@ fn a_merge_says_how_many_other_objects_stay() {
         ("ELYSIACTL_BACKUP_TO", "before"),
         ("ELYSIACTL_SWITCH_ALIAS", "Live"),
     ]);
-    assert_says(
-        &start(command).wait().with(0),
-        "other objects that stay in the collection: 4",
-    );
+    start(command)
+        .wait()
+        .with(0)
+        .assert_has_words("other objects that stay in the collection: 4");
 }
 
 #[test]
@@ -267,14 +269,17 @@ fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
         world.run_killed(restore, 1, WRITE, Moment::Before);
         if is_marked {
             world.run("col backup Article -o out").with(3);
-            assert_says(&world.run(restore).with(0), "resumed:");
+            world.run(restore).with(0).assert_has_words("resumed:");
         } else {
             world
                 .run("col backup Article -o out --state-dir other")
                 .with(0);
             let resume = format!("jobs resume {}", world.unfinished().unwrap());
-            assert_says(&world.run(&format!("{restore} Article")).with(8), &resume);
-            assert_says(&world.run(restore).with(0), "the newer");
+            world
+                .run(&format!("{restore} Article"))
+                .with(8)
+                .assert_has_words(&resume);
+            world.run(restore).with(0).assert_has_words("the newer");
         }
         assert!(!has_title(world.store(), 0, "spoilt"));
     }
@@ -325,7 +330,7 @@ fn a_job_without_the_record_of_equal_objects_compares_all_of_them() {
     let mut files = files.map(|it| it.unwrap().path());
     let record = files.find(|it| it.to_string_lossy().contains(".equal-"));
     std::fs::remove_file(record.unwrap()).unwrap();
-    assert_says(&world.run(&restore).with(0), "37 equal");
+    world.run(&restore).with(0).assert_has_words("37 equal");
     assert!(dump(&world) == expected);
 }
 
@@ -354,10 +359,10 @@ fn assert_interrupted_batch_counts(mode: &str) {
             .put("Article", "", sample_id("Article", 1, 3), None);
         // The first write adds an object, and the second overwrites others.
         world.run_killed(&restore, 2, WRITE, Moment::After);
-        assert_says(
-            &world.run(&restore).with(0),
-            "2 equal (not written again), 3 overwritten, 0 kept; 1 object added",
-        );
+        world
+            .run(&restore)
+            .with(0)
+            .assert_has_words("2 equal (not written again), 3 overwritten, 0 kept; 1 object added");
     }
 }
 
@@ -375,8 +380,8 @@ fn the_plan_for_a_deleted_tenant_says_that_it_is_created() {
         ("--merge", "conflicts existing objects with the same id"),
     ] {
         let asked = world.run(&format!("{restore} {flags}")).with(15);
-        assert_says(&asked, "missing tenants will be created: b ");
-        assert_says(&asked, conflicts);
+        asked.assert_has_words("missing tenants will be created: b ");
+        asked.assert_has_words(conflicts);
     }
 }
 
@@ -395,7 +400,7 @@ fn a_restore_that_passes_over_a_later_backup_asks_for_a_new_one() {
     let time = jiff::Timestamp::from_second(good).unwrap();
     let undo = format!("col restore Article --from out --at {time} --replace --force --resume");
     world.run_killed(&undo, 1, WRITE, Moment::After);
-    assert_says(&world.run(&undo).with(0), ADVICE);
+    world.run(&undo).with(0).assert_has_words(ADVICE);
     for (words, is_advised) in [
         (format!("{by_path} --replace --force"), true),
         (format!("{by_path} --name Before"), false),

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Rule, When};
 use serde_json::json;
 use support::program::World;
 
-use super::{assert_says, back_up};
+use super::back_up;
 
 #[test]
 fn a_switch_names_the_roles_that_lose_access_or_says_that_it_cannot() {
@@ -27,7 +27,10 @@ fn a_switch_names_the_roles_that_lose_access_or_says_that_it_cannot() {
     let restore = back_up(&world, "") + " --name Next";
     for words in [&restore, "col copy Article Next"] {
         let words = format!("{words} --switch-alias Live --dry-run");
-        assert_says(&world.run(&words).with(0), "has moved: exact, pattern; add");
+        world
+            .run(&words)
+            .with(0)
+            .assert_has_words("has moved: exact, pattern; add");
         let forbidden = Rule::new(
             "GET",
             "/v1/authz/roles/",
@@ -35,11 +38,14 @@ fn a_switch_names_the_roles_that_lose_access_or_says_that_it_cannot() {
             support::status(403),
         );
         world.sandbox.faults().add(forbidden);
-        assert_says(&world.run(&words).with(0), "lacks `read_roles`");
+        world
+            .run(&words)
+            .with(0)
+            .assert_has_words("lacks `read_roles`");
         world.sandbox.faults().clear();
     }
     let ended = world
         .run(&format!("{restore} --switch-alias Live --force"))
         .with(0);
-    assert_says(&ended, "warning: these roles have permissions on `Article`");
+    ended.assert_has_words("warning: these roles have permissions on `Article`");
 }

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definitio
 use serde_json::json;
 use support::program::{Moment, World};
 
-use super::{WRITE, assert_says, back_up, import};
+use super::{WRITE, back_up, import};
 
 const UPDATE: &str = "PUT /v1/schema/Article";
 
@@ -66,10 +66,9 @@ fn a_tenant_that_is_created_after_the_last_pass_of_a_copy_is_reported() {
         store.add_tenant("Article", "new", Activity::Hot)
     });
     let ended = world.run("col copy Article Copy --block-writes --switch-alias Live --drain 1ms");
-    assert_says(
-        &ended.with(3),
-        "tenant `new` of `Article` was created or activated",
-    );
+    ended
+        .with(3)
+        .assert_has_words("tenant `new` of `Article` was created or activated");
 }
 
 #[test]
@@ -89,7 +88,7 @@ fn a_tenant_that_is_created_during_a_block_is_reported() {
     let ended = world
         .run("col backup Article -o out --block-writes")
         .with(3);
-    assert_says(&ended, "shard `new` of `Article` may have accepted writes");
+    ended.assert_has_words("shard `new` of `Article` may have accepted writes");
 }
 
 #[test]
@@ -121,7 +120,7 @@ fn a_tenant_that_is_deleted_while_its_batch_waits_is_not_created_again() {
         let ended = world
             .run(&format!("{restore} {flags} --force --workers 1"))
             .with(3);
-        assert_says(&ended, "tenants that were deleted during the job: a");
+        ended.assert_has_words("tenants that were deleted during the job: a");
         assert_eq!(
             Vec::from_iter(world.store().tenants("Article").into_keys()),
             ["b"]

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::{Activity, ObjectFault, sample_id};
 use support::program::{Moment, World};
 
-use super::{WRITE, assert_says, back_up, run_curl, with_tenants};
+use super::{WRITE, back_up, run_curl, with_tenants};
 
 fn switch(world: &World) -> String {
     world.store().add_alias("Live", "Article");
@@ -22,10 +22,10 @@ fn the_alias_moves_after_a_question_and_the_printed_request_returns() {
     let (expected, restore) = (world.store().dump("Article"), switch(&world));
     world.store().set_activity("Article", "b", Activity::Hot);
     world.store().fill("Article", 5, 4, 2);
-    assert_says(
-        &world.run(&restore).with(15),
-        "later writes, and references from other collections, stay with it",
-    );
+    world
+        .run(&restore)
+        .with(15)
+        .assert_has_words("later writes, and references from other collections, stay with it");
     world.run(&format!("{restore} --dry-run")).with(0);
     assert_eq!(world.store().collections(), ["Article"]);
 
@@ -35,12 +35,10 @@ fn the_alias_moves_after_a_question_and_the_printed_request_returns() {
     assert_eq!(world.store().tenants("Back")["b"], Activity::Hot);
     assert_eq!(world.store().count("Article"), 35);
     world.run(&restore).with(0);
-    assert_says(
-        &world
-            .run("col restore --from out --latest --replace --force")
-            .with(2),
-        "now leads to `Back`",
-    );
+    world
+        .run("col restore --from out --latest --replace --force")
+        .with(2)
+        .assert_has_words("now leads to `Back`");
 
     run_curl(&world, &ended);
     assert_eq!(aliased(&world), "Article");
@@ -60,10 +58,10 @@ fn no_alias_moves_if_one_collection_is_incomplete() {
         sample_id("Author", 1, 2),
         ObjectFault::Says("invalid object"),
     );
-    assert_says(
-        &world.run(&format!("{restore} 1")).with(3),
-        "alias `Live` was not changed",
-    );
+    world
+        .run(&format!("{restore} 1"))
+        .with(3)
+        .assert_has_words("alias `Live` was not changed");
     assert!(world.store().aliases().values().eq(["Article", "Author"]));
     world.sandbox.faults().clear();
     world.run(&format!("{restore} 2")).with(0);
@@ -102,10 +100,10 @@ fn a_collection_that_somebody_has_put_behind_the_alias_is_neither_overwritten_no
     let (before, writes) = (world.store().dump("Back"), world.writes());
     for flags in ["--resume", "--resume --dry-run"] {
         let ended = world.run(&format!("{restore} {flags}")).with(8);
-        assert_says(&ended, "point the alias back to `Article`");
+        ended.assert_has_words("point the alias back to `Article`");
     }
     let ended = world.run(&format!("{restore} --restart")).with(8);
-    assert_says(&ended, "a restart would delete it");
+    ended.assert_has_words("a restart would delete it");
     assert!(world.store().dump("Back") == before && world.writes() == writes);
 
     world.store().add_alias("Live", "Article");
@@ -130,10 +128,10 @@ fn what_would_show_a_partial_result_is_refused() {
     ] {
         world.run(&format!("{restore} {flags}")).with(2);
     }
-    assert_says(
-        &world.run(&restore.replace("Live", "Liv")).with(10),
-        "are: Live",
-    );
+    world
+        .run(&restore.replace("Live", "Liv"))
+        .with(10)
+        .assert_has_words("are: Live");
     assert!(
         !world
             .run(&restore.replace("Back", "Article"))

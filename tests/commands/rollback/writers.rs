@@ -8,7 +8,7 @@ use elysiactl::sandbox::{Fault, Rule, Store, When, sample_id};
 use serde_json::json;
 use support::program::{Moment, World};
 
-use super::{WRITE, assert_says, back_up, has_title, import};
+use super::{WRITE, back_up, has_title, import};
 
 fn delete(store: &Store, at: usize) {
     store.put("Article", "", sample_id("Article", 1, at), None);
@@ -75,8 +75,8 @@ fn a_batch_that_waits_spares_what_applications_do_meanwhile() {
             let ended = world
                 .run(&format!("{restore} {flags} --transport {transport}"))
                 .with(3);
-            assert_says(&ended, "6 overwritten, 2 kept");
-            assert_says(&ended, "stays deleted");
+            ended.assert_has_words("6 overwritten, 2 kept");
+            ended.assert_has_words("stays deleted");
             let store = world.store();
             assert!(
                 has_title(store, 0, "later") && has_title(store, 8, "later") && !exists(store, 1)
@@ -112,7 +112,10 @@ fn an_update_between_the_two_requests_of_a_repetition_is_kept() {
             update(&store, 0);
         }
     });
-    assert_says(&world.run(&restore).with(3), "1 overwritten, 1 kept");
+    world
+        .run(&restore)
+        .with(3)
+        .assert_has_words("1 overwritten, 1 kept");
     assert!(has_title(world.store(), 0, "later"));
 }
 
@@ -150,7 +153,7 @@ fn its_own_writes_with_unknown_outcomes_are_no_conflict() {
         let ended = world
             .run(&format!("{restore} --replace --force --workers 1"))
             .with(0);
-        assert_says(&ended, "2 overwritten, 0 kept");
+        ended.assert_has_words("2 overwritten, 0 kept");
         assert!(world.store().dump("Article") == expected);
         support::assert_findable(world.store(), "Article", "the replacement");
     }
@@ -168,7 +171,10 @@ fn a_resume_brings_back_no_object_that_was_deleted_after_the_job_saw_it() {
         world.run_killed(&restore, 1, WRITE, Moment::Before);
         let deleted = if is_all_seen { 10..30 } else { 10..15 };
         deleted.clone().for_each(|at| delete(world.store(), at));
-        assert_says(&world.run(&restore).with(3), "stays deleted");
+        world
+            .run(&restore)
+            .with(3)
+            .assert_has_words("stays deleted");
         for at in 0..30 {
             assert_eq!(
                 has_title(world.store(), at, "archived"),
@@ -252,7 +258,7 @@ fn an_object_that_is_deleted_from_the_target_of_a_merging_copy_stays_deleted() {
 
         let flags = "--merge --on-conflict skip --force --verify --batch-size 5 --workers 1";
         let ended = world.run(&format!("col copy Article Copy {flags}")).with(3);
-        assert_says(&ended, "1 object that another program has probably deleted");
+        ended.assert_has_words("1 object that another program has probably deleted");
         assert_eq!(world.store().count("Copy"), 19);
     }
 }
@@ -277,9 +283,9 @@ fn an_object_that_a_failed_look_has_shown_stays_deleted() {
         }
     });
     let flags = "--merge --on-conflict newer --transport rest";
-    assert_says(
-        &world.run(&format!("{restore} {flags}")).with(3),
-        "stays deleted",
-    );
+    world
+        .run(&format!("{restore} {flags}"))
+        .with(3)
+        .assert_has_words("stays deleted");
     assert!(world.store().object("Article", "", id).is_none());
 }

@@ -4,7 +4,7 @@ use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
 use support::program::World;
 
-use super::scene::{assert_says, id};
+use super::scene::id;
 
 const MODULE: &str = "text2vec-ollama";
 
@@ -64,18 +64,16 @@ fn an_edited_text_does_not_keep_its_vector_in_silence() {
         "col restore e.json --merge --force",
         world.store().dump("Bird"),
     );
-    assert_says(
-        &world.run(&format!("{merge} --dry-run")).with(0),
-        "the archive was edited",
-    );
+    world
+        .run(&format!("{merge} --dry-run"))
+        .with(0)
+        .assert_has_words("the archive was edited");
     world.run(&format!("{merge} --revectorize")).with(0);
     assert_ne!(world.store().dump("Bird")[0].vector, old[0].vector);
-    assert_says(
-        &world
-            .run(&format!("{merge} --revectorize --skip-vectors"))
-            .with(0),
-        "no vectors were computed for 1 equal object",
-    );
+    world
+        .run(&format!("{merge} --revectorize --skip-vectors"))
+        .with(0)
+        .assert_has_words("no vectors were computed for 1 equal object");
 }
 
 #[test]

@@ -8,7 +8,7 @@ mod scene;
 use elysiactl::sandbox::Activity::{Cold, Frozen, Hot};
 use serde_json::json;
 
-use scene::{Scene, Verb, WRITE, assert_says, document, id};
+use scene::{Scene, Verb, WRITE, document, id};
 
 /// The first command of each row runs in the quick tier.
 macro_rules! table {
@@ -60,10 +60,10 @@ fn inactive_tenants_are_borrowed(scene: &Scene) {
     scene.set_b(Cold);
     scene.store().add_tenant("Doc", "unrelated", Cold);
     let writes = scene.world.writes();
-    assert_says(
-        &scene.run("--dry-run").with(0),
-        "tenants of `User` are activated, and deactivated afterwards: b",
-    );
+    scene
+        .run("--dry-run")
+        .with(0)
+        .assert_has_words("tenants of `User` are activated, and deactivated afterwards: b");
     assert_eq!(scene.world.writes(), writes);
     scene.run("--verify").with(0);
     scene.assert_complete();
@@ -89,10 +89,11 @@ fn a_tenant_that_others_write_to_stays_active(scene: &Scene) {
         scene.put("Doc", "b", 9, &document("later"));
     }
     let code = if scene.verb == Verb::Replace { 3 } else { 0 };
-    assert_says(
-        &scene.world.run(&format!("jobs resume {job}")).with(code),
-        "tenants of `User` stay active",
-    );
+    scene
+        .world
+        .run(&format!("jobs resume {job}"))
+        .with(code)
+        .assert_has_words("tenants of `User` stay active");
     assert_eq!(scene.states_of_b(), states);
 }
 
@@ -100,7 +101,10 @@ fn an_offloaded_tenant_is_refused_by_the_plan(scene: &Scene) {
     scene.store().set_activity("User", "b", Frozen);
     let writes = scene.world.writes();
     for flags in ["--dry-run", ""] {
-        assert_says(&scene.run(flags).with(7), "`b` of `User` is offloaded");
+        scene
+            .run(flags)
+            .with(7)
+            .assert_has_words("`b` of `User` is offloaded");
     }
     assert_eq!(scene.world.writes(), writes);
     scene.run("--tenant a").with(0);
@@ -113,10 +117,10 @@ fn a_deleted_tenant_stops_no_other(scene: &Scene) {
     scene
         .world
         .at_request(1, WRITE, move || store.remove_tenant("Doc", "a"));
-    assert_says(
-        &scene.run("--verify").with(3),
-        "tenants that were deleted during the job: a",
-    );
+    scene
+        .run("--verify")
+        .with(3)
+        .assert_has_words("tenants that were deleted during the job: a");
     assert_eq!(scene.store().dump("Doc"), scene.expected[3..]);
     assert!(!scene.store().tenants("Doc").contains_key("a"));
 }
@@ -135,14 +139,19 @@ fn a_foreign_alias_protects_the_target(scene: &Scene) {
             scene.line(&format!("{flags} --restart")),
             format!("jobs cancel {job} --remove-target --force"),
         ] {
-            assert_says(&scene.world.run(&line).with(8), "point the alias");
+            scene
+                .world
+                .run(&line)
+                .with(8)
+                .assert_has_words("point the alias");
         }
         assert_eq!(scene.store().dump("Next"), before);
     }
-    assert_says(
-        &scene.world.run(&format!("jobs cancel {job}")).with(0),
-        "--merge --on-conflict skip",
-    );
+    scene
+        .world
+        .run(&format!("jobs cancel {job}"))
+        .with(0)
+        .assert_has_words("--merge --on-conflict skip");
 }
 
 fn an_older_alias_is_no_obstacle(scene: &Scene) {
@@ -156,7 +165,10 @@ fn an_older_alias_is_no_obstacle(scene: &Scene) {
 fn a_mistyped_alias_names_the_right_one(scene: &Scene) {
     scene.store().add_alias("Live", "Kept");
     let warning = "`Live` still leads to `Kept`";
-    assert_says(&scene.run("--switch-alias Liev --dry-run").with(0), warning);
+    scene
+        .run("--switch-alias Liev --dry-run")
+        .with(0)
+        .assert_has_words(warning);
     let ended = scene.run("--switch-alias Liev").with(0);
     assert!(
         ended
@@ -193,10 +205,10 @@ fn an_added_property_is_no_obstacle(scene: &Scene) {
     scene.run("").with(14);
     if scene.verb == Verb::MergingCopy {
         scene.put("Kept", "a", 1, &document("newer"));
-        assert_says(
-            &scene.run("--on-conflict newer").with(3),
-            "would lose the value",
-        );
+        scene
+            .run("--on-conflict newer")
+            .with(3)
+            .assert_has_words("would lose the value");
     }
     assert!(scene.properties("a", 1).contains("calm"));
 }
@@ -206,7 +218,7 @@ fn an_omitted_reference_is_kept(scene: &Scene) {
     scene.put("Doc", "b", 1, &document("later"));
     scene.run("--on-conflict skip --verify").with(3);
     let ended = scene.run("--on-conflict newer --verify").with(3);
-    assert_says(&ended, "1 object without some references");
+    ended.assert_has_words("1 object without some references");
     assert!(!scene.properties("a", 1).contains("beacon"));
     let printed = ended
         .stderr
@@ -226,7 +238,10 @@ fn a_reference_that_is_omitted_during_the_job_is_kept(scene: &Scene) {
     scene.spoil();
     scene.kill("", 1, WRITE);
     scene.put("Doc", "b", 1, &json!({"title": "first"}));
-    assert_says(&scene.run("--resume").with(3), "not overwritten: 1 object");
+    scene
+        .run("--resume")
+        .with(3)
+        .assert_has_words("not overwritten: 1 object");
     assert!(!scene.properties("b", 1).contains("beacon"));
 }
 
@@ -234,17 +249,20 @@ fn references_that_a_cancelled_job_owes_are_a_loss(scene: &Scene) {
     scene.spoil();
     let job = scene.kill("--on-conflict skip", 1, WRITE);
     scene.world.run(&format!("jobs cancel {job}")).with(0);
-    assert_says(
-        &scene.run("--on-conflict skip").with(3),
-        "without some of its references",
-    );
+    scene
+        .run("--on-conflict skip")
+        .with(3)
+        .assert_has_words("without some of its references");
 }
 
 fn some_properties_erase_no_others(scene: &Scene) {
     scene.spoil();
     let before = scene.store().dump("Doc");
     for flags in ["--property title --dry-run", "--property title"] {
-        assert_says(&scene.run(flags).with(14), "would lose properties");
+        scene
+            .run(flags)
+            .with(14)
+            .assert_has_words("would lose properties");
     }
     assert_eq!(scene.store().dump("Doc"), before);
     scene
@@ -328,9 +346,9 @@ fn a_property_that_appears_during_the_job_is_kept(scene: &Scene) {
     scene.spoil();
     scene.kill("", 1, WRITE);
     scene.put("Doc", "b", 2, &json!({"title": "later", "mood": "fine"}));
-    assert_says(
-        &scene.run("--resume").with(3),
-        "changed after the comparison",
-    );
+    scene
+        .run("--resume")
+        .with(3)
+        .assert_has_words("changed after the comparison");
     assert!(scene.properties("b", 2).contains("fine"));
 }

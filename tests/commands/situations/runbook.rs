@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use support::program::{Ended, Moment, World};
 
-use super::scene::{Scene, Verb, WRITE, assert_says, document};
+use super::scene::{Scene, Verb, WRITE, document};
 
 const RUNBOOK: &str = "col restore --from all --all --verify --resume";
 
@@ -23,7 +23,7 @@ fn another_tokenization_is_the_decision_of_the_operator() {
     let mut definition = sample_definition("Article");
     definition["properties"][0]["tokenization"] = "field".into();
     world.store().create(&definition).unwrap();
-    assert_says(&world.run(RUNBOOK).with(14), "tokenization");
+    world.run(RUNBOOK).with(14).assert_has_words("tokenization");
     assert_eq!(world.store().count("Article"), 0);
 }
 
@@ -36,10 +36,10 @@ fn a_missing_training_is_named() {
     world.store().train("Article");
     back_up_and_lose(&world);
     world.store().create(&definition).unwrap();
-    assert_says(
-        &world.run(RUNBOOK).with(0),
-        "not compressed as in the archive",
-    );
+    world
+        .run(RUNBOOK)
+        .with(0)
+        .assert_has_words("not compressed as in the archive");
 }
 
 #[test]
@@ -48,7 +48,11 @@ fn references_into_a_deleted_tenant_are_left_out() {
     scene.store().add_alias("Live", "Doc");
     scene.store().remove_tenant("User", "b");
     back_up_and_lose(&scene.world);
-    assert_says(&scene.world.run(RUNBOOK).with(0), "left out in 3 objects");
+    scene
+        .world
+        .run(RUNBOOK)
+        .with(0)
+        .assert_has_words("left out in 3 objects");
     assert_eq!(scene.store().dump("Doc")[..3], scene.expected[..3]);
     assert_eq!(scene.store().aliases()["Live"], "Doc");
 }
@@ -63,7 +67,11 @@ fn references_into_a_tenant_that_the_backup_has_skipped_are_a_loss() {
         .run("col backup --all -o all --skip-inactive")
         .with(0);
     scene.store().restore(&Store::new().snapshot());
-    assert_says(&scene.world.run(RUNBOOK).with(3), "references not written");
+    scene
+        .world
+        .run(RUNBOOK)
+        .with(3)
+        .assert_has_words("references not written");
 }
 
 #[test]
@@ -74,10 +82,10 @@ fn a_collection_with_the_name_of_an_alias_is_refused_at_once() {
     back_up_and_lose(&world);
     let store = world.store().clone();
     world.at_request(1, WRITE, move || store.fill("Live", 1, 4, 1));
-    assert_says(
-        &world.run(&format!("{RUNBOOK} --retry-for 5s")).with(7),
-        "col rm Live",
-    );
+    world
+        .run(&format!("{RUNBOOK} --retry-for 5s"))
+        .with(7)
+        .assert_has_words("col rm Live");
     world.run("col rm Live --force").with(0);
     world.run(RUNBOOK).with(0);
     assert_eq!(world.store().aliases()["Live"], "Article");
@@ -90,10 +98,11 @@ fn a_restored_collection_with_tenants_may_grow() {
     back_up_and_lose(&scene.world);
     scene.world.run(RUNBOOK).with(0);
     scene.put("Doc", "a", 9, &document("later"));
-    assert_says(
-        &scene.world.run(RUNBOOK).with(0),
-        "has already restored `Doc`",
-    );
+    scene
+        .world
+        .run(RUNBOOK)
+        .with(0)
+        .assert_has_words("has already restored `Doc`");
 }
 
 #[test]
@@ -127,22 +136,22 @@ fn a_later_verify_excuses_only_the_writes_after_the_restore() {
     let world = World::with(3);
     back_up_and_lose(&world);
     world.run(UNVERIFIED).with(0);
-    assert_says(
-        &world.run(RUNBOOK).with(0),
-        "compared `Article` with 3 archived objects",
-    );
+    world
+        .run(RUNBOOK)
+        .with(0)
+        .assert_has_words("compared `Article` with 3 archived objects");
     let store = world.store();
     let id = store.dump("Article")[2].id;
     let mut object = Object::clone(&store.object("Article", "", id).unwrap());
     object.properties = json!({"title": "other"}).to_string().into();
     store.put("Article", "", id, Some(object.clone()));
-    assert_says(&world.run(RUNBOOK).with(7), &id.to_string());
+    world.run(RUNBOOK).with(7).assert_has_words(&id.to_string());
     object.updated += 3_600_000;
     store.put("Article", "", id, Some(object));
-    assert_says(
-        &world.run(RUNBOOK).with(0),
-        "objects changed after the restore: 1",
-    );
+    world
+        .run(RUNBOOK)
+        .with(0)
+        .assert_has_words("objects changed after the restore: 1");
 }
 
 #[test]
@@ -196,7 +205,10 @@ fn after_a_signal_a_restore_finishes_its_request_and_creates_no_further_collecti
     assert!(!ended.stderr.contains("--grace"), "{ended:#?}");
     assert_eq!(world.store().collections(), ["Article"]);
     let cancel = format!("jobs cancel {} --force", world.unfinished().unwrap());
-    assert_says(&world.run(&cancel).with(0), "col check Article --url");
+    world
+        .run(&cancel)
+        .with(0)
+        .assert_has_words("col check Article --url");
 }
 
 #[test]
@@ -211,10 +223,10 @@ fn a_verified_merge_settles_the_only_collection() {
         .with(0);
     world.run(RUNBOOK).with(7);
     merge_as_printed(&world, &refused).with(0);
-    assert_says(
-        &world.run(RUNBOOK).with(0),
-        "has already restored `Article`",
-    );
+    world
+        .run(RUNBOOK)
+        .with(0)
+        .assert_has_words("has already restored `Article`");
     let store = world.store();
     store.put("Article", "", store.dump("Article")[3].id, None);
     world.run(RUNBOOK).with(7);
@@ -251,7 +263,7 @@ fn assert_inactive_collection_is_recognised(flags: &str) {
     world.run(&format!("{UNVERIFIED} {flags}")).with(0);
     merge_as_printed(&world, &world.run(runbook).with(3)).with(0);
     let planned = world.run(&format!("{runbook} --dry-run")).with(7);
-    assert_says(&planned, "only the command itself can tell");
+    planned.assert_has_words("only the command itself can tell");
     let repeated = world.run(runbook).with(0);
     assert_eq!(store.tenants("Doc")["a"], Activity::Cold);
 

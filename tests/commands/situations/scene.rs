@@ -150,16 +150,3 @@ impl Scene {
         support::assert_findable(self.store(), self.target, "the job");
     }
 }
-
-/// Any run of spaces in the output counts as one.
-#[track_caller]
-pub fn assert_says(ended: &Ended, words: &str) {
-    let all = Vec::from_iter(
-        ended
-            .stdout
-            .split_whitespace()
-            .chain(ended.stderr.split_whitespace()),
-    )
-    .join(" ");
-    assert!(all.contains(words), "never said `{words}`: {ended:#?}");
-}

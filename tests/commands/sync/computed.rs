@@ -8,8 +8,6 @@ use support::post;
 use support::program::{Moment, World};
 use support::sample;
 
-use crate::sync::sites::assert_says;
-
 const MOVE: &str = "col copy Bed Copy --block-writes --switch-alias Live --drain 1ms --verify";
 const SYNC: &str = "col copy Bed Copy --sync --verify";
 const PUT: (&str, &str) = ("PUT", "/v1/objects/Copy");
@@ -132,7 +130,7 @@ fn verify_fails_if_the_target_stores_something_else() {
         let world = garden();
         set_vector(&world, Some([9.0; 4]));
         let ended = world.run(words).with(13);
-        assert_says(&ended, "other contents than were written");
+        ended.assert_has("other contents than were written");
         assert!(!ended.stderr.contains("since the cut-over"), "{ended:#?}");
         assert_eq!(world.store().aliases()["Live"], "Bed");
     }

@@ -4,9 +4,7 @@ use elysiactl::sandbox::{Activity, Object};
 use serde_json::json;
 use support::program::{Moment, World};
 
-use crate::sync::sites::{
-    Sites, add_property, assert_says, create, delete, drop_collection, update,
-};
+use crate::sync::sites::{Sites, add_property, create, delete, drop_collection, update};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 
@@ -79,7 +77,11 @@ fn a_resumed_sync_with_a_new_collection_leaves_promoted_standbys_alone() {
         }
         retitle(&sites.source, 0..12, "later");
         let before = sites.standby.writes();
-        assert_says(&sites.standby.run(&words).with(8), "is no longer a standby");
+        sites
+            .standby
+            .run(&words)
+            .with(8)
+            .assert_has("is no longer a standby");
         assert_eq!(sites.standby.writes(), before);
     }
 }
@@ -117,8 +119,10 @@ fn a_failback_stops_at_the_writes_that_never_reached_the_standby() {
     retitle(&sites.standby, 10..30, "promoted");
     sites.sync("").with(8);
     let run = |flags| sites.standby.run(&back(&sites, flags));
-    assert_says(&run("--sync --moved").with(8), "--adopt");
-    assert_says(&run("--sync --adopt").with(15), "overwrite 3 of 40");
+    run("--sync --moved").with(8).assert_has("--adopt");
+    run("--sync --adopt")
+        .with(15)
+        .assert_has("overwrite 3 of 40");
     assert_eq!(sites.source.writes(), [""; 0]);
     run("--sync --adopt --max-deletes 3").with(0);
     sites.assert_equal("Article", "");
@@ -142,7 +146,7 @@ fn an_interrupted_sync_does_not_block_the_way_back() {
         .run_killed(&sites.words("Article", ""), 1, BATCH, Moment::Before);
     drop_collection(&sites.source, "Article");
     let ended = sites.standby.run(&back(&sites, "--sync")).with(0);
-    assert_says(&ended, "after the last complete sync");
+    ended.assert_has("after the last complete sync");
     sites.assert_equal("Article", "");
     assert_eq!(sites.standby.unfinished(), None);
 }
@@ -163,11 +167,11 @@ fn a_standby_without_its_record_is_adopted_after_a_comparison() {
         "objects to compare",
     );
     sites.sync_without_writes("--skip-inactive --state-dir other --adopt", 8, "tenant `b`");
-    assert_says(
-        &sites.sync(&format!("{flags} --adopt")).with(0),
-        "2 objects copied",
-    );
-    assert_says(&sites.sync(flags).with(0), "0 objects copied");
+    sites
+        .sync(&format!("{flags} --adopt"))
+        .with(0)
+        .assert_has("2 objects copied");
+    sites.sync(flags).with(0).assert_has("0 objects copied");
     sites.assert_equal("Article", "");
 
     retitle(&sites.standby, 0..1, "mine");

@@ -6,7 +6,7 @@ use elysiactl::sandbox::{Activity, Object, ObjectFault, Settings, sample_definit
 use serde_json::json;
 use support::program::{Moment, World};
 
-use crate::sync::sites::{Sites, add_property, assert_says, delete, drop_collection, update};
+use crate::sync::sites::{Sites, add_property, delete, drop_collection, update};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const SLOWLY: &str = "--activate-tenants --batch-size 2 --workers 1";
@@ -31,7 +31,7 @@ fn tenants_come_sleep_and_go_during_a_copy_and_a_first_sync() {
         source.add_tenant("Article", "new", Activity::Hot);
         add_property(&sites.source, "rank");
         sites.standby.sandbox.faults().release();
-        assert_says(&running.wait().with(0), "1 tenant created");
+        running.wait().with(0).assert_has("1 tenant created");
         assert!(source.dump("Article") == sites.standby.store().dump("Article"));
         assert_eq!(source.tenants("Article")["g"], Activity::Cold);
     }
@@ -106,10 +106,10 @@ fn a_matched_collection_that_is_deleted_does_not_stop_the_others() {
         let running = sites.standby.start_held(&words, 1, BATCH);
         drop_collection(&sites.source, "Author");
         sites.standby.sandbox.faults().release();
-        assert_says(
-            &running.wait().with(code),
-            "`Author`: the source was deleted",
-        );
+        running
+            .wait()
+            .with(code)
+            .assert_has("`Author`: the source was deleted");
         sites.assert_equal("Article", "");
         assert_eq!(sites.standby.unfinished(), None);
     }
@@ -160,7 +160,7 @@ fn expired_objects_do_not_count_as_deletions() {
         objects[..4].iter().for_each(|it| delete(source, it));
         sites.sync_without_writes("", 15, "would delete 4 of 6");
         source.advance_clock(Duration::from_hours(3));
-        assert_says(&sites.sync("").with(0), "6 deleted");
+        sites.sync("").with(0).assert_has("6 deleted");
     }
 }
 
@@ -172,7 +172,10 @@ fn a_sample_finds_changes_without_new_times() {
     for object in &source.dump("Article")[..10] {
         update(source, object, &json!({"title": "classified"}), 0);
     }
-    assert_says(&sites.sync("").with(0), "without a new update time");
+    sites
+        .sync("")
+        .with(0)
+        .assert_has("without a new update time");
     sites.assert_equal("Article", "");
 }
 
@@ -223,10 +226,11 @@ fn a_reference_to_a_deleted_object_fails_no_sync_and_no_drill() {
         format!("backups drill --from {}", sites.source.at("out")),
     );
     for words in [&drill, &sync, &sync] {
-        assert_says(
-            &sites.standby.run(words).with(0),
-            "references to missing objects",
-        );
+        sites
+            .standby
+            .run(words)
+            .with(0)
+            .assert_has("references to missing objects");
     }
     assert!(
         sites.standby.store().dump("Annotation")[0]
@@ -309,10 +313,9 @@ fn an_alias_stays_with_the_old_standby_while_the_new_one_lacks_objects_or_one_of
         );
         let ended = ended.with(why.map_or(0, |_| 3));
         if let Some(why) = why {
-            assert_says(
-                &ended,
-                &format!("alias `Live` still leads to `Article`, because `ArticleNext` {why}"),
-            );
+            ended.assert_has(&format!(
+                "alias `Live` still leads to `Article`, because `ArticleNext` {why}"
+            ));
         }
     }
 }

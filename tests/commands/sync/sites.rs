@@ -70,7 +70,7 @@ impl Sites {
     pub fn sync_without_writes(&self, flags: &str, code: i32, words: &str) {
         let before = self.standby.writes();
         let ended = self.sync(flags).with(code);
-        assert_says(&ended, words);
+        ended.assert_has(words);
         assert_eq!(self.standby.writes(), before, "{ended:#?}");
     }
 
@@ -86,12 +86,6 @@ impl Sites {
         assert!(ours == theirs, "{moment}: the objects differ: {counts:?}");
         support::assert_findable(standby, name, moment);
     }
-}
-
-#[track_caller]
-pub fn assert_says(ended: &Ended, words: &str) {
-    let says = ended.stderr.contains(words) || ended.stdout.contains(words);
-    assert!(says, "`{words}` is missing: {ended:#?}");
 }
 
 pub fn create(store: &Store, objects: usize, tenants: &[&str]) {

@@ -5,9 +5,7 @@ use serde_json::{Value, json};
 use support::program::{Moment, World};
 use support::sample;
 
-use crate::sync::sites::{
-    Sites, add_property, assert_says, create, delete, drop_collection, update,
-};
+use crate::sync::sites::{Sites, add_property, create, delete, drop_collection, update};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const PROMOTED: &str = "is no longer a standby";
@@ -47,7 +45,7 @@ fn a_later_sync_writes_only_what_has_changed() {
         assert_eq!(sites.standby.writes(), before);
 
         let ended = sites.sync(&format!("--transport {transport}")).with(0);
-        assert_says(&ended, "6 objects copied, 3 deleted");
+        ended.assert_has("6 objects copied, 3 deleted");
         sites.assert_equal("Article", transport);
         assert_eq!(sites.standby.store().aliases()["Current"], "Article");
         sites.sync_without_writes("", 0, "0 objects copied, 0 deleted");
@@ -65,7 +63,7 @@ fn verify_finds_a_single_change_without_a_new_time() {
         &json!({"title": "quiet"}),
         0,
     );
-    assert_says(&sites.sync("--verify").with(0), "1 object copied");
+    sites.sync("--verify").with(0).assert_has("1 object copied");
     sites.assert_equal("Article", "");
 }
 
@@ -127,7 +125,7 @@ fn a_write_to_the_standby_during_a_sync_is_kept() {
     sites.standby.at_request(1, BATCH, move || {
         update(&standby, &last, &json!({"title": "mine"}), 1)
     });
-    assert_says(&sites.sync("--batch-size 10").with(8), PROMOTED);
+    sites.sync("--batch-size 10").with(8).assert_has(PROMOTED);
     assert!(
         sites.standby.store().dump("Article")[29]
             .properties
@@ -158,10 +156,11 @@ fn a_target_without_the_right_record_is_refused() {
     let words = sites
         .words("Article", "")
         .replace(&sites.source.sandbox.url(), &other.sandbox.url());
-    assert_says(
-        &sites.standby.run(&words).with(8),
-        "this command reads from",
-    );
+    sites
+        .standby
+        .run(&words)
+        .with(8)
+        .assert_has("this command reads from");
     sites.standby.run(&format!("{words} --moved")).with(0);
     sites.sync("--moved").with(0);
 
@@ -169,7 +168,7 @@ fn a_target_without_the_right_record_is_refused() {
     let words = sites
         .words("Article", "")
         .replace(&sites.standby.sandbox.url(), &moved.sandbox.url());
-    assert_says(&sites.standby.run(&words).with(8), "pass --moved");
+    sites.standby.run(&words).with(8).assert_has("pass --moved");
     sites.standby.run(&format!("{words} --moved")).with(0);
     sites.standby.run(&words).with(0);
 }
@@ -182,7 +181,7 @@ fn a_standby_is_created_again_only_if_it_is_missing() {
     create(sites.standby.store(), 10, &[]);
     sites.sync_without_writes("", 8, "deleted and re-created");
     drop_collection(&sites.standby, "Article");
-    assert_says(&sites.sync("").with(0), "10 objects copied");
+    sites.sync("").with(0).assert_has("10 objects copied");
     sites.sync_without_writes("", 0, "0 objects copied");
     let records = std::fs::read_dir(sites.standby.state_dir().join("standbys"));
     assert_eq!(records.unwrap().count(), 1);
@@ -239,10 +238,10 @@ fn inactive_tenants_are_followed_or_left_as_they_are() {
         source.set_activity("Article", name, Activity::Cold);
     }
     sites.sync_without_writes("", 6, "--activate-tenants");
-    assert_says(
-        &sites.sync("--skip-inactive").with(0),
-        "19 inactive tenants",
-    );
+    sites
+        .sync("--skip-inactive")
+        .with(0)
+        .assert_has("19 inactive tenants");
     assert_eq!(sites.standby.store().count("Article"), 41);
     assert_eq!(
         sites.standby.store().tenants("Article"),
@@ -250,10 +249,10 @@ fn inactive_tenants_are_followed_or_left_as_they_are() {
     );
     sites.sync_without_writes("--tenant t00", 0, "0 deleted");
     sites.sync_without_writes("--activate-tenants --dry-run", 0, "not counted");
-    assert_says(
-        &sites.sync("--activate-tenants").with(0),
-        "19 objects copied",
-    );
+    sites
+        .sync("--activate-tenants")
+        .with(0)
+        .assert_has("19 objects copied");
     sites.assert_equal("Article", "");
     assert_eq!(source.tenants("Article")["t19"], Activity::Cold);
 }
@@ -284,7 +283,7 @@ fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
     sites.sync(flags).with(3);
     assert_eq!((metric(synced), metric(lag)), (None, None));
     sites.standby.sandbox.faults().clear();
-    assert_says(&sites.sync(flags).with(0), "1 object copied");
+    sites.sync(flags).with(0).assert_has("1 object copied");
     assert!(metric(lag).unwrap() < 200);
 
     let (time, path) = (metric(synced).unwrap(), sites.standby.at("sync.prom"));
@@ -363,7 +362,7 @@ fn a_group_keeps_its_references_and_may_grow() {
     add_note(&sites, "b", 3);
     sites.standby.store().fill("Article", 1, 4, 99);
     let before = sites.standby.writes();
-    assert_says(&sites.standby.run(&words).with(8), PROMOTED);
+    sites.standby.run(&words).with(8).assert_has(PROMOTED);
     assert_eq!(sites.standby.writes(), before);
 }
 
@@ -401,7 +400,7 @@ fn a_stale_replica_neither_deletes_from_the_standby_nor_looks_like_a_promotion()
     let ended = sites
         .sync(&format!("{flags} --target-node-url {of_standby}"))
         .with(0);
-    assert_says(&ended, "0 objects copied, 0 deleted");
+    ended.assert_has("0 objects copied, 0 deleted");
     for node in 1..=3 {
         assert_eq!(standby.replica(node).count("Article"), 33);
     }
@@ -422,6 +421,6 @@ fn a_new_member_of_a_nested_object_is_followed() {
     sites.sync("").with(0);
     write(json!({"a": 2, "b": "new"}));
     add_property(&sites.source, "rank");
-    assert_says(&sites.sync("").with(0), "1 object copied");
+    sites.sync("").with(0).assert_has("1 object copied");
     assert!(sites.source.store().dump("Article") == sites.standby.store().dump("Article"));
 }

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::{Activity, Object, sample_id};
 use serde_json::json;
 
-use crate::sync::sites::{Sites, assert_says};
+use crate::sync::sites::Sites;
 
 /// Creates all objects of tenant `b` again, and gives the first `count` of them this title.
 fn rewrite(sites: &Sites, count: usize, title: &str) {
@@ -82,10 +82,7 @@ fn a_reference_to_a_deleted_object_fails_no_copy_and_no_restore() {
         for activity in [Activity::Hot, Activity::Cold] {
             let sites = annotated(activity);
             let ended = sites.standby.run(&transfer(&sites, "A*", is_copy)).with(0);
-            assert_says(
-                &ended,
-                "left out in 1 object: references to missing objects",
-            );
+            ended.assert_has("left out in 1 object: references to missing objects");
             let kept = sample_id("Article", 1, 1).to_string();
             assert!(
                 sites.standby.store().dump("Annotation")[0]

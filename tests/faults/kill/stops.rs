@@ -80,11 +80,6 @@ fn is_blocked(world: &World) -> bool {
     !world.store().read_only_shards("Article").is_empty()
 }
 
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    assert!(ended.stderr.contains(words), "{ended:#?}");
-}
-
 /// Runs the command that follows these words in the output.
 #[track_caller]
 fn follow_advice(world: &World, ended: &Ended, words: &str) {
@@ -97,7 +92,7 @@ fn follow_advice(world: &World, ended: &Ended, words: &str) {
 fn no_deletion_begins_after_a_signal() {
     for flags in ["", "--with-new", "--delete-schema"] {
         let (world, ended) = stopped_before(with_alias, &format!("{CLEAR} {flags}"), DELETION);
-        assert_says(&ended, "kept: 0 of 30 objects deleted so far");
+        ended.assert_says("kept: 0 of 30 objects deleted so far");
         follow_advice(&world, &ended, "to continue");
         assert_eq!(world.store().count("Article"), 0);
     }
@@ -125,10 +120,7 @@ fn a_deleted_collection_is_recreated_despite_a_signal_and_a_fault() {
     fail_once(&world, 2, ("POST", "/v1/schema"));
     let ended = stopped_at(&world, CLEAR, 1, DELETION);
     assert_eq!(world.store().definition("Article"), definition);
-    assert_says(
-        &ended,
-        "was deleted with all its objects, and is re-created",
-    );
+    ended.assert_says("was deleted with all its objects, and is re-created");
     follow_advice(&world, &ended, "to continue");
 }
 
@@ -141,14 +133,17 @@ fn a_refused_clear_does_not_deny_the_deletion_of_an_unfinished_one() {
         store.create(&json!({"class": "Article"})).unwrap();
     });
     world.run(CLEAR).with(7);
-    assert_says(
-        &world.run(CLEAR).with(8),
-        "kept: collection `Article` was deleted",
-    );
+    world
+        .run(CLEAR)
+        .with(8)
+        .assert_says("kept: collection `Article` was deleted");
     for flags in ["", "--delete-schema"] {
         let (world, words) = (World::with(30), format!("{CLEAR} {flags}"));
         world.run_killed(&words, 1, DELETION, Moment::After);
-        assert_says(&world.run(&words).with(8), "may already be deleted");
+        world
+            .run(&words)
+            .with(8)
+            .assert_says("may already be deleted");
     }
 }
 
@@ -230,12 +225,9 @@ fn a_source_that_stays_blocked_after_the_switch_is_named() {
         );
         assert!(is_blocked(&world), "{ended:#?}");
         let job = world.unfinished().unwrap();
-        assert_says(
-            &ended,
-            &format!(
-                "still blocked, because job {job} was interrupted; `elysiactl jobs cancel {job}"
-            ),
-        );
+        ended.assert_says(&format!(
+            "still blocked, because job {job} was interrupted; `elysiactl jobs cancel {job}"
+        ));
     }
 }
 
@@ -256,7 +248,7 @@ fn a_second_signal_names_what_it_leaves() {
         );
         running.insist(Signal::INT);
         let ended = running.wait().with(130);
-        assert_says(&ended, "to continue instead, run `elysiactl jobs resume ");
+        ended.assert_says("to continue instead, run `elysiactl jobs resume ");
         follow_advice(&world, &ended, left);
         assert!(!is_blocked(&world));
         assert_eq!(world.store().tenants("Article")["b"], Activity::Cold);
@@ -286,7 +278,7 @@ fn a_refused_resume_names_the_block_and_gives_advice_that_works() {
         world.store().set_activity("Article", "b", Activity::Cold);
         let ended = world.run(&words).with(7);
         assert!(is_blocked(&world));
-        assert_says(&ended, "hint: activate the inactive tenants");
+        ended.assert_says("hint: activate the inactive tenants");
         if cancels {
             follow_advice(&world, &ended, "are still blocked");
         } else {
@@ -305,5 +297,5 @@ fn a_stopped_clear_names_no_total_that_lacks_its_inactive_tenants() {
     let words = format!("{CLEAR} --method by-id --activate-tenants --batch-size 5 --workers 1");
     let ended = stopped_at(&world, &words, 2, ("DELETE", "/v1/batch/objects"));
     let gone = 90 - world.store().count("Article");
-    assert_says(&ended, &format!("kept: {gone} objects deleted so far"));
+    ended.assert_says(&format!("kept: {gone} objects deleted so far"));
 }

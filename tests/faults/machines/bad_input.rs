@@ -9,7 +9,7 @@ use super::*;
 #[track_caller]
 fn assert_refused(site: &Site, words: &str, code: i32, expected: &str) {
     let before = site.bucket();
-    assert_says(&site.run(words).with(code), expected);
+    site.run(words).with(code).assert_says(expected);
     assert!(site.bucket() == before, "{words}");
 }
 
@@ -147,10 +147,9 @@ fn a_damaged_or_foreign_checkpoint_is_refused_and_stops_no_other_job() {
             expected,
         );
     }
-    assert_says(
-        &site.run(&backup("Book")).with(0),
-        "warning: cannot use the checkpoint",
-    );
+    site.run(&backup("Book"))
+        .with(0)
+        .assert_says("warning: cannot use the checkpoint");
     std::fs::remove_dir_all(record.parent().unwrap()).unwrap();
     site.run(&backup("Article")).with(0);
 }
@@ -169,10 +168,9 @@ fn a_share_whose_log_is_lost_is_not_taken_for_done() {
             .unwrap()
     };
     std::fs::remove_file(site.store.file(&find("/share-0/"))).unwrap();
-    assert_says(
-        &site.run(&task(&words, 1, 2)).with(9),
-        "share 0 is marked as done",
-    );
+    site.run(&task(&words, 1, 2))
+        .with(9)
+        .assert_says("share 0 is marked as done");
     assert_eq!(site.archives(), [""; 0]);
     std::fs::remove_file(site.store.file(&find("/done/0"))).unwrap();
     let archive = site
@@ -214,7 +212,7 @@ fn a_task_with_another_passphrase_is_refused_with_a_remedy_that_works() {
     );
     std::fs::write(site.world.at("secret"), "new").unwrap();
     let refused = site.run(&words.replace("0/2", "1/2")).with(8);
-    assert_says(&refused, "another passphrase");
+    refused.assert_says("another passphrase");
     site.run(&printed(&refused, "jobs cancel")).with(0);
     assert_eq!(site.jobs(), [Value::Null; 0]);
 }

@@ -202,7 +202,7 @@ fn the_printed_command_continues_where_the_job_has_stopped_and_runs_no_recorded_
         &site.world,
     );
     let resumed = site.run(&printed(&stopped, "jobs resume")).with(0);
-    assert_says(&resumed, "resumed: ");
+    resumed.assert_says("resumed: ");
     assert!(!resumed.stderr.contains(", 0 of 400"), "{resumed:#?}");
     assert_eq!(
         site.digest(&resumed.path().display().to_string(), ""),
@@ -237,7 +237,7 @@ fn a_run_continues_on_any_machine_and_its_nights_do_not_pile_up() {
             break;
         }
     }
-    assert_says(&site.run(&night).with(0), "`Article` is skipped");
+    site.run(&night).with(0).assert_says("`Article` is skipped");
     assert_eq!(site.archives().len(), 2);
     let in_checkpoint = || {
         site.store
@@ -303,6 +303,6 @@ fn a_backup_without_the_flag_leaves_the_archive_and_names_the_checkpoint() {
     kill_until(&site, &format!("{words} {CHECKPOINT}"), has_parts);
     let other = site.run(&words).with(0);
     let resumed = site.run(&printed(&other, "jobs resume")).with(0);
-    assert_says(&resumed, "resumed: ");
+    resumed.assert_says("resumed: ");
     assert_eq!(site.archives().len(), 2);
 }

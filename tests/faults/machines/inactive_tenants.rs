@@ -232,7 +232,7 @@ fn a_group_copy_that_partly_fails_can_still_activate_the_tenants_that_its_refere
         let copy =
             format!("col copy Article Author --to {url} --activate-tenants --resume {tenants}");
         let failed = source.run(&copy).with(6);
-        assert_says(&failed, "1 of 2 collections are complete");
+        failed.assert_says("1 of 2 collections are complete");
 
         source.sandbox.faults().clear();
         let (store, needed) = (target.store().clone(), Arc::new(AtomicUsize::new(0)));

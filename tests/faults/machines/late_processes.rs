@@ -109,20 +109,21 @@ fn only_a_command_that_continues_the_job_takes_it_from_a_living_process() {
     // The uploads that the suspended process has already sent end while the store answers this listing.
     assert!(site.unfinished().is_some());
     let before = site.bucket();
-    assert_says(&site.run(&words).with(11), "is in use by process");
+    site.run(&words)
+        .with(11)
+        .assert_says("is in use by process");
     site.run(&format!("{words} --resume --skip-vectors"))
         .with(8);
     site.run(&format!("{words} --resume --url http://localhost:1"))
         .with(8);
     assert!(site.bucket() == before);
-    assert_says(
-        &site.run(&format!("{words} --resume")).with(0),
-        "taking the job over",
-    );
-    assert_says(
-        &first.continue_to_its_end().with(11),
-        "has taken the job over",
-    );
+    site.run(&format!("{words} --resume"))
+        .with(0)
+        .assert_says("taking the job over");
+    first
+        .continue_to_its_end()
+        .with(11)
+        .assert_says("has taken the job over");
     let [archive] = &site.archives()[..] else {
         panic!()
     };

@@ -41,6 +41,8 @@ fn a_restore_of_many_collections_continues_on_any_machine() {
         assert!(kills_with_packs > 0);
         assert_eq!(contents(), expected);
         // Only the packs of the finished job can identify the collections.
-        assert_says(&site.run(&restore).with(0), "everything is restored");
+        site.run(&restore)
+            .with(0)
+            .assert_says("everything is restored");
     }
 }

@@ -59,11 +59,6 @@ fn lines(ended: &Ended, of_type: &str) -> Vec<Value> {
     all
 }
 
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    assert!(ended.stderr.contains(words), "no `{words}` in {ended:#?}");
-}
-
 /// The first command in backticks that a message has printed, without the name of the program.
 #[track_caller]
 fn printed(ended: &Ended, start: &str) -> String {

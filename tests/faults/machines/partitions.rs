@@ -161,11 +161,11 @@ fn only_the_step_that_finishes_tells_of_success_and_finish_names_the_missing_sha
     let old = site.archives();
     for index in [2, 0, 2] {
         let ended = with_hook(&task(&words, index, 4)).with(0);
-        assert_says(&ended, "is not finished");
+        ended.assert_says("is not finished");
         assert_eq!(ended.stdout, "");
     }
     let missing = with_hook(FINISH).with(5);
-    assert_says(&missing, "2 of 4 shares are missing: 1, 3");
+    missing.assert_says("2 of 4 shares are missing: 1, 3");
     let [job] = &site.jobs()[..] else { panic!() };
     let done = job["objects_done"].as_u64().unwrap();
     assert!(

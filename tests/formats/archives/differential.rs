@@ -16,10 +16,7 @@ pub fn with_base(flags: &str) -> (World, PathBuf) {
     let base = world
         .run(&format!("{NIGHT} --batch-size 16 {flags}"))
         .with(0);
-    assert_says(
-        &base,
-        "a full backup and a new base, because there is no complete base",
-    );
+    base.assert_says("a full backup and a new base, because there is no complete base");
     (world, base.path())
 }
 
@@ -27,7 +24,7 @@ pub fn with_base(flags: &str) -> (World, PathBuf) {
 #[track_caller]
 fn assert_becomes_full(world: &World, flags: &str, reason: &str) {
     let ended = world.run(&format!("{NIGHT} {flags}")).with(0);
-    assert_says(&ended, reason);
+    ended.assert_says(reason);
     assert!(restored(world, &ended.path(), "") == world.store().dump(ARTICLE));
     world.run(NIGHT).with(0);
     assert_eq!(
@@ -52,7 +49,7 @@ fn a_differential_stores_the_changes_and_every_reader_gets_the_whole_state() {
         let made = world
             .run(&format!("{NIGHT} {format} --verify --metrics-file m.prom"))
             .with(0);
-        assert_says(&made, "7 objects stored, 2 deleted, 95 unchanged");
+        made.assert_says("7 objects stored, 2 deleted, 95 unchanged");
         let (path, last) = (made.path(), listed(&world).pop().unwrap());
         assert_eq!(
             (&last["objects"], &last["status"]),
@@ -99,7 +96,7 @@ fn objects_that_were_written_just_before_the_base_are_compared_and_not_stored() 
     world.run(NIGHT).with(0);
     rewrite(world.store(), &all[7], "again in the same millisecond", 0);
     let made = world.run(NIGHT).with(0);
-    assert_says(&made, "1 object stored, 0 deleted, 59 unchanged");
+    made.assert_says("1 object stored, 0 deleted, 59 unchanged");
     assert!(restored(&world, &made.path(), "") == world.store().dump(ARTICLE));
 }
 
@@ -109,7 +106,7 @@ fn a_sample_and_a_comparison_of_contents_find_a_change_without_a_new_time() {
     let (world, _) = with_base("");
     rewrite(world.store(), &world.store().dump(ARTICLE)[3], "silent", 0);
     let made = world.run(&format!("{NIGHT} --compare content")).with(0);
-    assert_says(&made, "1 object stored");
+    made.assert_says("1 object stored");
     assert!(restored(&world, &made.path(), "") == world.store().dump(ARTICLE));
     assert_becomes_full(&world, "", "changed without a new update time");
 }
@@ -125,7 +122,7 @@ fn it_becomes_a_full_backup_and_says_why() {
     world.store().fill(ARTICLE, 100, 4, 1);
     assert_becomes_full(&world, "", "the collection was created again");
     let other = world.run(&format!("{NIGHT} --skip-vectors")).with(0);
-    assert_says(&other, "no complete base that was made with these flags");
+    other.assert_says("no complete base that was made with these flags");
 }
 
 #[test]
@@ -151,7 +148,7 @@ fn a_base_that_is_gone_lacks_a_part_or_was_replaced_is_noticed_before_any_write(
         }
         let before = world.writes();
         let refused = world.run(&format!("col restore {} --name New", path.display()));
-        assert_says(&refused.with(13), says);
+        refused.with(13).assert_says(says);
         assert_eq!(world.writes(), before);
         let all = listed(&world);
         let own = all.iter().find(|it| it["file"] == name_of(&path)).unwrap();
@@ -177,7 +174,7 @@ fn damage_in_a_base_is_found_and_costs_only_the_objects_in_its_file() {
     let found = world
         .run(&format!("col verify {}", path.display()))
         .with(13);
-    assert_says(&found, &format!("{}/objects/part-", name_of(&base)));
+    found.assert_says(&format!("{}/objects/part-", name_of(&base)));
     std::fs::remove_file(&files_below(&world.path().join(&base).join("objects"))[2]).unwrap();
     world
         .run(&format!("col verify {} --salvage s", path.display()))
@@ -211,7 +208,7 @@ fn damage_in_a_base_marks_it_and_the_hint_names_an_archive_that_does_not_need_it
     let states = Vec::from_iter(listed(&world).iter().map(|it| it["status"].clone()));
     assert_eq!(states, ["complete", "damaged", "incomplete", "damaged"]);
     let refused = world.run(&format!("col restore {} --name Back", last.display()));
-    assert_says(&refused.with(13), &name_of(&full));
+    refused.with(13).assert_says(&name_of(&full));
 }
 
 #[test]
@@ -228,7 +225,7 @@ fn retention_keeps_the_base_of_an_empty_differential_and_deletes_it_after_the_la
     let again = world
         .run("backups prune --from b --keep-last 1 --force")
         .with(0);
-    assert_says(&again, "the base of `Article_diff_");
+    again.assert_says("the base of `Article_diff_");
     world
         .run(&format!("{NIGHT} --full-every 0s --verify --keep-last 1"))
         .with(0);
@@ -256,7 +253,7 @@ fn a_base_that_an_interrupted_backup_needs_is_kept_and_a_failed_backup_is_no_bas
     let pruned = world
         .run("backups prune --from b --keep-last 1 --force")
         .with(0);
-    assert_says(&pruned, "a backup by");
+    pruned.assert_says("a backup by");
     let made = world.run(&format!("{words} --resume")).with(0).path();
     assert!(restored(&world, &made, "") == world.store().dump(ARTICLE));
 
@@ -299,8 +296,8 @@ fn a_tenant_that_was_not_read_is_left_out_and_an_object_that_no_longer_matches_i
     world.store().set_activity(ARTICLE, "t3", Activity::Cold);
     rewrite(world.store(), &world.store().dump(ARTICLE)[0], "hidden", 1);
     let made = world.run(&format!("{NIGHT} {flags} --verify")).with(0);
-    assert_says(&made, "0 objects stored, 11 deleted, 89 unchanged");
-    assert_says(&made, "left out: 1 inactive tenant");
+    made.assert_says("0 objects stored, 11 deleted, 89 unchanged");
+    made.assert_says("left out: 1 inactive tenant");
     let full = world
         .run(&format!("col backup Article -o plain {flags}"))
         .with(0)
@@ -325,7 +322,7 @@ fn an_object_that_one_replica_lacks_is_not_recorded_as_deleted() {
     world.store().put(ARTICLE, "", lost.id, Some(object));
     world.store().set_down(1, false);
     let made = world.run(&night).with(0);
-    assert_says(&made, "0 deleted");
+    made.assert_says("0 deleted");
     assert_eq!(
         restored(&world, &made.path(), "--replication-factor 1").len(),
         60
@@ -337,7 +334,7 @@ fn a_document_and_an_unknown_feature_are_refused() {
     let (world, base) = with_base("");
     for flags in ["--format json", "-o -"] {
         let refused = world.run(&format!("col backup Article --differential {flags}"));
-        assert_says(&refused.with(2), "is a folder, not a document");
+        refused.with(2).assert_says("is a folder, not a document");
     }
     let file = world.path().join(&base).join("metadata.json");
     let (text, before) = (std::fs::read_to_string(&file).unwrap(), world.writes());

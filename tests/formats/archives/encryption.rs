@@ -59,7 +59,10 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
         .permissions()
         .mode();
     assert_eq!(mode & 0o777, 0o600);
-    assert_says(&world.run("key new a.key").with(2), "is not replaced");
+    world
+        .run("key new a.key")
+        .with(2)
+        .assert_says("is not replaced");
     new_key(&world, "wrong");
     let night = format!(
         "{NIGHT} --encrypt-to @a.pub --compression none --report html --verify --keep-last 1"
@@ -72,15 +75,15 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
                 "{night} --tenant SECRET* --where title!=\"SECRETx\""
             ))
             .with(0);
-        assert_says(&made, "decryption was not tried");
+        made.assert_says("decryption was not tried");
         path = made.path();
     }
     assert!(name_of(&path).contains("_diff_") && listed(&world).len() == 2);
     assert_hidden(&world);
-    assert_says(
-        &world.run(&format!("col verify {}", path.display())).with(0),
-        "decryption was not tried",
-    );
+    world
+        .run(&format!("col verify {}", path.display()))
+        .with(0)
+        .assert_says("decryption was not tried");
 
     let before = world.writes();
     for (flags, says) in [
@@ -93,17 +96,14 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
                 path.display()
             ))
             .with(12);
-        assert_says(&refused, says);
-        assert_says(
-            &refused,
-            std::fs::read_to_string(world.at("a.pub")).unwrap().trim(),
-        );
+        refused.assert_says(says);
+        refused.assert_says(std::fs::read_to_string(world.at("a.pub")).unwrap().trim());
     }
     let public = world.run(&format!(
         "col restore {} --decrypt-with a.pub",
         path.display()
     ));
-    assert_says(&public.with(2), "has a public key");
+    public.with(2).assert_says("has a public key");
     assert_eq!(world.writes(), before);
     let keys = "--decrypt-with {}/wrong.key --decrypt-with {}/a.key --verify";
     assert!(restored(&world, &path, keys) == world.store().dump(ARTICLE));
@@ -145,7 +145,7 @@ fn a_verification_without_the_private_key_finds_a_difference() {
         .store()
         .set_activity(ARTICLE, &old.tenant, Activity::Cold);
     let made = world.run(&night).with(0);
-    assert_says(&made, "the archive differs from the collection");
+    made.assert_says("the archive differs from the collection");
     assert!(
         restored(&world, &made.path(), "--decrypt-with {}/a.key") == world.store().dump(ARTICLE)
     );
@@ -183,12 +183,12 @@ fn a_writer_without_its_state_folder_needs_the_index_key_which_opens_no_object()
             .with(0)
     };
     night("1", "");
-    assert_says(&night("2", ""), "the state directory has no copy of it");
-    assert_says(&night("3", "--decrypt-with a.key"), "0 objects stored");
+    night("2", "").assert_says("the state directory has no copy of it");
+    night("3", "--decrypt-with a.key").assert_says("0 objects stored");
     night("4", "--index-key index.key");
     change(world.store(), 1);
     let made = night("5", "--index-key index.key");
-    assert_says(&made, "7 objects stored");
+    made.assert_says("7 objects stored");
     world
         .run(&format!(
             "col restore {} --name New --decrypt-with index.key",
@@ -229,10 +229,7 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
         ))
         .with(0);
     let last_of_a = night("--encrypt-to @a.pub").path();
-    assert_says(
-        &night("--encrypt-to @b.pub"),
-        "the new archive is encrypted for age1",
-    );
+    night("--encrypt-to @b.pub").assert_says("the new archive is encrypted for age1");
     let newest = night("--encrypt-to @b.pub").path();
     assert_eq!(files(), [&tried, &last_of_a, &newest].map(|it| name_of(it)));
 
@@ -261,7 +258,7 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
     assert_eq!(files(), [&tried, &last_of_a, &newest].map(|it| name_of(it)));
     let newest = night("--encrypt-to @b.pub --decrypt-with b.key").path();
     assert_eq!(files(), [name_of(&newest)]);
-    assert_says(&night("--format jsonl"), "is not encrypted");
+    night("--format jsonl").assert_says("is not encrypted");
 }
 
 #[test]
@@ -284,18 +281,18 @@ fn a_passphrase_from_a_profile_encrypts_and_another_one_is_noticed() {
     let made = world
         .run(&format!("{NIGHT} --passphrase-file same"))
         .with(0);
-    assert_says(&made, "0 objects stored");
+    made.assert_says("0 objects stored");
     assert!(
         restored(&world, &made.path(), "--decrypt-with {}/same") == world.store().dump(ARTICLE)
     );
     let other = world
         .run("col backup Article -o b --passphrase-file other")
         .with(0);
-    assert_says(&other, "another passphrase");
-    assert_says(
-        &world.run("col backup Article -o -").with(2),
-        "an encrypted archive is a folder",
-    );
+    other.assert_says("another passphrase");
+    world
+        .run("col backup Article -o -")
+        .with(2)
+        .assert_says("an encrypted archive is a folder");
     assert_hidden(&world);
 }
 

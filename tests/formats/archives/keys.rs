@@ -40,7 +40,7 @@ fn a_key_file_of_a_rekey_has_the_mode_of_its_archive_and_is_verified() {
     );
     let with_key = format!("{verify} --decrypt-with new.key");
     for words in [&verify, &with_key] {
-        assert_says(&world.run(words).with(13), ".age` is damaged");
+        world.run(words).with(13).assert_says(".age` is damaged");
     }
     world.run(rekey).with(0);
     world.run(&with_key).with(0);
@@ -55,10 +55,9 @@ fn a_passed_drill_counts_as_a_decryption() {
     let drill = "backups drill --from b --decrypt-with a.key";
     // The archive still tells its own cluster, also under another address.
     let url = world.sandbox.url().replace("127.0.0.1", "localhost");
-    assert_says(
-        &world.run(&format!("{drill} --url {url}")),
-        "--same-cluster",
-    );
+    world
+        .run(&format!("{drill} --url {url}"))
+        .assert_says("--same-cluster");
     world.run(&format!("{drill} --same-cluster")).with(0);
     world
         .run("backups prune --from b --keep-last 1 --force")
@@ -98,7 +97,7 @@ fn a_checkpoint_is_encrypted_with_the_index_key() {
         job["job"].as_str().unwrap()
     );
     std::fs::rename(world.at("index.key"), world.at("moved.key")).unwrap();
-    assert_says(&world.run(&resume).with(12), "pass --index-key");
+    world.run(&resume).with(12).assert_says("pass --index-key");
     world.run(&format!("{words} --resume")).with(12);
     world
         .run(&format!("{resume} --index-key moved.key"))
@@ -118,7 +117,7 @@ fn finished_jobs_of_a_lost_index_key_stop_no_backup_and_no_key_causes_a_warning(
         assert_hidden(&world);
         std::fs::remove_file(world.at("index.key")).unwrap();
     }
-    assert_says(&world.run(&words).with(0), "is not encrypted");
+    world.run(&words).with(0).assert_says("is not encrypted");
 }
 
 #[test]
@@ -138,7 +137,7 @@ fn a_job_records_no_value_of_an_object_that_differs() {
         }
     });
     let failed = world.run("col backup Article -o b --verify --checkpoint jobs");
-    assert_says(&failed.with(13), "`title`");
+    failed.with(13).assert_says("`title`");
     for file in files_below(&world.path().join("jobs")) {
         assert!(
             memchr::memmem::find(&std::fs::read(&file).unwrap(), b"confidential").is_none(),

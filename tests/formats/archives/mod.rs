@@ -107,11 +107,6 @@ fn name_of(path: &Path) -> String {
     path.file_name().unwrap().to_string_lossy().into_owned()
 }
 
-#[track_caller]
-fn assert_says(ended: &Ended, words: &str) {
-    assert!(ended.stderr.contains(words), "no `{words}` in {ended:#?}");
-}
-
 fn flip(file: &Path, at: usize) {
     let mut bytes = std::fs::read(file).unwrap();
     bytes[at] ^= 1;

@@ -21,7 +21,7 @@ fn a_damaged_base_is_replaced_in_the_same_run_and_counts_again_once_it_is_repair
     let differential = world.run(NIGHT).with(0).path();
     flip(&first_file(&world, &base, "objects"), 40);
     let made = world.run(&format!("{NIGHT} --verify")).with(0);
-    assert_says(&made, "a full backup and a new base");
+    made.assert_says("a full backup and a new base");
     assert!(restored(&world, &made.path(), "") == world.store().dump(ARTICLE));
     assert_eq!(statuses(&world), ["damaged", "incomplete", "verified"]);
 
@@ -61,7 +61,7 @@ fn a_differential_without_one_of_its_files_keeps_all_other_objects() {
         let path = world.run(&format!("{NIGHT} {flags}")).with(0).path();
         std::fs::remove_dir_all(world.path().join(&path).join(folder)).unwrap();
         let saved = world.run(&format!("col verify {} --salvage s", path.display()));
-        assert_says(&saved.with(3), says);
+        saved.with(3).assert_says(says);
         world
             .run(&format!(
                 "col restore s/{} --name Saved",

@@ -32,6 +32,38 @@ impl Ended {
         self
     }
 
+    /// Whether standard output or standard error has this text.
+    pub fn has(&self, text: &str) -> bool {
+        self.stdout.contains(text) || self.stderr.contains(text)
+    }
+
+    /// Both streams, with one space for each run of spaces and line breaks.
+    pub fn words(&self) -> String {
+        let both = [&self.stdout, &self.stderr].map(|it| it.split_whitespace());
+        Vec::from_iter(both.into_iter().flatten()).join(" ")
+    }
+
+    /// Requires this text on standard error.
+    #[track_caller]
+    pub fn assert_says(&self, text: &str) -> &Ended {
+        assert!(self.stderr.contains(text), "no `{text}` in {self:#?}");
+        self
+    }
+
+    /// Requires this text on one of the two streams.
+    #[track_caller]
+    pub fn assert_has(&self, text: &str) -> &Ended {
+        assert!(self.has(text), "no `{text}` in {self:#?}");
+        self
+    }
+
+    /// Like [`Self::assert_has`], but ignores the layout, as [`Self::words`] does.
+    #[track_caller]
+    pub fn assert_has_words(&self, words: &str) -> &Ended {
+        assert!(self.words().contains(words), "no `{words}` in {self:#?}");
+        self
+    }
+
     /// The lines of standard output as JSON.
     #[track_caller]
     pub fn json(&self) -> Vec<Value> {
