@@ -71,7 +71,8 @@ pub(in crate::commands) struct SafetyProof(());
 
 /// What a job has recorded about the safety archive of one collection.
 pub(in crate::commands) struct SafetyPromise {
-    is_made: bool,
+    /// True if the job has promised a safety archive.
+    pub is_made: bool,
     path: Option<String>,
     seal: Option<String>,
 }

@@ -204,7 +204,12 @@ impl CollectionRestore<'_> {
             ),
         ] {
             if count > 0 {
-                notes.push(format!("not {what}: {} {when}", counted(count, "object")));
+                let or_saved = request
+                    .backup_to
+                    .as_ref()
+                    .map_or("", |_| " or during the backup");
+                let objects = counted(count, "object");
+                notes.push(format!("not {what}: {objects} {when}{or_saved}"));
                 verdict = Verdict::Incomplete;
             }
         }

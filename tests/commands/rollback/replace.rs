@@ -1,5 +1,7 @@
 //! `--replace` leaves what the archive has, and deletes nothing that the user was not asked about.
 
+use std::time::Duration;
+
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Activity, Dumped, sample_definition, sample_id};
 use serde_json::json;
@@ -168,6 +170,38 @@ fn what_is_written_after_the_question_is_not_overwritten() {
         assert!(has_title(world.store(), 0, "later") && !has_title(world.store(), 3, "spoilt"));
         assert!(flags.is_empty() || world.archives("before").len() == 1);
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn what_a_resumed_safety_backup_lacks_is_not_deleted() {
+    let world = World::with(10);
+    let flags = "--replace --force --resume --backup-to before --batch-size 2 --workers 1";
+    let restore = format!("{} {flags}", back_up(&world, ""));
+    import(&world, "", &Vec::from_iter(10..30), &json!({}));
+    let pages = ("GET", "/v1/objects?class=Article&limit=2&");
+    world.run_killed(&restore, 10, pages, Moment::Before);
+    import(&world, "", &Vec::from_iter(30..50), &json!({}));
+    world.store().advance_clock(Duration::from_secs(2));
+    let ended = world.run(&restore);
+    let saved = format!("before/{}", world.archives("before")[0]);
+    world
+        .run(&format!("col restore {saved} --name Saved"))
+        .with(0);
+    let has = |name, at| {
+        world
+            .store()
+            .object(name, "", sample_id("Article", 1, at))
+            .is_some()
+    };
+    assert!((30..50).any(|at| !has("Saved", at)), "{ended:#?}");
+    assert!(
+        (0..50).all(|at| has("Saved", at) || has("Article", at)),
+        "{ended:#?}"
+    );
+    ended.with(3).assert_says("or during the backup");
+    world.run(&restore).with(0);
+    assert_eq!(world.store().count("Article"), 10);
 }
 
 #[test]

@@ -12,10 +12,10 @@ use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness};
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
-use crate::commands::proof::SafetyProof;
+use crate::commands::proof::{SafetyPromise, SafetyProof};
 use crate::commands::receiver::{Target, write_page_with_retries};
 use crate::commands::restore::facts::DeletionOutcome;
-use crate::commands::restore::replace::deletion_list_path;
+use crate::commands::restore::replace::{DELETE_UNTIL, OVERWRITE_UNTIL, deletion_list_path};
 use crate::commands::session::progress_counter::ProgressCounter;
 use crate::engine::Amount;
 use crate::error::Result;
@@ -46,6 +46,7 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
         target,
         live: target.collection_handle(made),
         done: DeletionOutcome::default(),
+        updated_until: latest_update_to_delete(target)?,
         _proof: safety.prove()?,
     };
     let doing = "delete the objects that the archive lacks";
@@ -76,10 +77,23 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
     Ok(deletion.done)
 }
 
+/// Jobs of releases up to 0.1.8 lack [`DELETE_UNTIL`]. If they have a safety archive, the stricter note stands in.
+fn latest_update_to_delete(target: &Target<'_>) -> Result<i64> {
+    let (state, member) = (target.folder.cached_state()?, target.member);
+    let is_saved = SafetyPromise::of_job(&state, member)?.is_made;
+    let note = match DELETE_UNTIL.of_member(member) {
+        own if is_saved && !own.is_in(&state) => OVERWRITE_UNTIL.of_member(member),
+        own => own,
+    };
+    Ok(note.of(&state)?.unwrap_or(i64::MAX))
+}
+
 struct Deletion<'a> {
     target: &'a Target<'a>,
     live: CollectionHandle,
     done: DeletionOutcome,
+    /// Objects that were updated later are kept.
+    updated_until: i64,
     _proof: SafetyProof,
 }
 
@@ -158,7 +172,10 @@ impl Deletion<'_> {
                 let (key, version) = entry.remove_entry();
                 match listed.get(&key) {
                     None => gone.push(key),
-                    Some(times) if version == Version::Updated(times.updated) => {
+                    Some(times)
+                        if version == Version::Updated(times.updated)
+                            && times.updated <= self.updated_until =>
+                    {
                         last_update = times.updated.max(last_update);
                         page.keys.push(key);
                     }

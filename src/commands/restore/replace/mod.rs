@@ -23,6 +23,10 @@ use crate::journal::{JobFolder, Note};
 /// the user's confirmation has not counted them, or the archive of `--backup-to` lacks them.
 pub(super) const OVERWRITE_UNTIL: Note<i64> = Note::named("last update archived");
 
+/// A note with the time up to which the archive of `--backup-to` has every update. `--replace` deletes no object that
+/// was updated later: a backup that was resumed lacks some objects that the comparison has seen.
+const DELETE_UNTIL: Note<i64> = Note::named("last update to delete");
+
 /// The path of the file with the versions of the target's objects that were found equal to those in `archive`. The name
 /// depends on the archive, because a job may continue with another one. The file is missing on another machine and in
 /// jobs of earlier releases.

@@ -18,7 +18,7 @@ use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
 use crate::commands::restore::replace::{
-    OVERWRITE_UNTIL, deletion_list_path, equal_objects_list_path,
+    DELETE_UNTIL, OVERWRITE_UNTIL, deletion_list_path, equal_objects_list_path,
 };
 use crate::commands::session::server::Server;
 use crate::commands::session::{ClaimedJob, Session};
@@ -34,7 +34,8 @@ pub(in crate::commands::restore) struct ReplaceStart<'a> {
     survey: &'a Survey,
     live: CollectionHandle,
     marks: IdentityMarks,
-    overwrite_until: i64,
+    /// The time up to which the safety archive has every update; the latest possible without such an archive.
+    archived_until: i64,
     safety_archive: Option<Arc<SafetyArchive>>,
 }
 
@@ -59,7 +60,7 @@ impl<'a> ReplaceStart<'a> {
                 .target
                 .existing_collection_handle(driver.session, found),
             marks: IdentityMarks::from_shard_names(survey.shards.clone()),
-            overwrite_until: survey.seen_until,
+            archived_until: i64::MAX,
             safety_archive: None,
         };
         start.marks.of = IdentityMarks::storage_key(job, &planned.target.name);
@@ -69,7 +70,7 @@ impl<'a> ReplaceStart<'a> {
             let saved = start
                 .make_safety_backup(driver, server, destination)
                 .await?;
-            start.overwrite_until = saved.last_update.min(survey.seen_until);
+            start.archived_until = saved.last_update;
             start.safety_archive = Some(saved.kept);
         }
         let active = start.live.fetch_active_tenants().await?;
@@ -153,8 +154,8 @@ impl<'a> ReplaceStart<'a> {
         self.marks.save(folder)
     }
 
-    /// Stores in the job's `state` the safety archive, and the latest update time of the objects that `--replace` may
-    /// overwrite.
+    /// Stores in the job's `state` the safety archive, and the latest update times of the objects that `--replace` may
+    /// overwrite and delete.
     pub fn record_in_state(&self, state: &mut State) {
         let member = self.planned.target.member;
         match &self.safety_archive {
@@ -162,9 +163,11 @@ impl<'a> ReplaceStart<'a> {
             None if self.planned.request.backup_to.is_none() => {}
             None => SafetyPromise::record(state, member, None),
         }
-        OVERWRITE_UNTIL
+        let until = self.archived_until.min(self.survey.seen_until);
+        OVERWRITE_UNTIL.of_member(member).set(state, &until);
+        DELETE_UNTIL
             .of_member(member)
-            .set(state, &self.overwrite_until);
+            .set(state, &self.archived_until);
     }
 
     /// The number of the collection in its job, and the safety archive that was made of it.
