@@ -245,7 +245,9 @@ impl CommonRestoreOptions<'_> {
             ).with_hint(r#"to rename or drop a property, pass --schema-patch with a patch such as {"properties":{"old":{"name":"new"},"other":null}}"#));
         }
         request.name = self.new_collection_name(&archived)?;
-        if request.merge || request.replace {
+        // A restore of tenants may yet leave out a collection without any. The whole request is checked again.
+        let may_stay = !request.tenants.is_empty() && !archive.definition().has_tenants()?;
+        if (request.merge || request.replace) && !may_stay {
             (self.check_target)(request.name.as_ref().unwrap_or(&archived))?;
         }
         request.reshape.schema = schema.transpose()?;

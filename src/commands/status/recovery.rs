@@ -182,10 +182,12 @@ impl<'a> RestoreAllForecast<'a> {
         self.format_restore_command(flags, &self.collections_to_restore())
     }
 
-    /// The `col restore --all` command, between backticks, that merges these tenants into all collections.
+    /// The `col restore --all` command, between backticks, that merges these tenants into all collections. It keeps
+    /// what an application has written by then.
     pub fn suggested_restore_of_tenants(&self, names: &[&str]) -> String {
         let tenants = Flag::Tenants(names.iter().map(|it| (*it).to_owned()).collect());
-        let flags = vec![Flag::All, tenants, Flag::Merge, Flag::Verify];
+        let skip = Flag::on_conflict("skip");
+        let flags = vec![Flag::All, tenants, Flag::Merge, Flag::Verify, skip];
         self.format_restore_command(flags, &self.collections_to_restore())
     }
 

@@ -85,16 +85,18 @@ impl StatusContext<'_> {
             })
     }
 
-    /// True if no archived collection has one of these tenants, whose objects a merge of all collections would overwrite.
-    fn lacks_tenants_everywhere(&self, names: &[&str]) -> bool {
+    /// True if each archived collection with tenants has lost all of `names`. Otherwise a merge of all collections would
+    /// bring back deleted objects, or fail for a tenant that only older archives have.
+    fn has_lost_everywhere(&self, restores: &[TenantRestore], names: &[&str]) -> bool {
         let Some(server) = self.server else {
             return false;
         };
         let is_archived = |name: &str| self.choice.collections.contains_key(name);
         let mut archived = server.schemas.iter().filter(|it| is_archived(it.0));
-        archived.all(|(name, schema)| match server.tenants.get(name) {
-            Some(present) => !names.iter().any(|it| present.contains_key(*it)),
-            None => matches!(schema.has_tenants(), Ok(false)),
+        archived.all(|(name, schema)| {
+            let has_lost =
+                |it: &TenantRestore| it.collection == *name && it.tenants.len() == names.len();
+            matches!(schema.has_tenants(), Ok(false)) || restores.iter().any(has_lost)
         })
     }
 
@@ -160,7 +162,7 @@ impl StatusContext<'_> {
                  archives (--decrypt-with or --passphrase-file)"
             )
         } else {
-            let commands = if is_plain && self.lacks_tenants_everywhere(&names) {
+            let commands = if is_plain && self.has_lost_everywhere(&restores, &names) {
                 self.recovery.suggested_restore_of_tenants(&names)
             } else {
                 let commands = TenantRestore::printed_commands(&restores, &flags).into_iter();

@@ -1,6 +1,6 @@
 //! After an accident or a slip, the advice is short and true, and its commands work.
 
-use elysiactl::sandbox::sample_definition;
+use elysiactl::sandbox::{Activity, sample_definition};
 use serde_json::json;
 use support::program::World;
 
@@ -100,6 +100,46 @@ fn a_deleted_tenant_returns_from_the_last_backup_and_overwrites_no_other_collect
         command.starts_with("col restore --latest Shop "),
         "{command}"
     );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_command_for_a_deleted_tenant_keeps_new_writes_and_needs_no_other_collection() {
+    let world = filled(&["Lamps"]);
+    create_with_tenants(&world, "Shop", &["east", "north", "south"]);
+    let profile = format!(
+        "[profile.default]\nurl = \"{}\"\nprotect = [\"Lamps\"]",
+        world.sandbox.url()
+    );
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
+    let merge = "col restore --latest Lamps --merge --force";
+    let lose_north = || {
+        world.run("col backup --all --verify").with(0);
+        world.store().remove_tenant("Shop", "north");
+        let said = world.run("status").with(0).stdout;
+        let fix = said.split_once("bring them back").unwrap().1;
+        format!("{} --force", printed(fix, "col restore"))
+    };
+    let command = lose_north();
+    assert!(command.contains("--all"), "{command}");
+    world.run(&command).with(0);
+    world.run(merge).with(2).assert_says("is protected");
+
+    let command = lose_north();
+    world.store().add_tenant("Shop", "north", Activity::Hot);
+    write_titles(&world, "Shop", &["north"], "newer");
+    let before = world.store().dump("Shop");
+    world.run(&command).with(0);
+    assert!(world.store().dump("Shop") == before);
+
+    // `Cart` has lost the tenant on purpose, some backups ago.
+    create_with_tenants(&world, "Cart", &["east", "north", "south"]);
+    world.run("col backup --all --verify").with(0);
+    world.store().remove_tenant("Cart", "north");
+    world.run("col backup --all --verify").with(0);
+    world.run(&lose_north()).with(0);
+    assert_eq!(["Cart", "Shop"].map(|it| world.store().count(it)), [6, 9]);
 }
 
 #[test]
