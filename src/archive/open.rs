@@ -452,6 +452,11 @@ impl Archive {
         self.0.trailer.is_some()
     }
 
+    /// True for a file of another program that does not say when it was saved. A file that does is a backup.
+    pub(crate) fn is_import(&self) -> bool {
+        !self.is_ours() && self.header().started == jiff::Timestamp::UNIX_EPOCH
+    }
+
     /// The number of objects that existed before the backup started and are missing in the archive.
     pub fn lost(&self) -> u64 {
         self.trailer().map_or(0, |trailer| trailer.lost)

@@ -47,7 +47,7 @@ pub(crate) struct RestoreMark {
     pub cluster: String,
     /// True if the restore has ended, and has written all objects of the tenants as they were archived.
     pub is_whole: bool,
-    /// True if the restore reads a file of another program. Marks of earlier releases do not say so.
+    /// True if the restore reads a file that is no backup. Marks of earlier releases do not say so.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_import: bool,
     pub tenants: Vec<TenantsFromArchive>,

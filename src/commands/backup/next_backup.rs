@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use crate::commands::driver::Driver;
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::session::notes::time_since;
 use crate::commands::session::{Outcome, Session, has_published_archive};
@@ -27,6 +28,17 @@ pub(in crate::commands) enum FollowUpBackup {
 }
 
 impl FollowUpBackup {
+    /// The choice for a backup that the command of `driver` starts or continues.
+    pub fn of_command(driver: &Driver<'_>) -> Self {
+        if driver.request.partition.is_some() {
+            FollowUpBackup::Never
+        } else if driver.is_resumed_by_id && driver.run.is_none() {
+            FollowUpBackup::AfterRestore
+        } else {
+            FollowUpBackup::IfOld
+        }
+    }
+
     /// True if a new backup starts after this job, even without a restore.
     pub fn is_due(self, session: &Session, state: &State) -> Result<bool> {
         Ok(match self {

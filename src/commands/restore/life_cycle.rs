@@ -321,7 +321,7 @@ impl Operation for RestoreOperation<'_> {
             if requests.iter().any(|request| request.verify) {
                 stage::WANTED.set(state);
             }
-            if group.iter().all(|it| !it.archive.is_ours()) {
+            if group.iter().all(|it| it.archive.is_import()) {
                 IMPORT.set(state);
             }
             let is_known = !requests

@@ -472,7 +472,7 @@ impl TenantChanges {
             address: self.address.clone(),
             cluster: header.options.cluster.clone(),
             is_whole,
-            is_import: !self.archive.is_ours(),
+            is_import: self.archive.is_import(),
             tenants: groups.into_iter().map(with_source).collect(),
         };
         if !mark.tenants.is_empty() {

@@ -405,13 +405,7 @@ async fn run_collection_job(
                 group,
                 ..all[number].clone()
             };
-            let follow = if driver.request.partition.is_some() {
-                FollowUpBackup::Never
-            } else if driver.is_resumed_by_id && driver.run.is_none() {
-                FollowUpBackup::AfterRestore
-            } else {
-                FollowUpBackup::IfOld
-            };
+            let follow = FollowUpBackup::of_command(driver);
             let storage = options.open_destination_reusing_connections(driver.session, places)?;
             let error =
                 match backup::back_up(driver, server, &options, storage.clone(), follow).await {

@@ -60,7 +60,7 @@ pub(in crate::commands) const REPLACING_OBJECTS: Note<u64> = Note::named("replac
 /// objects of its own archive, and lacks only the tenants that older archives hold.
 pub(in crate::commands) const HAS_ITS_ARCHIVE: Note<bool> = Note::named("has its archive");
 
-/// Set if a restore reads only files of other programs. Jobs of earlier releases never have it.
+/// Set if a restore reads only files that are no backups. Jobs of earlier releases never have it.
 pub(in crate::commands) const IMPORT: Flag = Flag::named("import");
 
 /// Set if any attempt of a copy was started with `--catch-up`, or with `--block-writes`, which implies it.

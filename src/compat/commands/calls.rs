@@ -391,7 +391,7 @@ fn resume<'a>(
                     server,
                     options,
                     options.open_destination_storage(session)?,
-                    FollowUpBackup::Never,
+                    FollowUpBackup::of_command(&driver),
                 )
                 .await
             }

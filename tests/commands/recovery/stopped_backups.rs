@@ -102,6 +102,38 @@ fn an_import_during_a_backup_needs_no_second_one_and_lets_it_prune() {
 
 #[test]
 #[ignore = "thorough"]
+fn a_backup_of_the_python_program_is_no_import() {
+    let world = saved(plain(&["A"]), "keep_last = 1");
+    let backup = json!({
+        "metadata": {"version": "1.0", "timestamp": "2025-09-01T10:00:00", "collection": "A"},
+        "schema": world.store().definition("A"),
+        "objects": [{"id": "00000000-0000-4000-8000-000000000001", "properties": {}}],
+    });
+    fs::write(world.at("old.json"), backup.to_string()).unwrap();
+    stop(&world, "col backup A", "A");
+    world.run("col restore old.json --merge --force").with(0);
+    let ended = world.run("col backup A").with(0);
+    ended.assert_says("began before a restore into `A`");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_library_also_saves_a_restored_collection_again() {
+    let world = spoilt();
+    let job = elysiactl::job::JobId::parse(&stop(&world, "col backup A", "A")).unwrap();
+    world.run(GO_BACK).with(0);
+    let (session, server) = (
+        support::session(&world.state_dir()),
+        world.sandbox.connection(),
+    );
+    let resume = elysiactl::commands::resume_job(&session, &job, &server);
+    let outcome = tokio::runtime::Runtime::new().unwrap().block_on(resume);
+    assert_eq!(outcome.unwrap().exit_code, 0);
+    assert_recovers(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_restored_collection_is_saved_again_however_its_backup_is_resumed() {
     const RUN: &str = "col backup --parallel-collections 1";
     for (backup, stopped, resume) in [
@@ -177,10 +209,19 @@ fn a_backup_that_cannot_identify_its_restored_collection_starts_over_unless_it_i
 #[test]
 #[ignore = "thorough"]
 fn a_bare_resume_starts_over_if_a_restore_or_an_import_has_filled_the_collection_again() {
-    for file in ["--from out --latest Article", "./feed.json"] {
+    for (file, flags) in [
+        ("--from out --latest Article", ""),
+        ("./feed.json", ""),
+        ("./feed.json", "--env-file vars"),
+    ] {
         let world = World::with(40);
+        fs::write(world.at("vars"), "SITE=north\n").unwrap();
         world.run("col backup Article -o out").with(0);
-        stop(&world, "col backup Article -o out", "Article");
+        stop(
+            &world,
+            &format!("col backup Article -o out {flags}"),
+            "Article",
+        );
         world.run("col rm Article --force").with(0);
         let object = json!({"id": "00000000-0000-4000-8000-000000000001", "properties": {}});
         let feed = json!({"schema": sample_definition("Article"), "objects": [object]});
@@ -188,6 +229,7 @@ fn a_bare_resume_starts_over_if_a_restore_or_an_import_has_filled_the_collection
         world.run(&format!("col restore {file}")).with(0);
         let ended = world.run("col backup --resume").with(0);
         ended.assert_says("the backup starts over");
+        assert_eq!(ended.stderr.matches("note: continuing").count(), 1);
         assert_eq!((world.unfinished(), world.archives("out").len()), (None, 2));
     }
 }
