@@ -418,7 +418,7 @@ impl ArchiveReader<'_> {
             if !is_deleted
                 && (was_finished || is_partially_copied_archive(&**storage, name, length)?)
             {
-                return Err(missing_header_error(&storage.path(name)));
+                return Err(missing_header_error(&storage.path(name), was_finished));
             }
             return Ok(None);
         };
@@ -454,10 +454,12 @@ fn is_partially_copied_archive(storage: &dyn Storage, name: &str, length: u64) -
     Ok(!(has(MANIFEST)? && has("metadata.json")?))
 }
 
-/// The error for an archive that was finished once, and no longer looks like one.
-fn missing_header_error(path: &Path) -> Error {
+/// The error for an archive that does not look like one. Unless it `was_finished`, it may be a copy or an append-only
+/// backup that has not ended. In both cases, the kind of the error keeps `--replace` from taking an older archive.
+fn missing_header_error(path: &Path, was_finished: bool) -> Error {
+    let or_unfinished = if was_finished { "" } else { " or unfinished" };
     let message = format!(
-        "`{}` is damaged: its header or its manifest is missing",
+        "`{}` is damaged{or_unfinished}: its header or its manifest is missing",
         path.display()
     );
     Error::new(Kind::Difference, message)

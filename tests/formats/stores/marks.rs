@@ -76,7 +76,7 @@ fn assert_only_obsolete_marks_go(desk: &Desk, place: &Place, flags: &str) {
         usize::from(!flags.is_empty()),
         "{pruned:#?}"
     );
-    assert!(warnings.iter().all(|it| it.contains("manifest is missing")));
+    assert!(warnings.iter().all(|it| it.contains("or unfinished")));
     let kept = BTreeSet::from([counting.as_str(), unseen, awaited].map(str::to_owned));
     assert_eq!(marks(place), kept, "{address}");
 }
