@@ -1,11 +1,15 @@
 //! A live migration allows writes again soon after `--block-writes-at-most`, and trusts no shard that is not listed.
 
+use std::time::Duration;
+
 use elysiactl::sandbox::Activity::{Cold, Hot};
 use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::json;
 use support::program::{Moment, World};
 
-use crate::sleeping_tenants::{BLOCK, COPY, MOVE, NODES, assert_migrates, at, copy, with_inactive};
+use crate::sleeping_tenants::{
+    BLOCK, COPY, MOVE, NODES, SWITCH, assert_migrates, at, copy, with_inactive,
+};
 
 /// On a real server, this request can hold up the end of a block.
 const SHARDS: (&str, &str) = ("GET", "/v1/schema/Article/shards");
@@ -44,6 +48,58 @@ fn a_migration_lists_the_shards_only_if_it_cannot_list_the_nodes() {
         let lists = world.sandbox.count(SHARDS.0, SHARDS.1);
         assert_eq!(lists > 0, refusal.is_some());
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_list_of_nodes_that_is_always_slow_does_not_prolong_the_block() {
+    let world = with_inactive(1);
+    let slow = Fault::Stall(Some(Duration::from_secs(3)));
+    world
+        .sandbox
+        .faults()
+        .add(Rule::new(NODES.0, NODES.1, When::Always, slow));
+    assert_migrates(&world, MOVE);
+    assert!(world.sandbox.count(SHARDS.0, SHARDS.1) > 0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_error_names_the_time_that_is_held_back() {
+    let world = with_inactive(1);
+    let slow = Fault::Stall(Some(Duration::from_secs(3)));
+    world
+        .sandbox
+        .faults()
+        .add(Rule::new(BLOCK.0, BLOCK.1, When::Nth(1..=1), slow));
+    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 4s")).with(5);
+    ended.assert_says("are held back for allowing writes again");
+    assert_gave_up(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_falls_asleep_during_the_drain_gets_no_request() {
+    let world = with_inactive(1);
+    world.run_killed(&format!("{COPY} {MOVE}"), 1, SWITCH, Moment::After);
+    let (store, lists) = (
+        world.store().clone(),
+        std::sync::atomic::AtomicUsize::new(0),
+    );
+    // The first list precedes the drain, and the second follows it.
+    world.sandbox.on_request(move |request| {
+        let is_list = request.status.is_none() && request.matches(NODES.0, NODES.1);
+        if is_list && lists.fetch_add(1, std::sync::atomic::Ordering::SeqCst) == 1 {
+            store.set_activity("Article", "x", Cold);
+        }
+    });
+    let (before, job) = (
+        world.sandbox.count(BLOCK.0, BLOCK.1),
+        world.unfinished().unwrap(),
+    );
+    world.run(&format!("jobs cancel {job}")).with(0);
+    assert_eq!(world.sandbox.count(BLOCK.0, BLOCK.1), before);
+    assert_eq!(world.store().read_only_shards("Article"), [""; 0]);
 }
 
 #[test]

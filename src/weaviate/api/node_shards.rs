@@ -4,6 +4,7 @@
 //! deactivated, and meanwhile the server changes no tenant and no shard of that collection (1.38, 1.39).
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use serde::Deserialize;
 
@@ -11,7 +12,7 @@ use crate::count::some_of;
 use crate::error::{Remedy, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
-use crate::weaviate::api::shards::{READ_ONLY, ShardState, ShardStatus};
+use crate::weaviate::api::shards::{READ_ONLY, SLOW_LISTING_THRESHOLD, ShardState, ShardStatus};
 use crate::weaviate::checks::mode::{END_THE_MODE, READ_ONLY_MODES};
 use crate::weaviate::checks::replicas::UNAVAILABLE;
 use crate::weaviate::http::client::Client;
@@ -73,17 +74,24 @@ impl Client {
     }
 
     /// The shards of a collection with tenants, sorted by name; `None` if the list of nodes is not to be had. A key
-    /// may lack the permission, and a gateway may not pass it on; neither must keep a block from ending.
+    /// may lack the permission, and a gateway may not pass it on, or only slowly; neither must prolong a block.
     /// A shard with a replica that the list leaves out is [`ShardStatus::Mixed`]: it may accept or refuse writes.
     pub(crate) async fn tenant_shards_on_nodes(
         &self,
         name: &CollectionName,
     ) -> Result<Option<Vec<ShardState>>> {
-        let path = format!("nodes/{name}?output=verbose");
-        let nodes = match self.get_or_default(&path).await {
-            Ok(Nodes { nodes }) if !nodes.is_empty() => nodes,
-            _ => return Ok(None),
-        };
+        if self.lists_nodes_late.get() == Some(&true) {
+            return Ok(None);
+        }
+        let (path, began) = (format!("nodes/{name}?output=verbose"), Instant::now());
+        let Nodes { nodes } = self.get_or_default(&path).await.unwrap_or_default();
+        // Only the first list decides, which precedes the block. A later one may wait for a node that must not be missed.
+        let is_late = began.elapsed() >= SLOW_LISTING_THRESHOLD;
+        self.lists_nodes_late
+            .get_or_init(|| is_late && !nodes.iter().any(is_silent));
+        if nodes.is_empty() {
+            return Ok(None);
+        }
         // The tenants come second, so that one which wakes between the two requests counts as writable.
         let tenants = self.list_all_tenants(name).await?;
         let factor = self.replication(name).map_or(1, |it| it.factor);
@@ -91,8 +99,11 @@ impl Client {
     }
 }
 
+fn is_silent(node: &Node) -> bool {
+    node.status == "TIMEOUT" || node.status == UNAVAILABLE
+}
+
 fn judge_shards(nodes: &[Node], tenants: &[TenantState], factor: usize) -> Vec<ShardState> {
-    let is_silent = |it: &Node| it.status == "TIMEOUT" || it.status == UNAVAILABLE;
     let may_lack_replicas = nodes.iter().any(is_silent);
     // Whether each tenant is active, and its listed replicas.
     let mut shards: BTreeMap<&str, (bool, Vec<&Replica>)> = BTreeMap::new();

@@ -25,7 +25,7 @@ const INDEXING: &str = "INDEXING";
 /// The number of shards that are changed or asked for in parallel.
 const AT_ONCE: usize = 8;
 /// A list of shards that takes longer may be waiting for inactive tenants.
-const SLOW_LISTING_THRESHOLD: Duration = Duration::from_secs(2);
+pub(super) const SLOW_LISTING_THRESHOLD: Duration = Duration::from_secs(2);
 /// The most active tenants whose shards are asked for one by one before the list of all shards has proved slow.
 const MAX_ASKED_SINGLY: usize = 500;
 

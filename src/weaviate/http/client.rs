@@ -83,6 +83,8 @@ pub struct Client {
     pub(in crate::weaviate) missing: MissingReplicas,
     /// True once the server has kept a list of shards waiting for inactive tenants.
     pub(in crate::weaviate) lists_shards_late: AtomicBool,
+    /// Whether the first list of a collection's nodes was late, although no node had timed out.
+    pub(in crate::weaviate) lists_nodes_late: OnceLock<bool>,
     pub(in crate::weaviate) tenant_lists: Arc<TenantLists>,
     pub(in crate::weaviate) loading: Loading,
     replicas: Replicas,
@@ -154,6 +156,7 @@ impl Client {
             count_methods: CountMethods::default(),
             missing: MissingReplicas::default(),
             lists_shards_late: AtomicBool::new(false),
+            lists_nodes_late: OnceLock::new(),
             tenant_lists: Arc::default(),
             loading: Loading::default(),
             replicas: Replicas::default(),

@@ -73,7 +73,12 @@ impl BlockLimit {
             return outcome;
         }
         let at_most = format_in_whole_millis(self.at_most);
-        let what = format!("{late} within {at_most}");
+        let what = match self.blocking_time.lock().as_secs() {
+            0 => format!("{late} within {at_most}"),
+            held => format!(
+                "{late} within {at_most}, of which {held}s are held back for allowing writes again"
+            ),
+        };
         Err(match self.repeats.load(Ordering::Relaxed) {
             0 | 1 => block_time_limit_error(&what),
             repeats => block_time_limit_error(&format!(

@@ -97,6 +97,11 @@ pub(crate) async fn spend_pending_wait<F: Future<Output = Result<Option<String>>
     Ok(())
 }
 
+/// True if [`wait_before_unblocking_source`] would wait.
+pub(super) fn is_wait_pending(folder: &JobFolder) -> Result<bool> {
+    Ok(PENDING_WAIT.of(&folder.state()?)?.is_some_and(|it| it > 0))
+}
+
 /// Checks that the collections which the job has blocked are still blocked. Returns a message about the first shard
 /// that accepts writes, or that the job has blocked and that was deactivated since; `None` if there is no such shard.
 async fn describe_lost_write_block(

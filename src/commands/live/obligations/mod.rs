@@ -161,8 +161,10 @@ async fn release_write_blocks(
             }
         }
     }
-    if !due.is_empty() {
+    if !due.is_empty() && drain::is_wait_pending(folder)? {
         drain::wait_before_unblocking_source(session, folder, client).await?;
+        // A tenant may have been deactivated meanwhile, and a request for its shard would load it.
+        due.iter_mut().for_each(|it| it.1 = None);
     }
     let (mut tries, mut released) = (policy.tries("allow writes"), Vec::new());
     while !due.is_empty() {
