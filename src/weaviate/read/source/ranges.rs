@@ -30,7 +30,8 @@ impl Piece {
     fn of(ids: &[u128], is_full: bool, until: u128) -> Option<Self> {
         let within = &ids[..ids.partition_point(|id| *id <= until)];
         let last = within.len().checked_sub(1)?;
-        let spacing_of = |count: usize| (within[last] - within[last - count]) as f64 / count as f64;
+        let spacing_of =
+            |count: usize| within[last].abs_diff(within[last - count]) as f64 / count as f64;
         let is_open = is_full && within.len() == ids.len() && last > 0;
         let kept = (0..last).step_by(STRIDE).chain([last]);
         Some(Piece {

@@ -108,13 +108,15 @@ impl CollectionSource {
                 None => break place,
             }
             // The next object may lie far beyond an empty range.
-            stride = stride.saturating_mul(4).max(inside.unwrap_or(last) - last);
+            stride = stride
+                .saturating_mul(4)
+                .max(inside.unwrap_or(last).saturating_sub(last));
         };
         let Some(mut inside) = inside else {
             return Ok(None);
         };
         for _ in 0..3 {
-            let middle = inside + (outside - inside) / 2;
+            let middle = inside + outside.saturating_sub(inside) / 2;
             match self
                 .first_id_after(tenant, ObjectId::from_u128(middle))
                 .await?
@@ -124,7 +126,7 @@ impl CollectionSource {
                 None => outside = middle,
             }
         }
-        let middle = last + (inside - last) / 2;
+        let middle = last + inside.saturating_sub(last) / 2;
         // Use the key of an existing object instead of a position in an empty range.
         let split_point = self
             .first_id_after(tenant, ObjectId::from_u128(middle))
