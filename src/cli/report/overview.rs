@@ -29,8 +29,10 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
         let kept = described.iter().filter(|it| names.contains(&it.0.as_str()));
         plan.fields.extend(kept.cloned());
     };
-    add_result(plan, listed, state, &history);
-    add_unfinished_work(plan, jobs, state);
+    let (progress, written) =
+        commands::describe_progress_by_collection(jobs, state).unwrap_or_default();
+    add_result(plan, listed, state, &history, written);
+    add_unfinished_work(plan, jobs, state, &progress);
     add_notes(plan, jobs, state);
     if history.runs.is_empty() {
         keep(plan, &["started", "stopped"]);
@@ -61,7 +63,7 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     keep(plan, &["folder"]);
 }
 
-fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History) {
+fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History, written: u64) {
     let (id, noun) = (&state.job, state.spec.identity.noun_for_messages());
     plan.words("job", format!("{id}, {noun} of `{}`", state.collection()));
     let status = commands::status(listed);
@@ -73,7 +75,7 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
     let tally = &state.tally;
     let total = state.total.filter(|_| !state.is_done);
     let mut parts = vec![counted_of(
-        tally.accepted + history.unchanged,
+        tally.accepted.max(written) + history.unchanged,
         total,
         "object",
     )];
@@ -94,9 +96,8 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
 
 /// Adds the progress of each collection, and the unfinished changes. Without a readable journal, a created collection
 /// is only called incomplete.
-fn add_unfinished_work(plan: &mut Plan, jobs: &StateDir, state: &State) {
-    let progress = commands::describe_progress_by_collection(jobs, state).unwrap_or_default();
-    for line in &progress {
+fn add_unfinished_work(plan: &mut Plan, jobs: &StateDir, state: &State, progress: &[String]) {
+    for line in progress {
         plan.words("written", line);
     }
     let mut seen = HashSet::new();

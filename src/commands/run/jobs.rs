@@ -236,15 +236,16 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
     Ok(plan)
 }
 
-/// Says for each collection of an unfinished restore or copy of several how many of its objects are written.
+/// Says for each collection of an unfinished restore or copy of several how many of its objects are written. Also
+/// returns their sum, which is ahead of the job's state after a kill.
 pub(crate) fn describe_progress_by_collection(
     jobs: &StateDir,
     state: &State,
-) -> Result<Vec<String>> {
+) -> Result<(Vec<String>, u64)> {
     let identity = &state.spec.identity;
     let names = Vec::from_iter(identity.targets());
     if state.is_done || !identity.is_group() || names.is_empty() {
-        return Ok(Vec::new());
+        return Ok((Vec::new(), 0));
     }
     jobs.read_copy_of_job(&state.job, |folder| {
         let job = folder.open_store()?.job;
@@ -254,7 +255,7 @@ pub(crate) fn describe_progress_by_collection(
         };
         // The journal numbers only the collections of which the job restores anything.
         if totals.len() != names.len() {
-            return Ok(Vec::new());
+            return Ok((Vec::new(), 0));
         }
         let mut written = BTreeMap::new();
         for receipt in &job.receipts {
@@ -267,7 +268,8 @@ pub(crate) fn describe_progress_by_collection(
             let count = written.get(&member).copied().unwrap_or(0);
             format!("`{name}`: {}", counted_of(count, total, "object"))
         };
-        Ok((0..).zip(names.iter().zip(totals)).map(describe).collect())
+        let lines = (0..).zip(names.iter().zip(totals)).map(describe);
+        Ok((lines.collect(), written.values().sum()))
     })
 }
 

@@ -39,6 +39,8 @@ fn jobs_show_counts_the_written_objects_of_each_collection() {
         let line = format!("`{name}`: {count} of {total} objects");
         assert!(shown.contains(&line), "{line}: {shown}");
     }
+    let all = world.store().count("Newt") + world.store().count("Snail");
+    assert!(shown.contains(&format!("{all} of 11 objects")), "{shown}");
     assert!(!shown.contains("not complete"), "{shown}");
     let json = world.run(&format!("jobs show {job} --json")).with(0).json();
     assert_eq!(json[0]["unfinished_changes"].as_array().unwrap().len(), 3);
