@@ -91,6 +91,11 @@ impl SafetyBackup {
         })
     }
 
+    /// True if the backup began in an earlier command, and so before the plan of the job that it protects.
+    pub fn was_resumed(&self) -> bool {
+        self.archive.header().resumed > 0
+    }
+
     /// Lowers `last_update` to just before the earliest change in the `live` collection that the archive lacks.
     pub async fn lower_cutoff_before_unarchived_changes(
         &mut self,

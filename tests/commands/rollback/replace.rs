@@ -206,6 +206,31 @@ fn what_a_resumed_safety_backup_lacks_is_not_deleted() {
 
 #[test]
 #[ignore = "thorough"]
+fn nothing_is_replaced_if_a_resumed_safety_backup_lacks_objects_of_an_inactive_tenant() {
+    let world = with_tenants();
+    let flags = "--replace --force --resume --backup-to before --batch-size 2 --workers 1";
+    let restore = format!("{} {flags}", back_up(&world, ""));
+    let pages = ("GET", "/v1/objects?class=Article&limit=2&");
+    world.run_killed(&restore, 9, pages, Moment::Before);
+    import(&world, "a", &Vec::from_iter(30..40), &json!({}));
+    world.store().set_activity("Article", "a", Activity::Cold);
+    import(&world, "c", &[40], &json!({}));
+    world.store().advance_clock(Duration::from_secs(2));
+    world.run(&restore).with(13).assert_says("lacks 10 objects");
+    assert_eq!(world.store().count("Article"), 41);
+    world
+        .run(&restore)
+        .with(0)
+        .assert_says("deleted: 11 objects");
+    let saved = format!("before/{}", world.archives("before")[1]);
+    world
+        .run(&format!("col restore {saved} --name Saved"))
+        .with(0);
+    assert_eq!(world.store().count("Saved"), 41);
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_partial_or_damaged_archive_changes_nothing() {
     let world = with_tenants();
     let partial = [

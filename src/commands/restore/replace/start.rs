@@ -22,6 +22,7 @@ use crate::commands::restore::replace::{
 };
 use crate::commands::session::server::Server;
 use crate::commands::session::{ClaimedJob, Session};
+use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
 use crate::journal::{JobFolder, State};
@@ -98,9 +99,18 @@ impl<'a> ReplaceStart<'a> {
             SafetyBackup::create_and_verify(driver, server, &live.client, wanted, "restore")
                 .await?;
         if saved.unarchived > 0 {
-            // A backup leaves a tenant active that others have written to.
+            // A backup leaves a tenant active that others have written to, unless it was stopped at that time.
             let active = &BTreeSet::from_iter(live.fetch_active_tenants().await?)
                 & &BTreeSet::from_iter(tenants.clone());
+            if saved.was_resumed() && active.len() < tenants.len() {
+                let (lacking, path) = (counted(saved.unarchived, "object"), &saved.path);
+                let message = format!(
+                    "the resumed backup {path} lacks {lacking} that an inactive tenant may have"
+                );
+                return Err(Error::new(Kind::Difference, message)
+                    .with_kept("nothing was changed")
+                    .with_hint("run the command again, which makes a new backup"));
+            }
             let source = live.new_object_source(Fields::KeysOverRest, active);
             saved
                 .lower_cutoff_before_unarchived_changes(driver.session, &source)
