@@ -42,6 +42,15 @@ const OF_SERVER: [&str; 8] = [
 /// Runs the same command again with the variables of the file, if the words or the environment name one. Returns only
 /// if there is none, or with an error.
 pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
+    apply_and_set(words, environment, None)
+}
+
+/// Like [`apply`], and gives the new program one more `variable`.
+pub(crate) fn apply_and_set(
+    words: &[OsString],
+    environment: &Environment,
+    variable: Option<(&str, &str)>,
+) -> Result<()> {
     let (typed, words) = split(words);
     let Some(path) = typed.or_else(|| environment.get(VARIABLE).map(PathBuf::from)) else {
         return Ok(());
@@ -74,6 +83,7 @@ pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
         .env_remove(VARIABLE)
         .env(USED, std::path::absolute(&path).doing(doing)?)
         .envs(variables.into_iter().filter(|(name, _)| is_new(name)))
+        .envs(variable)
         .exec();
     Err(failed).doing(doing)
 }

@@ -80,6 +80,23 @@ pub(crate) struct BareResume {
     pub adds_verify: bool,
 }
 
+impl BareResume {
+    /// Carries this to the program that starts again with the job's `--env-file`.
+    pub const VARIABLE: &str = "ELYSIACTL_ENV_FILE_BARE_RESUME";
+
+    pub fn to_variable(self) -> Option<(&'static str, &'static str)> {
+        let value = if self.adds_verify { "verify" } else { "plain" };
+        self.is_typed.then_some((Self::VARIABLE, value))
+    }
+
+    pub fn from_variable(value: Option<&str>) -> Self {
+        BareResume {
+            is_typed: value.is_some(),
+            adds_verify: value == Some("verify"),
+        }
+    }
+}
+
 /// `jobs resume`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsResumeArgs {

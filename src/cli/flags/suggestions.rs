@@ -16,7 +16,7 @@ const PREFIX: &str = "ELYSIACTL_";
 /// The variables that set no flag: the program's own, and those that a hook gets.
 const WITHOUT_FLAG: &str = "JOURNAL_STORE COMPLETE COMPLETION_LIMIT COMMIT ENV_FILE_USED ENV_FILE_OVERRIDDEN HOOK \
     ENV_FILE_UNFOLLOWED ARCHIVE COLLECTION ERROR EXIT_CODE JOB JOBS KIND MEANING OBJECTS_DONE OBJECTS_REJECTED TEST_RETRY_DELAY \
-    TEST_SHORT_LIMIT";
+    TEST_SHORT_LIMIT ENV_FILE_BARE_RESUME";
 
 /// True if this command or flag may be suggested.
 pub(super) fn is_harmless(word: &str) -> bool {

@@ -56,7 +56,6 @@ use crate::cli::flags::keys::KeyCommand;
 use crate::cli::flags::setup::ConfigCommand;
 use crate::cli::flags::{self, Command, CommandLine, Environment, Refusal, env_file, suggestions};
 use crate::cli::listeners::Ending;
-use crate::cli::output::{Out, Paint};
 use crate::commands::{FIRST_LOOK, Session, Unfinished};
 use crate::engine;
 use crate::error::{Error, Kind, Result};
@@ -109,12 +108,8 @@ pub fn run() -> ExitCode {
     let mut place = JobPlace::default();
     let recalled = parsed.and_then(|line| {
         place = JobPlace::open(&line, &environment).map_err(Refusal::Usage)?;
-        let (words, line, note) = unfinished::complete(&words, line, &place, &environment);
-        // This may start the program again, which then prints the note.
-        let recalled =
-            surroundings::apply_recorded_surroundings(&words, line, &place, &mut environment);
-        note.inspect(|note| Out::stderr(Paint::OFF).line(note));
-        recalled
+        let (words, line) = unfinished::complete(&words, line, &place, &environment);
+        surroundings::apply_recorded_surroundings(&words, line, &place, &mut environment)
     });
     let code = match recalled {
         Ok((line, resumed)) => run_line(line, environment, from_profile, (resumed, place.clone())),

@@ -187,10 +187,9 @@ pub(super) fn apply_recorded_surroundings(
         .filter(|_| environment.get(env_file::USED).is_none())
     {
         Some(path) if path.exists() => {
-            // Only the typed words tell the new process whether the user has named the job, or asked to verify it.
-            let typed = Vec::from_iter(std::env::args_os());
-            let words = with_flags(&typed, vec![format!("--env-file={}", path.display())]);
-            env_file::apply(&words, environment).map_err(Refusal::Usage)?;
+            let words = with_flags(words, vec![format!("--env-file={}", path.display())]);
+            let bare = line.command.bare_resume().to_variable();
+            env_file::apply_and_set(&words, environment, bare).map_err(Refusal::Usage)?;
         }
         Some(path) => resumed.warnings.push(format!(
             "job {id} was started with --env-file `{}`, which is missing",

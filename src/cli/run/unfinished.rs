@@ -15,6 +15,7 @@ use crate::cli::flags::draft::Draft;
 use crate::cli::flags::job_commands::{BareResume, JobsCommand};
 use crate::cli::flags::{self, Command, CommandLine, Environment};
 use crate::cli::numbers;
+use crate::cli::output::{Out, Paint};
 use crate::cli::render::clean;
 use crate::cli::run::checkpoint::JobPlace;
 use crate::cli::run::{Done, Run, connect, jobs};
@@ -30,13 +31,15 @@ use crate::printed::{self, PrintedCommand, Verb};
 const MAX_RECENT_JOB_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Turns a command without a job into `jobs resume ID` or `jobs show ID`, if there is no doubt about the job. Other lines
-/// stay as they are. Also returns the note that names the job to continue.
+/// stay as they are.
 pub(super) fn complete(
     words: &[OsString],
-    line: CommandLine,
+    mut line: CommandLine,
     place: &JobPlace,
     environment: &Environment,
-) -> (Vec<OsString>, CommandLine, Option<String>) {
+) -> (Vec<OsString>, CommandLine) {
+    let earlier = BareResume::from_variable(environment.get(BareResume::VARIABLE));
+    line.command.set_bare_resume(earlier);
     let is_bare = line.command.lacks_job() && !line.command.is_dry_run();
     // If the jobs cannot be read, the list reports it.
     let completed = || {
@@ -70,11 +73,13 @@ pub(super) fn complete(
         Some((job, words, completed))
     };
     let Some((resumed, words, completed)) = is_bare.then(completed).flatten() else {
-        return (words.to_vec(), line, None);
+        return (words.to_vec(), line);
     };
-    let resumed = resumed.filter(|_| !line.output.quiet);
-    let note = resumed.map(|job| clean(&format!("note: continuing {}", describe(&job))));
-    (words, completed, note)
+    // This comes before the screen, because the program may start itself again with the job's environment.
+    if let Some(job) = resumed.filter(|_| !line.output.quiet) {
+        Out::stderr(Paint::OFF).line(&clean(&format!("note: continuing {}", describe(&job))));
+    }
+    (words, completed)
 }
 
 /// True if a person has typed this `jobs` command. A script that has lost its id must fail, and so must a command that

@@ -5,7 +5,7 @@ use std::fs;
 use elysiactl::sandbox::sample_definition;
 use rustix::process::Signal;
 use serde_json::json;
-use support::program::{Ended, Running, World};
+use support::program::{Ended, Pty, Running, World, start};
 
 use super::points::{ALL, write};
 use super::shop::{
@@ -232,6 +232,23 @@ fn a_bare_resume_starts_over_if_a_restore_or_an_import_has_filled_the_collection
         assert_eq!(ended.stderr.matches("note: continuing").count(), 1);
         assert_eq!((world.unfinished(), world.archives("out").len()), (None, 2));
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_env_file_of_a_job_does_not_change_which_job_a_bare_resume_takes() {
+    let world = World::with(40);
+    fs::write(world.at("vars"), "ELYSIACTL_NO_INPUT=true\n").unwrap();
+    stop(
+        &world,
+        "col backup Article -o out --env-file vars",
+        "Article",
+    );
+    let terminal = Pty::open();
+    let mut command = world.command("jobs resume");
+    command.stdin(terminal.end());
+    start(command).wait().with(0);
+    assert_eq!((world.unfinished(), world.archives("out").len()), (None, 1));
 }
 
 /// Runs the printed `--salvage`, and requires that it saves objects.

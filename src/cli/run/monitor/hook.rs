@@ -12,6 +12,7 @@ use tokio::process::{Child, Command};
 
 use super::super::signals;
 use crate::cli::flags::env_file;
+use crate::cli::flags::job_commands::BareResume;
 use crate::cli::numbers;
 use crate::cli::render::clean;
 use crate::error::{Error, Kind, Result};
@@ -31,8 +32,9 @@ const SECRET_NAMES: [&str; 6] = [
     "AUTHORIZATION",
 ];
 /// Variables for the flags of this run that a hook must not see: they may contain secrets, or would start hooks again.
-const VARIABLES_HIDDEN_FROM_HOOKS: [&str; 8] = [
+const VARIABLES_HIDDEN_FROM_HOOKS: [&str; 9] = [
     env_file::USED,
+    BareResume::VARIABLE,
     "ELYSIACTL_HEADER",
     "ELYSIACTL_PING_URL",
     "ELYSIACTL_ON_SUCCESS",
