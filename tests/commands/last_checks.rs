@@ -106,6 +106,44 @@ fn live(world: &World) -> String {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn the_objects_that_a_merge_keeps_hide_no_change_in_the_source() {
+    let retitle = |world: &World, collection: &str, id| {
+        world.store().advance_clock(Duration::from_millis(5));
+        let object = json!({"class": collection, "id": id, "properties": {"title": "other"}, "vector": [1, 2, 3, 4]});
+        let body = json!({"objects": [object]}).to_string();
+        support::post(world.sandbox.addr(), WRITE.1, &body);
+    };
+    for (hours, policy, code) in [
+        (0, "skip", 0),
+        (0, "newer", 3),
+        (1, "newer", 0),
+        (1, "skip", 3),
+    ] {
+        let world = World::with(30);
+        let ids = Vec::from_iter(world.store().dump("Article").iter().map(|it| it.id));
+        world.run("col copy Article Copy").with(0);
+        delete_objects(&world, "Copy", "");
+        ids[10..13]
+            .iter()
+            .for_each(|id| retitle(&world, "Copy", *id));
+        world.store().advance_clock(Duration::from_hours(hours));
+        let merge = format!("col copy Article Copy --merge --force --on-conflict {policy}");
+        let running = world.start_held(&merge, 1, WRITE);
+        if code == 3 {
+            retitle(&world, "Article", ids[0]);
+        }
+        world.sandbox.faults().clear();
+        let ended = running.wait().with(code);
+        ended.assert_says("3 kept");
+        assert_eq!(
+            ended.has("not up to date in the target: 1 object"),
+            code == 3
+        );
+    }
+}
+
+#[test]
 fn a_resumed_copy_does_not_switch_to_a_target_that_lacks_writes() {
     let world = killed_at_last(plain, MOVE, SWITCH);
     write_more(world.store(), "Article");

@@ -51,6 +51,9 @@ pub(super) struct Changes {
     #[serde(default)]
     pub vanished: u64,
     pub changed: u64,
+    /// The part of `changed` whose version in the source is known to be another than the one that the copy has read.
+    #[serde(default)]
+    pub outdated: u64,
     pub removed: u64,
     /// The number of activated tenants whose object count differs from the number of objects that the copy has read.
     pub uncounted: u64,
@@ -104,7 +107,20 @@ impl Changes {
         self.lost += more.lost;
         self.vanished += more.vanished;
         self.changed += more.changed;
+        self.outdated += more.outdated;
         self.removed += more.removed;
+    }
+
+    /// Counts the difference of one object in a `group`.
+    pub fn count_change_in(&mut self, group: &ComparedGroup, (key, change): &(Key, Change)) {
+        self.count_change(*change);
+        self.outdated += u64::from(group.outdated.contains(key));
+    }
+
+    /// Leaves out the objects that `--on-conflict` has `kept`, which differ as the user asked. They explain no object that
+    /// the source has changed since.
+    pub fn allow_for_kept_objects(&mut self, kept: u64) {
+        self.changed -= kept.min(self.changed.saturating_sub(self.outdated));
     }
 
     pub fn count_change(&mut self, change: Change) {
@@ -473,6 +489,8 @@ pub(super) struct ComparedGroup {
     /// Objects whose contents were compared and are equal, with their update times in the source. The time is the
     /// largest possible one if the source no longer has the object.
     pub equal: Vec<(Key, i64)>,
+    /// The compared objects whose update time in the source is not the recorded one.
+    outdated: BTreeSet<Key>,
     /// The last key of the group, if the stage should record its progress up to that key.
     pub ends_step: Option<Key>,
 }
@@ -494,6 +512,13 @@ impl Differences<'_> {
             Some(copied) => copied.version_of_key(key)? == Some(Version::Updated(times.updated)),
             None => times.updated < self.of.began - SKEW,
         })
+    }
+
+    fn has_copied_other_version(&mut self, key: &Key, times: Times) -> Result<bool> {
+        let copied = self.copied.as_mut().map(|it| it.version_of_key(key));
+        Ok(
+            matches!(copied.transpose()?, Some(Some(Version::Updated(time))) if time != times.updated),
+        )
     }
 
     fn has_vanished_from_target(&mut self, key: &Key) -> Result<bool> {
@@ -557,6 +582,9 @@ impl Differences<'_> {
                     if !self.is_current_version_copied(&key, times)?
                         || there.updated >= self.of.rereads_target_from =>
                 {
+                    if self.has_copied_other_version(&key, times)? {
+                        found.outdated.insert(key.clone());
+                    }
                     doubtful.push(key)
                 }
                 Pair::Both(..) => {}

@@ -162,9 +162,7 @@ impl CollectionCopy<'_> {
             // source.
             changes.others = std::mem::take(&mut changes.removed);
         }
-        // Objects that `--on-conflict` has kept differ as the user asked, so they do not count.
-        let kept = MergeOutcomeCounts::from_receipts(job, self.number).kept;
-        changes.changed = changes.changed.saturating_sub(kept);
+        changes.allow_for_kept_objects(MergeOutcomeCounts::from_receipts(job, self.number).kept);
         if facts.catch_up_result().is_none() {
             changes.uncounted = self.count_tenants_changed_while_read()?;
         }
