@@ -11,12 +11,14 @@ use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::record;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::check_completeness_provable;
+use crate::commands::live::lookup::absolute_path;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
-use crate::storage;
+use crate::job::{Identity, JobKind};
 use crate::weaviate::{Client, CollectionSource};
+use crate::{printed, storage};
 
 pub(in crate::commands) struct SafetyBackup {
     pub path: String,
@@ -122,6 +124,33 @@ impl SafetyBackup {
     pub fn announce_archive_path(&self, session: &Session) {
         let note = format!("backed up and verified: {}", self.path);
         session.emit_note(&note);
+    }
+
+    /// Adds to the `error` of a plan how to end the unfinished backup of `collection` to `destination`, if there is one.
+    /// The command cannot continue that backup without its plan.
+    pub fn with_way_to_end_unfinished(
+        error: Error,
+        session: &Session,
+        (collection, destination): (&str, Option<&Path>),
+    ) -> Error {
+        let find = || {
+            let backup = Identity::of(
+                JobKind::Backup,
+                collection,
+                &absolute_path(destination?).ok()?,
+            );
+            let jobs = session.state.candidate_jobs_for_identity(&backup).ok()?;
+            let mut jobs = jobs.into_iter().flat_map(|it| it.state);
+            jobs.find(|it| !it.is_done && it.spec.identity.is_about_the_same(&backup))
+        };
+        match find().filter(|_| error.kind() == Kind::NotFound) {
+            Some(backup) => {
+                let cancel = printed::jobs_cancel(&backup.job);
+                error
+                    .with_further_hint(&format!("to give up the unfinished backup, run `{cancel}`"))
+            }
+            None => error,
+        }
     }
 
     /// Fails if the user has no permission to write to the `destination` of `--backup-to`. It writes nothing, so a dry

@@ -225,7 +225,14 @@ impl Operation for ClearOperation<'_> {
                         );
                         Box::pin(plan).await?
                     }
-                    plan => plan.map_err(|error| mention_earlier_deletions(error, earlier))?,
+                    plan => plan.map_err(|error| {
+                        let error = mention_earlier_deletions(error, earlier);
+                        let saved = (
+                            self.request.collection.as_str(),
+                            self.request.backup_to.as_deref(),
+                        );
+                        SafetyBackup::with_way_to_end_unfinished(error, self.session, saved)
+                    })?,
                 };
                 self.session.show_plan(&plan.plan);
                 if plan.clears_inactive_tenants {

@@ -449,7 +449,21 @@ pub(crate) fn tenants_matching_patterns<'a>(
     names: impl Iterator<Item = &'a str> + Clone,
     collection: &str,
 ) -> Result<BTreeSet<String>> {
-    let mut chosen = BTreeSet::new();
+    match match_tenant_patterns(patterns, names) {
+        (chosen, None) => Ok(chosen),
+        (_, Some(pattern)) => Err(Error::new(
+            Kind::NotFound,
+            format!("collection `{collection}` has no tenant `{pattern}`"),
+        )),
+    }
+}
+
+/// The tenants among `names` that match at least one of the patterns, and the first pattern that matches none.
+pub(crate) fn match_tenant_patterns<'a, 'p>(
+    patterns: &'p [String],
+    names: impl Iterator<Item = &'a str> + Clone,
+) -> (BTreeSet<String>, Option<&'p String>) {
+    let (mut chosen, mut unmatched) = (BTreeSet::new(), None);
     let all = BTreeSet::from_iter(names.clone());
     for pattern in patterns {
         // A printed command may name thousands of tenants, and each search by pattern reads all names.
@@ -457,15 +471,10 @@ pub(crate) fn tenants_matching_patterns<'a>(
             Some(name) => vec![*name],
             None => selected_by(pattern, names.clone()),
         };
-        if matching.is_empty() {
-            return Err(Error::new(
-                Kind::NotFound,
-                format!("collection `{collection}` has no tenant `{pattern}`"),
-            ));
-        }
+        unmatched = unmatched.or(matching.is_empty().then_some(pattern));
         chosen.extend(matching.into_iter().map(str::to_owned));
     }
-    Ok(chosen)
+    (chosen, unmatched)
 }
 
 /// Adds a summary of a collection's schema to the plan that the user sees: the numbers of properties and vectors, the

@@ -88,6 +88,37 @@ fn after_a_kill_every_way_on_deactivates_the_tenant() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn a_replace_that_has_yet_to_create_its_tenant_is_resumed() {
+    let world = with_tenants();
+    let before = world.store().dump("Article");
+    let restore = back_up(&world, "") + " --replace --force --resume --tenant a";
+    world.store().remove_tenant("Article", "a");
+    for tenant in ["b", "c"] {
+        world
+            .store()
+            .set_activity("Article", tenant, Activity::Cold);
+    }
+    world.run_killed(&restore, 1, ("POST", SET_TENANTS.1), Moment::Before);
+    world.run(&restore).with(0);
+    assert!(world.store().dump("Article") == before);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_clear_whose_tenant_is_gone_says_how_to_end_its_unfinished_backup() {
+    let world = with_tenants();
+    let clear = "col clear Article --tenant a --backup-to saved --batch-size 2 --force --resume";
+    let pages = ("GET", "/v1/objects?class=Article&limit=2&");
+    world.run_killed(clear, 3, pages, Moment::Before);
+    world.store().remove_tenant("Article", "a");
+    let cancel = format!("jobs cancel {}", world.unfinished().unwrap());
+    world.run(clear).with(10).assert_says(&cancel);
+    world.run(&format!("{cancel} --force")).with(0);
+    assert_eq!(world.unfinished(), None);
+}
+
+#[test]
 fn a_kill_before_the_question_confirms_nothing() {
     let world = with_tenants();
     let (restore, _) = spoil(&world, &["a"]);

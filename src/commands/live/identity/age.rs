@@ -5,7 +5,7 @@
 //! job has not been re-created since. That says nothing about another server, so it counts only at the job's address.
 
 use super::is_at_job_address;
-use crate::commands::live::lookup::tenants_matching_patterns;
+use crate::commands::live::lookup::match_tenant_patterns;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, temporary_activation};
 use crate::commands::session::notes::LOCAL_START_TIME;
 use crate::error::Result;
@@ -54,7 +54,8 @@ pub(crate) async fn compare_age_with_job(
     let patterns = &state.spec.identity.tenants;
     if !patterns.is_empty() {
         let names = tenants.iter().map(|it| it.name.as_str());
-        let selected = tenants_matching_patterns(patterns, names, name.as_str())?;
+        // A restore may not have created its tenants yet.
+        let (selected, _) = match_tenant_patterns(patterns, names);
         inactive.retain(|it| selected.contains(it));
     }
     for some in inactive.chunks(TENANTS_PER_WINDOW) {
