@@ -97,6 +97,25 @@ impl Holdings {
         }))
     }
 
+    /// Finds the `wanted` tenants that have grown after the last point before the loss, and that no backup has read since
+    /// the loss showed, by the archive with their last copy. The loss may include them, and its merge lacks their growth.
+    pub fn unread_tenants_grown_during(
+        onset: &LossOnset,
+        wanted: impl Iterator<Item = TenantHash>,
+        lists: TenantLists<'_>,
+    ) -> Result<TenantsByArchive> {
+        let mut last = newest_copies(&onset.later, wanted.collect(), lists)?;
+        last.retain(|_, (at, _)| onset.before_halving.contains(at));
+        let merged = newest_copies(&onset.archives, last.keys().copied().collect(), lists)?;
+        let mut grown = TenantsByArchive::new();
+        for (tenant, (at, count)) in last {
+            if count > merged.get(&tenant).map_or(0, |it| it.1) {
+                grown.entry(at).or_default().insert(tenant);
+            }
+        }
+        Ok(grown)
+    }
+
     /// Like [`Holdings::tenants_shrunk_during`], for these `archives`, newest first. A tenant counts if its smaller copy is
     /// at most `length` older than the first archive.
     fn tenants_shrunk_in(
@@ -148,4 +167,26 @@ impl Holdings {
         let seconds = self.timeline.seconds_between_archive_starts(earlier, later);
         Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
     }
+}
+
+/// For each `wanted` tenant, the first of these `archives` that holds it, and its number of objects there, if that is shown.
+fn newest_copies(
+    archives: &[usize],
+    mut wanted: BTreeSet<TenantHash>,
+    lists: TenantLists<'_>,
+) -> Result<BTreeMap<TenantHash, (usize, u64)>> {
+    let mut found = BTreeMap::new();
+    for &at in archives {
+        if wanted.is_empty() {
+            break;
+        }
+        let shown = lists(at)?;
+        for (tenant, count) in shown.held.iter().flatten() {
+            if wanted.remove(tenant) {
+                found.extend(count.map(|count| (*tenant, (at, count))));
+            }
+        }
+        wanted.retain(|it| shown.has_left_out_tenant(it));
+    }
+    Ok(found)
 }

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::catalog::{TenantHash, TenantsByArchive};
+use crate::catalog::{Holdings, TenantHash, TenantsByArchive};
 use crate::commands::inventory::points::{AwaitedTenants, TenantRestore};
 use crate::commands::status::context::StatusContext;
 use crate::commands::status::finding::{Finding, format_rough_duration, join_first_few_names};
@@ -37,7 +37,7 @@ impl StatusContext<'_> {
         }
         let references = self.known_references();
         let repaired = self.points_after_repair(&places, &references);
-        let mut shrunk = TenantsByArchive::new();
+        let (mut shrunk, mut grown) = (TenantsByArchive::new(), TenantsByArchive::new());
         let (mut hidden, mut length) = (BTreeSet::new(), Duration::ZERO);
         let mut unread = BTreeSet::new();
         for place in &places | &repaired.values().copied().collect() {
@@ -54,9 +54,13 @@ impl StatusContext<'_> {
                 unread.extend(self.linked_archives_with_unread_tenants(place));
             }
             let wanted = tenants.keys().map(|it| TenantHash::from_name(it));
-            match holdings
-                .tenants_shrunk_during(&onset, wanted, &|at| stock.read_tenants_with_key(at))
-            {
+            let lists = |at| stock.read_tenants_with_key(at);
+            // The search below reports an archive that cannot be read.
+            grown.extend(
+                Holdings::unread_tenants_grown_during(&onset, wanted.clone(), &lists)
+                    .unwrap_or_default(),
+            );
+            match holdings.tenants_shrunk_during(&onset, wanted, &lists) {
                 Ok(Some(found)) => {
                     for (at, tenants) in found {
                         shrunk.entry(at).or_default().extend(tenants);
@@ -67,9 +71,17 @@ impl StatusContext<'_> {
             }
         }
         let time = format_rough_duration(length);
-        let merges = self.onset_merges(&shrunk, &repaired, &references);
+        let note = |tenants, words| {
+            let merges = self.onset_merges(tenants, &repaired, &references);
+            self.optional_merges_note(tenants, &merges, words)
+        };
+        let had_shrunk = format!(
+            "had already shrunk in the {time} before the loss, which its merge does not undo"
+        );
+        let have_grown = "may be part of the loss, and had more objects than its merge brings back";
         let notes = [
-            self.shrunken_tenants_note(&shrunk, &merges, &time),
+            note(&shrunk, (had_shrunk.as_str(), "that was not intended")),
+            note(&grown, (have_grown, "they have lost objects too")),
             self.hidden_counts_note(&Vec::from_iter(hidden), &time),
         ];
         let unread = unread.into_iter().map(|at| self.unread_tenants_note(at));
@@ -161,12 +173,13 @@ impl StatusContext<'_> {
         planned.collect()
     }
 
-    /// The note that names the `shrunk` tenants, and the `restores` that bring their objects back.
-    fn shrunken_tenants_note(
+    /// The note that states a `fact` about the `shrunk` tenants, and offers the `restores` that bring their objects back
+    /// under a `condition`.
+    fn optional_merges_note(
         &self,
         shrunk: &TenantsByArchive,
         restores: &[Vec<TenantRestore>],
-        time: &str,
+        (fact, condition): (&str, &str),
     ) -> Option<Finding> {
         let all = BTreeSet::from_iter(shrunk.values().flatten()).len();
         let entries = shrunk.keys().map(|at| self.catalog_entry_at(*at));
@@ -182,13 +195,13 @@ impl StatusContext<'_> {
         let names = restores.iter().flatten().flat_map(|it| &it.tenants);
         let names = BTreeSet::from_iter(names.map(String::as_str));
         let message = format!(
-            "{} of {} had already shrunk in the {time} before the loss, which its merge does not undo: {}",
+            "{} of {} {fact}: {}",
             counted(all as u64, "tenant"),
             join_first_few_names(&collections),
             join_first_few_names(&Vec::from_iter(names))
         );
         let remedy = format!(
-            "only if that was not intended, first run {commands}; this also undoes deliberate deletions in these tenants"
+            "only if {condition}, first run {commands}; this also undoes deliberate deletions in these tenants"
         );
         let note = Finding::neutral_note("shrunk", message).with_remedy(remedy);
         Some(note.with_collections(&collections))
