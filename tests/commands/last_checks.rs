@@ -110,15 +110,18 @@ fn live(world: &World) -> String {
 fn the_objects_that_a_merge_keeps_hide_no_change_in_the_source() {
     let retitle = |world: &World, collection: &str, id| {
         world.store().advance_clock(Duration::from_millis(5));
-        let object = json!({"class": collection, "id": id, "properties": {"title": "other"}, "vector": [1, 2, 3, 4]});
+        let object = json!({"class": collection, "id": id, "properties": {"title": collection}, "vector": [1, 2, 3, 4]});
         let body = json!({"objects": [object]}).to_string();
         support::post(world.sandbox.addr(), WRITE.1, &body);
     };
-    for (hours, policy, code) in [
-        (0, "skip", 0),
-        (0, "newer", 3),
-        (1, "newer", 0),
-        (1, "skip", 3),
+    // The merge adds the first ten objects, and keeps the next three.
+    for (hours, policy, changed, code) in [
+        (0, "skip", None, 0),
+        (1, "newer", None, 0),
+        (0, "newer", Some(0), 3),
+        (1, "skip", Some(0), 3),
+        (0, "skip", Some(10), 0),
+        (0, "newer", Some(10), 3),
     ] {
         let world = World::with(30);
         let ids = Vec::from_iter(world.store().dump("Article").iter().map(|it| it.id));
@@ -130,8 +133,8 @@ fn the_objects_that_a_merge_keeps_hide_no_change_in_the_source() {
         world.store().advance_clock(Duration::from_hours(hours));
         let merge = format!("col copy Article Copy --merge --force --on-conflict {policy}");
         let running = world.start_held(&merge, 1, WRITE);
-        if code == 3 {
-            retitle(&world, "Article", ids[0]);
+        if let Some(at) = changed {
+            retitle(&world, "Article", ids[at]);
         }
         world.sandbox.faults().clear();
         let ended = running.wait().with(code);

@@ -43,11 +43,8 @@ impl ChangeCount {
             let group = differences
                 .next_group_tracking_progress(Some(&mut self.walk))
                 .await?;
-            if let Some(group) = &group {
-                group
-                    .changed
-                    .iter()
-                    .for_each(|it| changes.count_change_in(group, it));
+            for (_, change) in group.iter().flat_map(|it| &it.changed) {
+                changes.count_change(*change);
             }
             let end = match &group {
                 Some(group) => group.ends_step.clone(),

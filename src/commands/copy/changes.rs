@@ -18,7 +18,7 @@ use crate::commands::receiver::{ContentHasher, Contents};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::{Conversion, Shape};
-use crate::job::Bounds;
+use crate::job::{Bounds, ConflictPolicy};
 use crate::journal::KeyWalk;
 use crate::model::{Definition, Key, Renames, Tenant, Times};
 use crate::pipe::{Page, Selection, TenantMove};
@@ -51,9 +51,6 @@ pub(super) struct Changes {
     #[serde(default)]
     pub vanished: u64,
     pub changed: u64,
-    /// The part of `changed` whose version in the source is known to be another than the one that the copy has read.
-    #[serde(default)]
-    pub outdated: u64,
     pub removed: u64,
     /// The number of activated tenants whose object count differs from the number of objects that the copy has read.
     pub uncounted: u64,
@@ -107,20 +104,7 @@ impl Changes {
         self.lost += more.lost;
         self.vanished += more.vanished;
         self.changed += more.changed;
-        self.outdated += more.outdated;
         self.removed += more.removed;
-    }
-
-    /// Counts the difference of one object in a `group`.
-    pub fn count_change_in(&mut self, group: &ComparedGroup, (key, change): &(Key, Change)) {
-        self.count_change(*change);
-        self.outdated += u64::from(group.outdated.contains(key));
-    }
-
-    /// Leaves out the objects that `--on-conflict` has `kept`, which differ as the user asked. They explain no object that
-    /// the source has changed since.
-    pub fn allow_for_kept_objects(&mut self, kept: u64) {
-        self.changed -= kept.min(self.changed.saturating_sub(self.outdated));
     }
 
     pub fn count_change(&mut self, change: Change) {
@@ -248,6 +232,10 @@ pub(super) struct Comparison {
     /// For each object, the update time in the source of the version that was copied. An object with another time is
     /// compared by its contents. With `None`, the objects that were updated since the start of the copy are compared.
     pub copied: Option<Arc<Versions>>,
+    /// The objects that a merge has kept, which differ as the user asked, each with its update time in the source.
+    pub kept: Option<Arc<Versions>>,
+    /// True if the merge would also keep them against any later version of the source.
+    pub keeps_every_version: bool,
     /// The update time from which objects are compared by their contents, although `copied` has their version.
     pub rereads_from: i64,
     /// Like `rereads_from`, for the update times in the target.
@@ -297,6 +285,8 @@ impl Comparison {
             references,
             computed: vectors_target_may_compute(request, made)?,
             copied: None,
+            kept: None,
+            keeps_every_version: request.on_conflict == ConflictPolicy::Skip,
             rereads_from: i64::MAX,
             rereads_target_from: i64::MAX,
             vanished: None,
@@ -372,13 +362,13 @@ impl Comparison {
             Keys::within(&self.policy, end, vec![Bounds::Keys { after, until }])
                 .with_page_size(keys)
         });
+        let [copied, kept] = [&self.copied, &self.kept]
+            .map(|file| Some(self.version_reader(file.as_ref()?, after.clone(), None)));
         Differences {
             of: self,
             keys: KeyMerge::new(source, target),
-            copied: self
-                .copied
-                .as_ref()
-                .map(|it| self.version_reader(it, after, None)),
+            copied,
+            kept,
         }
     }
 
@@ -489,8 +479,6 @@ pub(super) struct ComparedGroup {
     /// Objects whose contents were compared and are equal, with their update times in the source. The time is the
     /// largest possible one if the source no longer has the object.
     pub equal: Vec<(Key, i64)>,
-    /// The compared objects whose update time in the source is not the recorded one.
-    outdated: BTreeSet<Key>,
     /// The last key of the group, if the stage should record its progress up to that key.
     pub ends_step: Option<Key>,
 }
@@ -501,6 +489,7 @@ pub(super) struct Differences<'a> {
     /// The merged listings of the source's and the target's keys.
     keys: KeyMerge<Keys<'a, CollectionSource>, Keys<'a, CollectionSource>>,
     copied: Option<VersionReader<'a>>,
+    kept: Option<VersionReader<'a>>,
 }
 
 impl Differences<'_> {
@@ -514,11 +503,13 @@ impl Differences<'_> {
         })
     }
 
-    fn has_copied_other_version(&mut self, key: &Key, times: Times) -> Result<bool> {
-        let copied = self.copied.as_mut().map(|it| it.version_of_key(key));
-        Ok(
-            matches!(copied.transpose()?, Some(Some(Version::Updated(time))) if time != times.updated),
-        )
+    /// True if a merge has kept the target's object, and the source's current version would not change that.
+    fn is_kept(&mut self, key: &Key, times: Times) -> Result<bool> {
+        let Some(kept) = &mut self.kept else {
+            return Ok(false);
+        };
+        let stays = |it| self.of.keeps_every_version || it == Version::Updated(times.updated);
+        Ok(kept.version_of_key(key)?.is_some_and(stays))
     }
 
     fn has_vanished_from_target(&mut self, key: &Key) -> Result<bool> {
@@ -578,13 +569,11 @@ impl Differences<'_> {
                 Pair::First(times) => found
                     .changed
                     .push((key, self.of.classify_source_only_object(times))),
+                Pair::Both(times, _) if self.is_kept(&key, times)? => {}
                 Pair::Both(times, there)
                     if !self.is_current_version_copied(&key, times)?
                         || there.updated >= self.of.rereads_target_from =>
                 {
-                    if self.has_copied_other_version(&key, times)? {
-                        found.outdated.insert(key.clone());
-                    }
                     doubtful.push(key)
                 }
                 Pair::Both(..) => {}

@@ -162,7 +162,13 @@ impl CollectionCopy<'_> {
             // source.
             changes.others = std::mem::take(&mut changes.removed);
         }
-        changes.allow_for_kept_objects(MergeOutcomeCounts::from_receipts(job, self.number).kept);
+        // The comparison has left out the kept objects that are listed. The others have lost their versions too, so it
+        // has counted them.
+        let mut unlisted = MergeOutcomeCounts::from_receipts(job, self.number).kept;
+        if let Some(listed) = self.target.open_kept_objects_file()? {
+            unlisted = unlisted.saturating_sub(listed.count().await?);
+        }
+        changes.changed = changes.changed.saturating_sub(unlisted);
         if facts.catch_up_result().is_none() {
             changes.uncounted = self.count_tenants_changed_while_read()?;
         }
@@ -244,6 +250,7 @@ impl CollectionCopy<'_> {
         if now.source_vector_names_changed(&self.source_definition)? {
             versions.clear()?;
         }
+        let kept = self.target.open_kept_objects_file()?.map(Arc::new);
         let is_in_use = !self.job_created_target(facts)?;
         let rereads_from = if self.verifies_before_block()? && facts.cut_over_result().is_none() {
             i64::MIN
@@ -262,6 +269,7 @@ impl CollectionCopy<'_> {
             Ok(Comparison {
                 rejected: self.rejected_keys(facts)?,
                 copied: Some(versions.clone()),
+                kept: kept.clone(),
                 rereads_from,
                 rereads_target_from: facts.written_until.unwrap_or(i64::MAX),
                 vanished: is_in_use

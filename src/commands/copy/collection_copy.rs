@@ -422,11 +422,7 @@ impl CollectionCopy<'_> {
     pub fn version_recorder(&self) -> Result<VersionRecorder> {
         Ok(VersionRecorder {
             file: Arc::new(self.open_source_versions_file()?),
-            // An uncertain version is judged by the contents, in which a kept object differs anyway.
-            started: match self.target.rules.may_keep_existing() {
-                true => i64::MAX,
-                false => self.began - SKEW,
-            },
+            started: self.began - SKEW,
         })
     }
 

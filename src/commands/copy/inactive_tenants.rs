@@ -106,12 +106,12 @@ impl CollectionCopy<'_> {
                 let (mut found, mut differences) =
                     (ChangesByTenant::new(), comparison.difference_reader());
                 while let Some(group) = differences.next().await? {
-                    for changed in &group.changed {
-                        let tenant = self.request.tenant_in_source(&changed.0.tenant);
+                    for (key, change) in group.changed {
+                        let tenant = self.request.tenant_in_source(&key.tenant);
                         found
                             .entry(tenant.clone())
                             .or_default()
-                            .count_change_in(&group, changed);
+                            .count_change(change);
                     }
                 }
                 Ok(found)

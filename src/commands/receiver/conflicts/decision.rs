@@ -86,6 +86,7 @@ pub(in crate::commands::receiver) struct ConflictResolver {
     knows_own_writes: bool,
     /// The file that collects the keys of unlinked objects: existing objects that are kept but lack references.
     unlinked: Option<Versions>,
+    kept: Option<Versions>,
 }
 
 /// What the files of this job and of earlier merges say about one existing object of the target.
@@ -148,6 +149,7 @@ impl ConflictResolver {
             tenants: target.inactive.clone(),
             knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
             unlinked: target.open_unlinked_objects_file()?,
+            kept: target.open_kept_objects_file()?,
             compared: compared
                 .exists()
                 .then(|| Versions::open(&compared))
@@ -445,9 +447,9 @@ impl BatchDecisions {
         self.state.lock().decided.clone()
     }
 
-    /// Returns the final decisions once the batch is written, and records the objects that were kept although they lack
-    /// references. What an interrupted attempt has written counts as overwritten or new, not as equal.
-    pub fn finalize_and_record_unlinked(&self) -> Result<BTreeMap<Key, ConflictDecision>> {
+    /// Returns the final decisions once the batch is written, and records the objects that were kept, with or without
+    /// their references. What an interrupted attempt has written counts as overwritten or new, not as equal.
+    pub fn finalize_and_record_kept(&self) -> Result<BTreeMap<Key, ConflictDecision>> {
         let mut decided = self.current_decisions();
         for (key, has_existed) in &self.written_earlier {
             match decided.get(key) {
@@ -461,6 +463,13 @@ impl BatchDecisions {
                 .iter()
                 .filter(|it| it.1.is_missing_references_rejection());
             file.add(unlinked.map(|it| (it.0.clone(), Version::Uncertain)))?;
+        }
+        if let Some(file) = &self.resolver.kept {
+            let kept = self
+                .ours
+                .iter()
+                .filter(|it| decided.get(it.0) == Some(&ConflictDecision::Keep));
+            file.add(kept.map(|(key, ours)| (key.clone(), Version::Updated(ours.times.updated))))?;
         }
         Ok(decided)
     }

@@ -20,8 +20,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::RestoreOrCopyWording;
 use crate::commands::receiver::conflicts::policy::ConflictDecision;
+use crate::commands::receiver::{RestoreOrCopyWording, Target};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Job, Lane, Member, Pass, Receipt, TenantTally};
@@ -45,6 +45,16 @@ pub(in crate::commands) fn seen_keys_path(folder: &JobFolder, member: Member) ->
     Ok(folder
         .prepare_versions_file_path(member)?
         .with_extension("seen"))
+}
+
+impl Target<'_> {
+    /// Opens the file of the objects that `--on-conflict` has kept, each with its update time in the source; `None` if the
+    /// policy keeps none. After a power failure, on another machine, and in jobs of earlier releases, it may lack some.
+    pub(in crate::commands) fn open_kept_objects_file(&self) -> Result<Option<Versions>> {
+        let open =
+            || Versions::open(&seen_keys_path(&self.folder, self.member)?.with_extension("kept"));
+        self.rules.may_keep_existing().then(open).transpose()
+    }
 }
 
 /// The path of the job's file with the update times that the comparison of `--replace` has read from the target. The
@@ -310,7 +320,7 @@ impl Sink for ConflictSink {
             applied.receipt.accepted += tally.count as u32;
         }
         if let Some(decisions) = &batch.decisions {
-            for (key, decision) in decisions.finalize_and_record_unlinked()? {
+            for (key, decision) in decisions.finalize_and_record_kept()? {
                 count_conflict_decision(&mut applied, key, decision);
             }
             // The span covers all that any attempt may have written, because a restore marks its tenants by it.
