@@ -105,7 +105,7 @@ impl Holdings {
         lists: TenantLists<'_>,
     ) -> Result<TenantsByArchive> {
         let mut last = newest_copies(&onset.later, wanted.collect(), lists)?;
-        last.retain(|_, (at, _)| onset.before_halving.contains(at));
+        last.retain(|_, (at, _)| onset.before_halving.contains(at) && !onset.archives.is_empty());
         let merged = newest_copies(&onset.archives, last.keys().copied().collect(), lists)?;
         let mut grown = TenantsByArchive::new();
         for (tenant, (at, count)) in last {

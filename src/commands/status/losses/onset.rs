@@ -50,16 +50,14 @@ impl StatusContext<'_> {
                 continue;
             };
             length = length.max(onset.length);
-            if places.contains(&place) {
-                unread.extend(self.linked_archives_with_unread_tenants(place));
-            }
             let wanted = tenants.keys().map(|it| TenantHash::from_name(it));
             let lists = |at| stock.read_tenants_with_key(at);
-            // The search below reports an archive that cannot be read.
-            grown.extend(
-                Holdings::unread_tenants_grown_during(&onset, wanted.clone(), &lists)
-                    .unwrap_or_default(),
-            );
+            if places.contains(&place) {
+                unread.extend(self.linked_archives_with_unread_tenants(place));
+                // The search below reports an archive that cannot be read.
+                let found = Holdings::unread_tenants_grown_during(&onset, wanted.clone(), &lists);
+                grown.extend(found.unwrap_or_default());
+            }
             match holdings.tenants_shrunk_during(&onset, wanted, &lists) {
                 Ok(Some(found)) => {
                     for (at, tenants) in found {
