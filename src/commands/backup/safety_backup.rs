@@ -12,11 +12,12 @@ use crate::commands::inventory::record;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::check_completeness_provable;
 use crate::commands::live::lookup::absolute_path;
-use crate::commands::request::BackupOptions;
+use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
+use crate::journal::State;
 use crate::weaviate::{Client, CollectionSource};
 use crate::{printed, storage};
 
@@ -126,22 +127,34 @@ impl SafetyBackup {
         session.emit_note(&note);
     }
 
-    /// Adds to the `error` of a plan how to end the unfinished backup of `collection` to `destination`, if there is one.
+    /// Adds to the `error` of a clear's plan how to end its unfinished backup of `collection` to `destination`, if there is one.
     /// The command cannot continue that backup without its plan.
     pub fn with_way_to_end_unfinished(
         error: Error,
         session: &Session,
         (collection, destination): (&str, Option<&Path>),
     ) -> Error {
+        let state = &session.state;
         let find = || {
             let backup = Identity::of(
                 JobKind::Backup,
                 collection,
                 &absolute_path(destination?).ok()?,
             );
-            let jobs = session.state.candidate_jobs_for_identity(&backup).ok()?;
-            let mut jobs = jobs.into_iter().flat_map(|it| it.state);
-            jobs.find(|it| !it.is_done && it.spec.identity.is_about_the_same(&backup))
+            let jobs = state.candidate_jobs_for_identity(&backup).ok()?;
+            let mut jobs = jobs
+                .into_iter()
+                .filter(|it| !it.is_running)
+                .flat_map(|it| it.state);
+            let is_step_of_clear = |it: &State| {
+                let request = Request::load(&state.folder(&it.job), |file| {
+                    state.read_about(&it.job, file)
+                });
+                request.is_ok_and(|it| it.is_some_and(|it| matches!(it.work, Work::Clear(_))))
+            };
+            jobs.find(|it| {
+                !it.is_done && it.spec.identity.is_about_the_same(&backup) && is_step_of_clear(it)
+            })
         };
         match find().filter(|_| error.kind() == Kind::NotFound) {
             Some(backup) => {
