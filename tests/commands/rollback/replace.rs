@@ -216,7 +216,10 @@ fn nothing_is_replaced_if_a_resumed_safety_backup_lacks_objects_of_an_inactive_t
     world.store().set_activity("Article", "a", Activity::Cold);
     import(&world, "c", &[40], &json!({}));
     world.store().advance_clock(Duration::from_secs(2));
-    world.run(&restore).with(13).assert_says("lacks 10 objects");
+    world
+        .run(&restore)
+        .with(13)
+        .assert_says("that an inactive tenant may have");
     assert_eq!(world.store().count("Article"), 41);
     world
         .run(&restore)
