@@ -71,6 +71,7 @@ impl ArchivedCopy {
         definition: &Definition,
         tenants: &[TenantState],
         folder: &Arc<JobFolder>,
+        delete_schema: bool,
     ) -> Result<()> {
         let (client, name, policy) = (&self.live.client, &self.live.name, self.live.policy.apart());
         let (all, to_activate): (Vec<Tenant>, BTreeSet<Tenant>) = match definition.has_tenants()? {
@@ -103,7 +104,11 @@ impl ArchivedCopy {
         let unarchived = reconcile::count_unarchived_objects(&policy, &source, &archive).await;
         let unarchived = unarchived.map_err(|error| safety.explain_failed_read(error))?;
         if unarchived.count > 0 {
-            return Err(changed_since_backup_error(unarchived.count, &self.path));
+            return Err(changed_since_backup_error(
+                unarchived.count,
+                &self.path,
+                !delete_schema && to_activate.is_empty(),
+            ));
         }
         counts
             .require_proven_complete_read()
@@ -123,12 +128,17 @@ impl ArchivedCopy {
 }
 
 /// The error for a clear whose backup lacks `count` objects, because they have changed since that backup.
-pub(super) fn changed_since_backup_error(count: u64, archive: &str) -> Error {
+/// `can_spare` is true if a clear by id could keep them.
+pub(super) fn changed_since_backup_error(count: u64, archive: &str, can_spare: bool) -> Error {
+    let mut hint = "stop all writes to the collection, then run the command again".to_owned();
+    hint.extend(
+        can_spare.then_some("; or pass --method by-id, which keeps what is not in the archive"),
+    );
     let what = format!(
         "the archive lacks {} added or changed after the backup",
         counted(count, "object")
     );
     Error::new(Kind::Difference, what)
         .with_kept(format!("nothing was deleted; the archive is {archive}"))
-        .with_hint("stop all writes to the collection, then run the command again; or pass --method by-id, which keeps what is not in the archive")
+        .with_hint(hint)
 }

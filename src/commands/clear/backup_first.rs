@@ -41,9 +41,13 @@ pub(super) async fn back_up_before_clear(
     }
     if saved.unarchived > 0 {
         // Tenants that were activated for the backup are inactive again, and cannot be compared.
-        if plan.method != ClearMethod::ById || request.delete_schema || !plan.to_activate.is_empty()
-        {
-            return Err(changed_since_backup_error(saved.unarchived, &saved.path));
+        let can_spare = !request.delete_schema && plan.to_activate.is_empty();
+        if plan.method != ClearMethod::ById || !can_spare {
+            return Err(changed_since_backup_error(
+                saved.unarchived,
+                &saved.path,
+                can_spare,
+            ));
         }
         saved
             .lower_cutoff_before_unarchived_changes(session, &plan.deletion_id_source(request)?)

@@ -416,6 +416,17 @@ fn a_resume_does_not_back_up_the_rest_of_a_clear_that_started_without_a_backup()
     assert_eq!(world.store().count("Article"), 0);
 }
 
+#[test]
+#[ignore = "thorough"]
+fn a_clear_that_cannot_spare_new_objects_does_not_advise_deletion_by_id() {
+    let world = World::with(230);
+    let store = world.store().clone();
+    world.at_request(1, COMPARED, move || store.fill("Article", 240, 4, 1));
+    let words = CLEAR.replace("--method by-id", "--delete-schema");
+    let ended = world.run(&words).with(13);
+    ended.assert_says("stop all writes to the collection, then run the command again\n");
+}
+
 /// Objects written during the backup are in no archive and must not be deleted.
 #[test]
 #[ignore = "thorough"]

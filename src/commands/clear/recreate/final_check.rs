@@ -22,6 +22,7 @@ impl Recreation {
                 &kept.definition,
                 &kept.tenants,
                 &self.folder,
+                planned.delete_schema,
             )
             .await?;
             if planned.is_blocked {
