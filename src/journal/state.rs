@@ -13,6 +13,8 @@ use crate::job::{JobId, JobKind, Spec, Tally};
 use crate::journal::store::record::other_version_error;
 
 const VERSION: u8 = 1;
+/// A larger count is damage: no job reaches it, and sums of such counts could overflow.
+const MAX_COUNT: u64 = 1 << 48;
 
 /// The content of a job's `state.json`: a summary of the job that can be read without opening its journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -152,6 +154,16 @@ impl State {
         check_version(bytes, "state.json")?;
         check_connection_settings_version(bytes)?;
         let state: State = serde_json::from_slice(bytes).map_err(damaged_file_error)?;
+        let counts = [
+            state.tally.accepted,
+            state.tally.rejected,
+            state.retries,
+            state.repeats,
+        ];
+        if counts.iter().any(|it| *it > MAX_COUNT) {
+            let cause = serde::de::Error::custom("a count is too large");
+            return Err(damaged_file_error(cause));
+        }
         match state.job == *of {
             true => Ok(state),
             false => Err(Error::new(
@@ -226,6 +238,15 @@ mod tests {
     #[test]
     fn a_state_of_an_earlier_release_has_no_connection() {
         assert_eq!(parse(&state()).unwrap().reached, None);
+    }
+
+    #[test]
+    fn a_count_that_no_job_reaches_is_damage() {
+        for member in ["/tally/accepted", "/tally/rejected", "/retries", "/repeats"] {
+            let mut state = state();
+            *state.pointer_mut(member).unwrap() = u64::MAX.into();
+            assert_eq!(parse(&state).unwrap_err().kind(), Kind::JournalDamaged);
+        }
     }
 
     #[test]

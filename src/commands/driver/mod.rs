@@ -370,7 +370,10 @@ impl<'a> Driver<'a> {
                 folder.id()
             ));
         }
-        let runs = RESUME_COUNT.of(&folder.state()?)?.unwrap_or(0) + 1;
+        let runs = RESUME_COUNT
+            .of(&folder.state()?)?
+            .unwrap_or(0)
+            .saturating_add(1);
         let state = folder.update_state(|state| {
             RESUME_COUNT.set(state, &runs);
             self.note_run_and_wait_flag(state);
