@@ -6,6 +6,7 @@ mod diff;
 mod drill;
 mod identity;
 mod indexes;
+mod kept_objects;
 mod last_checks;
 mod many;
 mod moves;

@@ -508,7 +508,11 @@ impl Differences<'_> {
         let Some(kept) = &mut self.kept else {
             return Ok(false);
         };
-        let stays = |it| self.of.keeps_every_version || it == Version::Updated(times.updated);
+        let stays = |it| match it {
+            Version::Updated(time) => self.of.keeps_every_version || time == times.updated,
+            // The target may hold what an interrupted attempt has copied.
+            _ => times.updated < self.of.began,
+        };
         Ok(kept.version_of_key(key)?.is_some_and(stays))
     }
 

@@ -400,6 +400,7 @@ impl CollectionCopy<'_> {
         if facts.compare_stage_result().is_ok_and(|it| it.vanished > 0) {
             self.target.add_missing_keys_to(&mut excused).await?;
         }
+        let kept = self.target.kept_objects()?;
         let part = CopiedPart {
             source: &self.source,
             source_name: &self.request.collection,
@@ -416,7 +417,7 @@ impl CollectionCopy<'_> {
             conversion: self.conversion.clone(),
             rejected: excused,
             merged: !self.job_created_target(facts)?,
-            keeps: self.target.rules.may_keep_existing(),
+            is_kept: &|key, times| kept.contains(key, times),
             began: self.began,
             progress: self.open_stage_progress("verify", facts).await?,
             presence: Some(presence).filter(|it| has_tenants && it.may_activate),
@@ -436,6 +437,7 @@ impl CollectionCopy<'_> {
         let comparison = async {
             let is_following = part.presence.is_some();
             let found = verify_copy(self.session, part).await?;
+            kept.check_lookups()?;
             saw_change = has_seen_source_change(&found);
             if is_following {
                 self.source_guard.require_same_collection().await?;

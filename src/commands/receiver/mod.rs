@@ -58,6 +58,7 @@ pub(super) use aliases::create::{
 pub(super) use aliases::in_use::{alias_in_use_error, visible_aliases};
 pub(super) use aliases::switch::COPY_SWITCH_ALIAS;
 pub(super) use conflicts::content_hashes::{ContentHasher, Contents, HashedContent};
+use conflicts::last_writes::LastWrites;
 pub(super) use conflicts::lookup::TargetObjectReader;
 pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED};
 pub(super) use conflicts::{
@@ -306,6 +307,7 @@ pub(super) struct Target<'a> {
     /// the server accepts a reference only while the tenant is active in both collections.
     pub referred: Vec<Arc<InactiveTenants>>,
     pub indexing: IndexingState,
+    last_writes: Option<Arc<LastWrites>>,
     /// The Weaviate version of the target's server.
     pub version: String,
     /// The index of this target among the collections that the job writes.

@@ -183,7 +183,7 @@ impl ArchivePlan {
             name: &target.name,
             rejected: BTreeSet::new(),
             merged: false,
-            keeps: false,
+            is_kept: &|_, _| false,
             ended: None,
         }
     }

@@ -320,6 +320,7 @@ impl CollectionRestore<'_> {
         if !unread.is_empty() {
             selection.tenants = Some(&self.tenants_with_objects(facts)? - &unread);
         }
+        let kept = target.kept_objects()?;
         let part = RestoredPart {
             archive: Archive::clone(&self.archive),
             selection,
@@ -329,12 +330,13 @@ impl CollectionRestore<'_> {
             name: &self.target.name,
             rejected,
             merged: self.request.merge,
-            keeps: target.rules.may_keep_existing(),
+            is_kept: &|key, times| kept.contains(key, times),
             ended: None,
         };
         let compared =
             diff::verify_restore_activating_tenants(self.session, part, to_activate, progress)
                 .await;
+        kept.check_lookups()?;
         compared.map_err(diff::as_target_error)
     }
 }

@@ -42,6 +42,9 @@ const REWRITTEN: &str = "it has changed since the job wrote it, so its reference
 /// Makes the lookout for the objects of a page.
 type Watch = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
 
+/// Gets the keys of a finished batch's objects that have references.
+type OnWritten = Box<dyn Fn(&[Key]) -> Result<()> + Send + Sync>;
+
 /// The maximum number of references in one call that appends.
 const MAX_APPENDED: usize = 3_000;
 /// The maximum number of objects of a batch whose lists are replaced at the same time.
@@ -66,6 +69,7 @@ pub struct ReferenceSink {
     /// The number of objects whose references were written so far.
     written: AtomicU64,
     watch: Option<Watch>,
+    on_written: Option<OnWritten>,
 }
 
 impl ReferenceSink {
@@ -93,6 +97,7 @@ impl ReferenceSink {
             portion: Mutex::default(),
             written: AtomicU64::new(0),
             watch: None,
+            on_written: None,
         })
     }
 
@@ -130,6 +135,11 @@ impl ReferenceSink {
     pub(crate) fn watching(self, watch: Watch) -> Self {
         let watch = Some(watch);
         ReferenceSink { watch, ..self }
+    }
+
+    pub(crate) fn reporting_writes_to(self, on_written: OnWritten) -> Self {
+        let on_written = Some(on_written);
+        ReferenceSink { on_written, ..self }
     }
 
     /// Has the objects of writes in doubt indexed again. Computing a centroid again does that by itself.
@@ -509,6 +519,10 @@ impl Sink for ReferenceSink {
             self.identity.distrust();
         }
         self.client.explain_read_only(&self.name, written).await?;
+        if let Some(on_written) = &self.on_written {
+            let keys = batch.objects.iter().map(|it| it.links.key.clone());
+            on_written(&Vec::from_iter(keys))?;
+        }
         Ok(batch.applied())
     }
 

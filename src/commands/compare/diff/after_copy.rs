@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::after_backup::is_object_new_since;
-use super::after_restore::KEPT;
+use super::after_restore::{IsKept, KEPT};
 use super::end::InspectedEnd;
 use super::judge::{ComputedVectors, Judge, Judgement};
 use super::live::{NAMED, as_target_error};
@@ -44,8 +44,7 @@ pub(crate) struct CopiedPart<'a> {
     /// True if the copy has merged into an existing collection, so that the target may hold objects that the source
     /// lacks.
     pub merged: bool,
-    /// True if `--on-conflict` may have kept existing objects of the target that differ from those of the source.
-    pub keeps: bool,
+    pub is_kept: IsKept<'a>,
     /// The start of the copy, in Unix milliseconds by the source's clock.
     pub began: i64,
     /// The time just before the copy's last pass with blocked writes (the cut-over), in Unix milliseconds by the clocks
@@ -94,7 +93,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     let judge = CopyJudge {
         rejected: part.rejected,
         merged: part.merged,
-        keeps: part.keeps,
+        is_kept: part.is_kept,
         computed: ComputedVectors {
             names: one.definition.computed_vectors()?,
             is_target_first: true,
@@ -129,7 +128,7 @@ struct CopyJudge<'a> {
     computed: ComputedVectors,
     rejected: BTreeSet<Key>,
     merged: bool,
-    keeps: bool,
+    is_kept: IsKept<'a>,
     began: i64,
     cut_over: Option<(i64, i64)>,
     is_filtered: bool,
@@ -161,10 +160,17 @@ impl Judge for CopyJudge<'_> {
         key: &Key,
         times: [Option<Times>; 2],
     ) -> Judgement {
-        let Some((target_time, source_time)) = self.cut_over else {
-            return self.classify_difference(change, key, times[1]);
-        };
         let [target, source] = times.map(Option::unwrap_or_default);
+        let Some((target_time, source_time)) = self.cut_over else {
+            return match self.classify_difference(change, key, times[1]) {
+                Judgement::Differs
+                    if change == Change::Different && (self.is_kept)(key, target) =>
+                {
+                    Judgement::Explained(KEPT)
+                }
+                judgement => judgement,
+            };
+        };
         let is_newer = target.updated >= target_time || source.updated >= source_time;
         match change {
             Change::Extra | Change::Different if (self.was_never_copied)(key, source) => {
@@ -193,7 +199,6 @@ impl Judge for CopyJudge<'_> {
             Change::Different if times.updated >= self.began => {
                 Judgement::Explained(CHANGED_IN_SOURCE)
             }
-            Change::Different if self.keeps => Judgement::Explained(KEPT),
             _ => Judgement::Differs,
         }
     }

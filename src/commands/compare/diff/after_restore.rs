@@ -23,6 +23,9 @@ use crate::model::{CollectionName, Definition, Key, Renames, Times};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, with_names};
 
+/// Says whether `--on-conflict` allows an object of the target, which has these times, to differ from the source.
+pub(super) type IsKept<'a> = &'a (dyn Fn(&Key, Times) -> bool + Sync);
+
 /// The part of an archive that a restore has written, and the collection to which it was written.
 pub(crate) struct RestoredPart<'a> {
     pub archive: Archive,
@@ -39,8 +42,7 @@ pub(crate) struct RestoredPart<'a> {
     /// True if the restore has merged into an existing collection, which may therefore hold objects that the archive
     /// lacks.
     pub merged: bool,
-    /// True if `--on-conflict` may have kept existing objects that differ from those in the archive.
-    pub keeps: bool,
+    pub is_kept: IsKept<'a>,
     /// For a finished job, the time from which every write is that of another program, in Unix milliseconds by the
     /// server's clock. An object that was updated since may differ from the archive.
     pub ended: Option<i64>,
@@ -65,7 +67,7 @@ pub(crate) async fn verify_restore_activating_tenants(
     let judge = RestoreJudge {
         rejected: std::mem::take(&mut part.rejected),
         merged: part.merged,
-        keeps: part.keeps,
+        is_kept: part.is_kept,
         ended: part.ended,
         computed: ComputedVectors {
             names: part.definition.computed_vectors()?,
@@ -239,15 +241,15 @@ impl Judge for SubsetJudge {
 
 pub(super) const KEPT: &str = "existing objects that differ and were kept because of --on-conflict";
 
-struct RestoreJudge {
+struct RestoreJudge<'a> {
     computed: ComputedVectors,
     rejected: BTreeSet<Key>,
     merged: bool,
-    keeps: bool,
+    is_kept: IsKept<'a>,
     ended: Option<i64>,
 }
 
-impl Judge for RestoreJudge {
+impl Judge for RestoreJudge<'_> {
     fn allows_repeated_objects(&self) -> bool {
         true
     }
@@ -268,7 +270,9 @@ impl Judge for RestoreJudge {
             Change::Different if is_later => {
                 Judgement::Explained("objects changed after the restore")
             }
-            Change::Different if self.keeps => Judgement::Explained(KEPT),
+            Change::Different if times.is_some_and(|it| (self.is_kept)(key, it)) => {
+                Judgement::Explained(KEPT)
+            }
             _ => Judgement::Differs,
         }
     }
@@ -285,7 +289,7 @@ mod tests {
         let judge = |merged| RestoreJudge {
             rejected: BTreeSet::from([Key::of(ObjectId::from_u128(9))]),
             merged,
-            keeps: false,
+            is_kept: &|_, _| false,
             ended: None,
             computed: ComputedVectors::default(),
         };

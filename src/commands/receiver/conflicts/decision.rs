@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 
+use super::last_writes::LastWrites;
 use super::original_times::OriginalUpdateTimes;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::tenants::inactive::InactiveTenants;
@@ -79,6 +80,8 @@ pub(in crate::commands::receiver) struct ConflictResolver {
     /// The objects that the job was about to write, each with the update time that it had then; a new one has none. A
     /// repeated batch finds them equal, and still counts them as written.
     planned: Versions,
+    /// False if `planned` did not exist before this pass, as on another machine.
+    has_earlier_plans: bool,
     /// True once the merge has noticed that another program writes to the target. Write requests are then smaller.
     is_contended: AtomicBool,
     tenants: Arc<InactiveTenants>,
@@ -87,6 +90,7 @@ pub(in crate::commands::receiver) struct ConflictResolver {
     /// The file that collects the keys of unlinked objects: existing objects that are kept but lack references.
     unlinked: Option<Versions>,
     kept: Option<Versions>,
+    last_writes: Option<Arc<LastWrites>>,
 }
 
 /// What the files of this job and of earlier merges say about one existing object of the target.
@@ -110,6 +114,8 @@ pub(super) struct BatchDecisions {
     pub doubted: Vec<Key>,
     /// The objects that an interrupted attempt has written without counting them, each with whether it existed before.
     written_earlier: Vec<(Key, bool)>,
+    /// The kept objects whose contents may come from an interrupted attempt.
+    perhaps_own: BTreeSet<Key>,
     state: Mutex<DecisionState>,
 }
 
@@ -150,6 +156,7 @@ impl ConflictResolver {
             knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
             unlinked: target.open_unlinked_objects_file()?,
             kept: target.open_kept_objects_file()?,
+            last_writes: target.last_writes.clone(),
             compared: compared
                 .exists()
                 .then(|| Versions::open(&compared))
@@ -163,6 +170,7 @@ impl ConflictResolver {
             updated_until,
             failed_since: rules.retried_since.filter(|_| target.has_replicas()),
             seen,
+            has_earlier_plans: planned.exists(),
             planned: Versions::open(&planned)?,
             is_contended: AtomicBool::new(false),
         })
@@ -256,6 +264,14 @@ impl ConflictResolver {
             let is_equal = decision == ConflictDecision::AlreadyEqual;
             decided.insert(key.clone(), if is_equal { of_equal } else { decision });
         }
+        let is_kept_on_repeat = |key: &&Key| is_repeated && decided[*key] == ConflictDecision::Keep;
+        let kept = stored.keys().filter(is_kept_on_repeat);
+        let perhaps_own = if self.has_earlier_plans {
+            self.planned.keys_with_version(kept)?
+        } else {
+            let recent = kept.filter(|key| stored[*key].times.updated >= self.began);
+            recent.cloned().collect()
+        };
         self.record_planned_writes(&absent, &stored, &decided)?;
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
@@ -282,6 +298,7 @@ impl ConflictResolver {
             }),
             ours,
             doubted,
+            perhaps_own,
             written_earlier: self.planned_writes_among(present)?,
         })
     }
@@ -297,7 +314,12 @@ impl ConflictResolver {
         let overwritten =
             overwritten.map(|it| (it.0.clone(), Version::Updated(it.1.times.updated)));
         let added = absent.iter().map(|key| (key.clone(), Version::Uncertain));
-        self.planned.add(overwritten.chain(added))
+        self.planned.add(overwritten.chain(added))?;
+        // A merge that has lost this record would take its own writes for objects to keep.
+        if self.rules.may_keep_existing() {
+            self.planned.make_durable()?;
+        }
+        Ok(())
     }
 
     /// Those of the sorted `keys` that the job was about to write, each with whether its object existed then.
@@ -469,9 +491,21 @@ impl BatchDecisions {
                 .ours
                 .iter()
                 .filter(|it| decided.get(it.0) == Some(&ConflictDecision::Keep));
-            file.add(kept.map(|(key, ours)| (key.clone(), Version::Updated(ours.times.updated))))?;
+            file.add(
+                kept.map(|(key, ours)| match self.perhaps_own.contains(key) {
+                    true => (key.clone(), Version::Uncertain),
+                    false => (key.clone(), Version::Updated(ours.times.updated)),
+                }),
+            )?;
         }
         Ok(decided)
+    }
+
+    /// Records for `--verify` that the job has written the objects of the batch, except those that it has `left`.
+    pub fn record_last_writes(&self, keys: &[Key], left: &HashSet<&Key>) -> Result<()> {
+        let is_written = |key: &Key| !left.contains(key) || self.perhaps_own.contains(key);
+        let writes = self.resolver.last_writes.as_ref();
+        writes.map_or(Ok(()), |it| it.record_batch(keys, is_written))
     }
 
     /// Looks up the objects of the next write request again, and changes the decision about those that another program

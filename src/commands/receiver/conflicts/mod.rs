@@ -9,6 +9,7 @@
 mod between_passes;
 pub(super) mod content_hashes;
 pub(super) mod decision;
+pub(super) mod last_writes;
 pub(super) mod lookup;
 mod original_times;
 pub(super) mod overwrite;
@@ -49,7 +50,8 @@ pub(in crate::commands) fn seen_keys_path(folder: &JobFolder, member: Member) ->
 
 impl Target<'_> {
     /// Opens the file of the objects that `--on-conflict` has kept, each with its update time in the source; `None` if the
-    /// policy keeps none. After a power failure, on another machine, and in jobs of earlier releases, it may lack some.
+    /// policy keeps none. The time is uncertain if an interrupted attempt may have written the object.
+    /// After a power failure, on another machine, and in jobs of earlier releases, it may lack some.
     pub(in crate::commands) fn open_kept_objects_file(&self) -> Result<Option<Versions>> {
         let open =
             || Versions::open(&seen_keys_path(&self.folder, self.member)?.with_extension("kept"));
@@ -329,6 +331,7 @@ impl Sink for ConflictSink {
             for key in &decisions.doubted {
                 left.remove(key);
             }
+            decisions.record_last_writes(&batch.keys, &left)?;
             let written = || batch.keys.iter().filter(|key| !left.contains(key));
             applied.receipt.span = written().min().cloned().zip(written().max().cloned());
         }

@@ -26,7 +26,7 @@ use crate::commands::receiver::target_setup::created_collection::{
     CreatedCollection, Ownership, delete_created_collections,
 };
 use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
-use crate::commands::receiver::{Target, TargetPlan};
+use crate::commands::receiver::{LastWrites, Target, TargetPlan};
 use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
 use crate::commands::session::notes::RECORDS_WRITES;
 use crate::commands::session::question::{Question, Risk};
@@ -263,6 +263,7 @@ impl<'a> Target<'a> {
                 own,
             )?,
             referred: Vec::new(),
+            last_writes: LastWrites::open(folder, plan)?,
             indexing: IndexingState::open(client, folder, &definition)?,
             client: client.clone(),
             folder: folder.clone(),

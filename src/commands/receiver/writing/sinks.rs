@@ -73,7 +73,10 @@ impl SinkFactory<'_> {
         let mender = &target.indexing.mender;
         let client = target.client.clone();
         let renames = target.renames.clone();
-        let sink = ReferenceSink::new(client, self.made, renames, target.guard.clone())?;
+        let mut sink = ReferenceSink::new(client, self.made, renames, target.guard.clone())?;
+        if let Some(writes) = target.last_writes.clone() {
+            sink = sink.reporting_writes_to(Box::new(move |it| writes.record_batch(it, |_| true)));
+        }
         mender.follow(self.made)?;
         Ok(sink.mending_with(mender.clone()))
     }

@@ -1,0 +1,121 @@
+//! `--on-conflict skip` and `newer` excuse what a merge keeps and what applications write, but not the job's own writes.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use elysiactl::sandbox::{Object, Settings, Store};
+use serde_json::json;
+use support::program::{Moment, World};
+use uuid::Uuid;
+
+const WRITE: (&str, &str) = ("POST", "/v1/batch/objects");
+const RESTORE: &str = "col restore --from out --latest Doc --name Copy";
+const COPY: &str = "col copy Doc Copy";
+const FLAGS: &str = "--merge --force --workers 1 --batch-size 3 --transport rest";
+/// The object that the target has in a newer version, and the first of those that it lacks.
+const KEPT: u128 = 1;
+const ADDED: u128 = 2;
+
+fn write(world: &World, collection: &str, id: u128, properties: &serde_json::Value) {
+    let object = json!({"class": collection, "id": Uuid::from_u128(id), "properties": properties, "vector": [1, id as u32]});
+    let body = json!({"objects": [object]}).to_string();
+    let reply = support::post(world.sandbox.addr(), WRITE.1, &body);
+    assert!(reply.contains("SUCCESS"), "{reply}");
+    world.store().advance_clock(Duration::from_hours(1));
+}
+
+/// `Doc` with six objects and a backup, and `Copy` with [`KEPT`].
+fn scene(has_references: bool) -> World {
+    let world = World::new(Settings::default());
+    let mut values = json!({"title": "source"});
+    let mut properties = vec![json!({"name": "title", "dataType": ["text"]})];
+    for name in ["User", "Doc", "Copy"] {
+        let definition = json!({"class": name, "vectorizer": "none", "properties": properties});
+        world.store().create(&definition).unwrap();
+        if has_references && name == "User" {
+            write(&world, name, 9, &values);
+            properties.push(json!({"name": "by", "dataType": ["User"]}));
+            let beacon = format!("weaviate://localhost/User/{}", Uuid::from_u128(9));
+            values["by"] = json!([{"beacon": beacon}]);
+        }
+    }
+    (1..=6).for_each(|id| write(&world, "Doc", id, &values));
+    write(&world, "Copy", KEPT, &json!({"title": "kept"}));
+    world.run("col backup Doc -o out --workers 1").with(0);
+    world
+}
+
+fn stored(store: &Store, id: u128) -> Option<Object> {
+    let object = store.object("Copy", "", Uuid::from_u128(id))?;
+    Some(Object::clone(&object))
+}
+
+/// Merges with `--verify`. Once all objects are complete, [`ADDED`] gets another title, and times that are `later` by these
+/// milliseconds. Returns the exit code.
+fn verify_after_change(command: &str, policy: &str, has_references: bool, later: i64) -> i32 {
+    let world = scene(has_references);
+    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    let is_complete = move |it: Object| it.properties.contains("beacon") == has_references;
+    world.sandbox.on_request(move |_| {
+        if store.count("Copy") == 6 && !stored(&store, ADDED).is_some_and(is_complete) {
+            // The references come long after the objects.
+            store.advance_clock(Duration::from_secs(2));
+        }
+        if stored(&store, 6).is_some_and(is_complete) && !is_done.swap(true, Relaxed) {
+            let mut object = stored(&store, ADDED).unwrap();
+            object.properties = object.properties.replace("source", "other").into();
+            (object.created, object.updated) = (object.created + later, object.updated + later);
+            store.put("Copy", "", Uuid::from_u128(ADDED), Some(object));
+        }
+    });
+    let ended = world.run(&format!(
+        "{command} {FLAGS} --on-conflict {policy} --verify"
+    ));
+    let kept = if later == 0 { 1 } else { 2 };
+    ended.assert_has_words(&format!("were kept because of --on-conflict: {kept}"));
+    ended.code.unwrap()
+}
+
+#[test]
+fn an_object_that_the_server_has_stored_wrongly_is_not_called_kept() {
+    assert_eq!(verify_after_change(RESTORE, "skip", false, 0), 13);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn verification_tells_the_writes_of_the_job_from_those_of_applications() {
+    for command in [RESTORE, COPY] {
+        for (policy, has_references) in [("skip", true), ("newer", true), ("newer", false)] {
+            let codes =
+                [0, 600_000].map(|it| verify_after_change(command, policy, has_references, it));
+            assert_eq!(codes, [13, 0], "{command} {policy} {has_references}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resumed_copy_does_not_pass_off_its_outdated_write_as_kept() {
+    for has_records in [true, false] {
+        for (changed, id, code) in [("Doc", ADDED, 3), ("Doc", KEPT, 0), ("Copy", ADDED, 0)] {
+            let world = scene(false);
+            let merge = format!("{COPY} {FLAGS} --on-conflict skip --resume");
+            let killed = world.run_killed(&merge, 1, WRITE, Moment::After);
+            assert_eq!(killed.signal, Some(9), "{killed:#?}");
+            assert!(stored(world.store(), ADDED).is_some());
+            write(&world, changed, id, &json!({"title": "later"}));
+            if !has_records {
+                let job = world
+                    .state_dir()
+                    .join("jobs")
+                    .join(world.unfinished().unwrap());
+                std::fs::remove_dir_all(job.join("versions")).unwrap();
+            }
+            let ended = world.run(&merge).with(code);
+            assert_eq!(
+                ended.has("not up to date in the target: 1 object"),
+                code == 3
+            );
+        }
+    }
+}
