@@ -106,7 +106,6 @@ impl Site {
     fn heal(&self) {
         *self.on_request.lock().unwrap() = None;
         self.store.heal();
-        self.world.wait_until_idle();
     }
 
     /// The result of the program, which has no exit code if it came as far as this request.
@@ -119,10 +118,12 @@ impl Site {
     pub fn signal_at(&self, command: Command, number: usize, signal: Signal) -> Ended {
         let ended = self.start_with(command, number, signal).0.running.wait();
         self.heal();
+        self.world.wait_until_idle();
         ended
     }
 
     /// Suspends the program at this request. The error is its result, if it has ended before.
+    /// The server need not become idle, because the program may have sent only a part of another request.
     pub fn suspend_at(&self, words: &str, number: usize) -> Result<Suspended, Ended> {
         let (suspended, sent) = self.start_with(self.command(words), number, Signal::STOP);
         while sent.get().is_none() && !suspended.running.has_ended() {
