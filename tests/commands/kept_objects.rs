@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use elysiactl::sandbox::{Object, Settings, Store};
+use elysiactl::sandbox::{Fault, Object, Rule, Settings, Store, When};
 use serde_json::json;
 use support::program::{Moment, World};
 use uuid::Uuid;
@@ -50,8 +50,15 @@ fn stored(store: &Store, id: u128) -> Option<Object> {
     Some(Object::clone(&object))
 }
 
-/// Merges with `--verify`. Once all objects are complete, [`ADDED`] gets another title, and times that are `later` by these
-/// milliseconds. Returns the exit code.
+/// Gives [`ADDED`] another title, and times that are `later` by these milliseconds.
+fn change_added_object(store: &Store, later: i64) {
+    let mut object = stored(store, ADDED).unwrap();
+    object.properties = object.properties.replace("source", "other").into();
+    (object.created, object.updated) = (object.created + later, object.updated + later);
+    store.put("Copy", "", Uuid::from_u128(ADDED), Some(object));
+}
+
+/// Returns the exit code of a verified merge in which [`ADDED`] changes once all objects are complete.
 fn verify_after_change(command: &str, policy: &str, has_references: bool, later: i64) -> i32 {
     let world = scene(has_references);
     let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
@@ -62,10 +69,7 @@ fn verify_after_change(command: &str, policy: &str, has_references: bool, later:
             store.advance_clock(Duration::from_secs(2));
         }
         if stored(&store, 6).is_some_and(is_complete) && !is_done.swap(true, Relaxed) {
-            let mut object = stored(&store, ADDED).unwrap();
-            object.properties = object.properties.replace("source", "other").into();
-            (object.created, object.updated) = (object.created + later, object.updated + later);
-            store.put("Copy", "", Uuid::from_u128(ADDED), Some(object));
+            change_added_object(&store, later);
         }
     });
     let ended = world.run(&format!(
@@ -90,6 +94,33 @@ fn verification_tells_the_writes_of_the_job_from_those_of_applications() {
                 [0, 600_000].map(|it| verify_after_change(command, policy, has_references, it));
             assert_eq!(codes, [13, 0], "{command} {policy} {has_references}");
         }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_lost_reply_does_not_turn_a_wrongly_stored_object_into_a_kept_one() {
+    let world = scene(false);
+    let lost = Rule::new(WRITE.0, WRITE.1, When::Nth(1..=1), Fault::ResetAfter);
+    world.sandbox.faults().add(lost);
+    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    world.sandbox.on_request(move |_| {
+        if stored(&store, ADDED).is_some() && !is_done.swap(true, Relaxed) {
+            change_added_object(&store, 0);
+        }
+    });
+    let merge = format!("{RESTORE} {FLAGS} --verify --on-conflict");
+    let ended = world.run(&format!("{merge} skip")).with(13);
+    ended.assert_has_words("with --ids, --merge and --on-conflict overwrite");
+    let repair = format!("{merge} overwrite --ids {}", Uuid::from_u128(ADDED));
+    world.run(&repair).with(0);
+    for (id, title) in [(ADDED, "source"), (KEPT, "kept")] {
+        assert!(
+            stored(world.store(), id)
+                .unwrap()
+                .properties
+                .contains(title)
+        );
     }
 }
 

@@ -417,7 +417,7 @@ impl CollectionCopy<'_> {
             conversion: self.conversion.clone(),
             rejected: excused,
             merged: !self.job_created_target(facts)?,
-            is_kept: &|key, times| kept.contains(key, times),
+            is_kept: &|key, times, in_source| kept.contains(key, times, in_source),
             began: self.began,
             progress: self.open_stage_progress("verify", facts).await?,
             presence: Some(presence).filter(|it| has_tenants && it.may_activate),

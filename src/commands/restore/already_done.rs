@@ -182,7 +182,7 @@ async fn compare_finished_target(
     let part = RestoredPart {
         rejected,
         merged: allowed.extra,
-        is_kept: &|_, _| allowed.kept,
+        is_kept: &|_, _, _| allowed.kept,
         ended: allowed.changed_since,
         ..planned.archive_part_for_comparison(selection)
     };

@@ -183,7 +183,7 @@ impl ArchivePlan {
             name: &target.name,
             rejected: BTreeSet::new(),
             merged: false,
-            is_kept: &|_, _| false,
+            is_kept: &|_, _, _| false,
             ended: None,
         }
     }

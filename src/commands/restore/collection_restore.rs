@@ -330,7 +330,7 @@ impl CollectionRestore<'_> {
             name: &self.target.name,
             rejected,
             merged: self.request.merge,
-            is_kept: &|key, times| kept.contains(key, times),
+            is_kept: &|key, times, in_source| kept.contains(key, times, in_source),
             ended: None,
         };
         let compared =

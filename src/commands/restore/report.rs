@@ -120,7 +120,9 @@ impl CollectionRestore<'_> {
         let found = facts.shared.verification.as_ref()?;
         let step = if self.request.switch_alias.is_some() {
             "restore it under another --name"
-        } else if self.request.merge && !self.request.fills {
+        } else if self.target.rules.may_keep_existing() {
+            "restore only these objects with --ids, --merge and --on-conflict overwrite, because the same command would keep them"
+        } else if self.request.merge {
             "repeat the restore"
         } else {
             "repeat the restore with --merge, which overwrites the objects that differ"

@@ -164,7 +164,7 @@ impl Judge for CopyJudge<'_> {
         let Some((target_time, source_time)) = self.cut_over else {
             return match self.classify_difference(change, key, times[1]) {
                 Judgement::Differs
-                    if change == Change::Different && (self.is_kept)(key, target) =>
+                    if change == Change::Different && (self.is_kept)(key, target, source) =>
                 {
                     Judgement::Explained(KEPT)
                 }

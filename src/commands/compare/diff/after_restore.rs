@@ -23,8 +23,8 @@ use crate::model::{CollectionName, Definition, Key, Renames, Times};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, with_names};
 
-/// Says whether `--on-conflict` allows an object of the target, which has these times, to differ from the source.
-pub(super) type IsKept<'a> = &'a (dyn Fn(&Key, Times) -> bool + Sync);
+/// Says whether `--on-conflict` allows an object to differ. It gets the times in the target and in the source.
+pub(super) type IsKept<'a> = &'a (dyn Fn(&Key, Times, Times) -> bool + Sync);
 
 /// The part of an archive that a restore has written, and the collection to which it was written.
 pub(crate) struct RestoredPart<'a> {
@@ -259,7 +259,17 @@ impl Judge for RestoreJudge<'_> {
     }
 
     fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
-        let is_later = times
+        self.classify_with_both_times(change, key, [None, times])
+    }
+
+    fn classify_with_both_times(
+        &self,
+        change: Change,
+        key: &Key,
+        times: [Option<Times>; 2],
+    ) -> Judgement {
+        let [source, target] = times.map(Option::unwrap_or_default);
+        let is_later = times[1]
             .zip(self.ended)
             .is_some_and(|(it, ended)| it.updated >= ended);
         match change {
@@ -270,9 +280,7 @@ impl Judge for RestoreJudge<'_> {
             Change::Different if is_later => {
                 Judgement::Explained("objects changed after the restore")
             }
-            Change::Different if times.is_some_and(|it| (self.is_kept)(key, it)) => {
-                Judgement::Explained(KEPT)
-            }
+            Change::Different if (self.is_kept)(key, target, source) => Judgement::Explained(KEPT),
             _ => Judgement::Differs,
         }
     }
@@ -289,7 +297,7 @@ mod tests {
         let judge = |merged| RestoreJudge {
             rejected: BTreeSet::from([Key::of(ObjectId::from_u128(9))]),
             merged,
-            is_kept: &|_, _| false,
+            is_kept: &|_, _, _| false,
             ended: None,
             computed: ComputedVectors::default(),
         };

@@ -114,8 +114,6 @@ pub(super) struct BatchDecisions {
     pub doubted: Vec<Key>,
     /// The objects that an interrupted attempt has written without counting them, each with whether it existed before.
     written_earlier: Vec<(Key, bool)>,
-    /// The kept objects whose contents may come from an interrupted attempt.
-    perhaps_own: BTreeSet<Key>,
     state: Mutex<DecisionState>,
 }
 
@@ -264,14 +262,14 @@ impl ConflictResolver {
             let is_equal = decision == ConflictDecision::AlreadyEqual;
             decided.insert(key.clone(), if is_equal { of_equal } else { decision });
         }
-        let is_kept_on_repeat = |key: &&Key| is_repeated && decided[*key] == ConflictDecision::Keep;
-        let kept = stored.keys().filter(is_kept_on_repeat);
-        let perhaps_own = if self.has_earlier_plans {
-            self.planned.keys_with_version(kept)?
-        } else {
-            let recent = kept.filter(|key| stored[*key].times.updated >= self.began);
-            recent.cloned().collect()
-        };
+        if is_repeated && !self.has_earlier_plans {
+            // A batch sets the creation time, so only these objects can come from the earlier attempt.
+            let recent = stored.iter().filter(|(key, it)| {
+                decided[*key] == ConflictDecision::Keep && it.times.created >= self.began
+            });
+            self.planned
+                .add(recent.map(|it| (it.0.clone(), Version::Uncertain)))?;
+        }
         self.record_planned_writes(&absent, &stored, &decided)?;
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
@@ -298,7 +296,6 @@ impl ConflictResolver {
             }),
             ours,
             doubted,
-            perhaps_own,
             written_earlier: self.planned_writes_among(present)?,
         })
     }
@@ -487,25 +484,41 @@ impl BatchDecisions {
             file.add(unlinked.map(|it| (it.0.clone(), Version::Uncertain)))?;
         }
         if let Some(file) = &self.resolver.kept {
+            let perhaps_own = self.kept_but_perhaps_own()?;
             let kept = self
                 .ours
                 .iter()
                 .filter(|it| decided.get(it.0) == Some(&ConflictDecision::Keep));
-            file.add(
-                kept.map(|(key, ours)| match self.perhaps_own.contains(key) {
-                    true => (key.clone(), Version::Uncertain),
-                    false => (key.clone(), Version::Updated(ours.times.updated)),
-                }),
-            )?;
+            file.add(kept.map(|(key, ours)| match perhaps_own.contains(key) {
+                true => (key.clone(), Version::Uncertain),
+                false => (key.clone(), Version::Updated(ours.times.updated)),
+            }))?;
         }
         Ok(decided)
     }
 
+    /// The kept objects whose contents may come from an earlier request of this job, whose reply was lost.
+    fn kept_but_perhaps_own(&self) -> Result<BTreeSet<Key>> {
+        let state = self.state.lock();
+        let is_kept = |key: &&Key| state.decided.get(*key) == Some(&ConflictDecision::Keep);
+        let kept = state.sent.iter().filter(is_kept);
+        self.resolver.planned.keys_with_version(kept)
+    }
+
     /// Records for `--verify` that the job has written the objects of the batch, except those that it has `left`.
-    pub fn record_last_writes(&self, keys: &[Key], left: &HashSet<&Key>) -> Result<()> {
-        let is_written = |key: &Key| !left.contains(key) || self.perhaps_own.contains(key);
-        let writes = self.resolver.last_writes.as_ref();
-        writes.map_or(Ok(()), |it| it.record_batch(keys, is_written))
+    pub fn record_last_writes(
+        &self,
+        keys: &[Key],
+        left: &HashSet<&Key>,
+        mended: &[Key],
+    ) -> Result<()> {
+        let Some(writes) = &self.resolver.last_writes else {
+            return Ok(());
+        };
+        let perhaps_own = self.kept_but_perhaps_own()?;
+        let is_written = |key: &Key| !left.contains(key) || perhaps_own.contains(key);
+        writes.record_batch(keys, is_written)?;
+        writes.record_updates(mended)
     }
 
     /// Looks up the objects of the next write request again, and changes the decision about those that another program

@@ -11,6 +11,7 @@ use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::receiver::{Target, TargetPlan};
 use crate::commands::session::notes::job_start_millis;
 use crate::error::Result;
+use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{Key, Times};
 use crate::sync::Mutex;
@@ -19,8 +20,9 @@ use crate::weaviate::Client;
 /// The record of an object that the job has not written.
 const NEVER: Version = Version::Updated(0);
 
-/// The job's file with the latest update time that its own writes can have given each object. After a power failure, on
-/// another machine, and in jobs of earlier releases, it may lack objects.
+/// The job's file with the latest update time that its own writes can have given each object. That time is negated
+/// if the last write was an update, which keeps the creation time, whereas a batch sets both times.
+/// After a power failure, on another machine, and in jobs of earlier releases, the file may lack objects.
 pub(in crate::commands) struct LastWrites {
     file: Versions,
     client: Arc<Client>,
@@ -46,6 +48,13 @@ impl LastWrites {
         self.file.add(keys.iter().map(record))
     }
 
+    /// Records that the job has just added references to these objects, or has indexed them again.
+    pub fn record_updates(&self, keys: &[Key]) -> Result<()> {
+        let now = self.client.latest_possible_time();
+        let now = now.map_or(Version::Uncertain, |it| Version::Updated(-it));
+        self.file.set_version_of_keys(keys, now)
+    }
+
     /// Records that a repair writes these objects again, at a time that is not known. A kept object stays a kept one.
     pub fn record_repair(&self, keys: &[Key]) -> Result<()> {
         let (mut keys, mut own) = (keys.to_vec(), Vec::new());
@@ -63,6 +72,7 @@ pub(in crate::commands) struct KeptObjects<'a> {
     file: Option<&'a Versions>,
     began: i64,
     has_references: bool,
+    overwrites_older: bool,
     /// Readers by the last key that each has looked up. A reader only moves forward, and a comparison walks several
     /// ranges at once.
     readers: Mutex<BTreeMap<Key, VersionReader<'a>>>,
@@ -75,6 +85,7 @@ impl Target<'_> {
             file: self.last_writes.as_ref().map(|it| &it.file),
             began: job_start_millis(&self.folder.state()?)?,
             has_references: self.has_references(),
+            overwrites_older: self.rules.on_conflict == ConflictPolicy::Newer,
             readers: Mutex::default(),
             outcome: Mutex::new(Ok(())),
         })
@@ -82,8 +93,8 @@ impl Target<'_> {
 }
 
 impl KeptObjects<'_> {
-    /// True if the merge keeps objects, and this one, which has these times in the target, was last written by others.
-    pub fn contains(&self, key: &Key, times: Times) -> bool {
+    /// True if the merge keeps objects, and others have written this one last. `times` are those in the target.
+    pub fn contains(&self, key: &Key, times: Times, in_source: Times) -> bool {
         let Some(file) = self.file else {
             return false;
         };
@@ -94,17 +105,22 @@ impl KeptObjects<'_> {
         let recorded = reader.version_of_key(key);
         readers.insert(key.clone(), reader);
         let recorded = recorded.map_err(|error| *self.outcome.lock() = Err(error));
-        recorded.is_ok_and(|it| self.is_written_by_others(it, times))
+        recorded.is_ok_and(|it| self.is_written_by_others(it, times, in_source))
     }
 
-    fn is_written_by_others(&self, recorded: Option<Version>, times: Times) -> bool {
-        // A batch sets both times of an object. The job updates it later only to add its references, or to repair it.
-        let is_updated_since_batch =
-            !self.has_references && (self.began..times.updated).contains(&times.created);
+    fn is_written_by_others(
+        &self,
+        recorded: Option<Version>,
+        times: Times,
+        in_source: Times,
+    ) -> bool {
+        let is_updated_since_batch = (self.began..times.updated).contains(&times.created);
         match recorded {
+            Some(Version::Updated(negated @ ..0)) => times.updated > -negated,
             Some(Version::Updated(until)) => times.updated > until || is_updated_since_batch,
             Some(_) => false,
-            None => times.updated < self.began || is_updated_since_batch,
+            None if self.overwrites_older && times.updated < in_source.updated => false,
+            None => times.created < self.began || is_updated_since_batch && !self.has_references,
         }
     }
 
@@ -122,32 +138,45 @@ mod tests {
     #[test]
     fn an_object_is_kept_unless_its_last_write_may_be_that_of_the_job() {
         let key = |id| Key::of(ObjectId::from_u128(id));
-        let [left, written, repaired, unknown] = [1, 2, 3, 4];
+        let [left, written, patched, repaired, unknown] = [1, 2, 3, 4, 5];
         let path = tempfile::NamedTempFile::new().unwrap();
         let file = Versions::open(path.path()).unwrap();
-        let records = [NEVER, Version::Updated(200), Version::Uncertain];
+        let records = [
+            NEVER,
+            Version::Updated(200),
+            Version::Updated(-200),
+            Version::Uncertain,
+        ];
         file.add((left..).map(key).zip(records)).unwrap();
         let [plain, linked] = [false, true].map(|has_references| KeptObjects {
             file: Some(&file),
             began: 100,
             has_references,
+            overwrites_older: true,
             readers: Mutex::default(),
             outcome: Mutex::new(Ok(())),
         });
+        let in_source = Times {
+            created: 5,
+            updated: 5,
+        };
         for (case, kept, id, created, updated, expected) in [
             ("older than the job", &plain, unknown, 10, 10, true),
+            ("only updated since", &linked, unknown, 10, 150, true),
+            ("older than the source", &plain, unknown, 4, 4, false),
             ("perhaps from the job", &plain, unknown, 150, 150, false),
             ("as written", &plain, written, 150, 150, false),
             ("a lost overwrite", &plain, written, 10, 20, false),
             ("replaced later", &plain, written, 201, 201, true),
             ("updated at once", &plain, written, 150, 151, true),
-            ("given its references", &linked, written, 150, 151, false),
-            ("updated later", &linked, written, 150, 201, true),
+            ("given its references", &linked, patched, 150, 151, false),
+            ("perhaps given them", &linked, unknown, 150, 151, false),
+            ("updated later", &linked, patched, 150, 201, true),
             ("repaired", &plain, repaired, 150, 900, false),
             ("kept", &plain, left, 10, 20, true),
             ("equal, then changed", &plain, left, 150, 150, true),
         ] {
-            let found = kept.contains(&key(id), Times { created, updated });
+            let found = kept.contains(&key(id), Times { created, updated }, in_source);
             assert_eq!(found, expected, "{case}");
         }
     }

@@ -75,7 +75,7 @@ impl SinkFactory<'_> {
         let renames = target.renames.clone();
         let mut sink = ReferenceSink::new(client, self.made, renames, target.guard.clone())?;
         if let Some(writes) = target.last_writes.clone() {
-            sink = sink.reporting_writes_to(Box::new(move |it| writes.record_batch(it, |_| true)));
+            sink = sink.reporting_writes_to(Box::new(move |it| writes.record_updates(it)));
         }
         mender.follow(self.made)?;
         Ok(sink.mending_with(mender.clone()))

@@ -41,7 +41,8 @@ pub struct Batch {
     pub(super) refused: BTreeSet<Key>,
     /// How many more times a displacement may be in vain. A bad link may never carry two batches in a row.
     pub(super) displacements: u8,
-    pub(super) mended: usize,
+    /// The stored objects that were updated in order to index them again.
+    pub(crate) mended: Vec<Key>,
     /// The outages of replicas before its objects were sent.
     pub(super) outages: Option<u64>,
     /// The number of its tenants whose replicas are flushed.
@@ -67,7 +68,7 @@ impl Batch {
             doubted: Arc::default(),
             refused: BTreeSet::new(),
             displacements: DISPLACEMENTS,
-            mended: 0,
+            mended: Vec::new(),
             outages: None,
             flushed: 0,
             lookout: None,
@@ -126,7 +127,7 @@ impl Batch {
         let settled = self.settled.iter().flatten().count();
         settled
             + self.read_back
-            + self.mended
+            + self.mended.len()
             + self.second.as_ref().map_or(0, |second| second.done())
     }
 

@@ -173,7 +173,7 @@ impl CollectionSink {
                 .doubted
                 .lock()
                 .retain(|key| some.binary_search(key).is_err());
-            batch.mended += some.len();
+            batch.mended.extend_from_slice(some);
         }
         Ok(())
     }
