@@ -66,10 +66,20 @@ fn an_encrypted_differential_continues_on_any_machine() {
     }
     let expected = site.expected_digest();
     let check = || {
-        let last = site.archives().pop().unwrap();
-        assert!(last.contains("_diff_"), "{last}");
-        assert_eq!(site.digest(&last, "--decrypt-with a.key"), expected);
-        site.delete(last.strip_prefix("s3://backups/").unwrap());
+        // A command that is killed after its job has ended makes a second differential when it is repeated.
+        let added = site.archives().split_off(1);
+        assert!(matches!(added.len(), 1 | 2), "{added:?}");
+        for archive in added {
+            assert!(archive.contains("_diff_"), "{archive}");
+            assert_eq!(site.digest(&archive, "--decrypt-with a.key"), expected);
+            site.delete(archive.strip_prefix("s3://backups/").unwrap());
+        }
+        // Leftovers would add requests to each later run, so the sweep would never reach the last one.
+        for key in site.store.keys() {
+            if key.starts_with("b/.Article_diff_") {
+                std::fs::remove_file(site.store.file(&key)).unwrap();
+            }
+        }
     };
     sweep(&site, &words, 20, || site.delete("jobs"), check);
 }
