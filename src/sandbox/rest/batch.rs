@@ -108,12 +108,14 @@ pub(in crate::sandbox) fn create_tenants<'s>(
     Ok(())
 }
 
-/// Checks all objects before it stores the first, so references within a batch find no target.
+/// Checks all objects before it stores the first, so references within a batch find no target. All get the same time.
 fn apply(call: &Call<'_>, data: &mut Data, objects: &[Json<'_>]) -> String {
     let mut checked: Vec<(Incoming<'_, '_>, Result<Prepared, String>)> =
         Vec::with_capacity(objects.len());
+    let time = data.now();
     for object in objects {
-        let incoming = Incoming::read(object, data);
+        let mut incoming = Incoming::read(object, data);
+        incoming.time = time;
         let prepared = incoming.prepare(data, call);
         checked.push((incoming, prepared));
     }

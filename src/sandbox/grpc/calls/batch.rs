@@ -39,10 +39,11 @@ pub(in crate::sandbox::grpc) fn objects(
         return Ok(failures);
     }
     admit(call, &mut data, &read).map_err(|reply| refusal(&reply))?;
+    let time = data.now();
     let checked: Vec<_> = read
         .iter()
         .map(|(at, object, sent)| {
-            let incoming = incoming(object, sent, &data);
+            let incoming = incoming(object, sent, &data, time);
             let prepared = incoming.prepare(&mut data, call);
             (*at, sent, incoming, prepared)
         })
@@ -73,7 +74,12 @@ fn admit(call: &Call<'_>, data: &mut Data, read: &[Read<'_>]) -> Result<(), Repl
     batch::create_tenants(call, data, sent)
 }
 
-fn incoming<'v, 'm>(object: &'v BatchObject, sent: &'v Sent<'m>, data: &Data) -> Incoming<'v, 'm> {
+fn incoming<'v, 'm>(
+    object: &'v BatchObject,
+    sent: &'v Sent<'m>,
+    data: &Data,
+    time: i64,
+) -> Incoming<'v, 'm> {
     Incoming {
         source: &sent.source,
         class: data.resolve(&object.collection),
@@ -81,7 +87,7 @@ fn incoming<'v, 'm>(object: &'v BatchObject, sent: &'v Sent<'m>, data: &Data) ->
         id: sent.id,
         id_text: object.uuid.clone(),
         vectors: sent.vectors.clone(),
-        time: data.now(),
+        time,
     }
 }
 
