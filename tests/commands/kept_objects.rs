@@ -77,6 +77,7 @@ fn verify_after_change(command: &str, policy: &str, has_references: bool, later:
     ));
     let kept = if later == 0 { 1 } else { 2 };
     ended.assert_has_words(&format!("were kept because of --on-conflict: {kept}"));
+    assert_eq!(ended.has("only these objects with --ids"), later == 0);
     ended.code.unwrap()
 }
 
@@ -97,18 +98,74 @@ fn verification_tells_the_writes_of_the_job_from_those_of_applications() {
     }
 }
 
+/// Changes [`ADDED`] before the request that follows its write.
+fn change_right_after_write(world: &World, later: i64) {
+    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    world.sandbox.on_request(move |_| {
+        if stored(&store, ADDED).is_some() && !is_done.swap(true, Relaxed) {
+            change_added_object(&store, later);
+        }
+    });
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_upsert_one_millisecond_after_the_write_of_the_job_is_kept() {
+    for command in [RESTORE, COPY] {
+        for (later, code) in [(0, 13), (1, 0)] {
+            let world = scene(false);
+            change_right_after_write(&world, later);
+            let flags = FLAGS.replace("size 3", "size 6");
+            world
+                .run(&format!("{command} {flags} --on-conflict skip --verify"))
+                .with(code);
+        }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_node_whose_clock_is_ahead_of_the_replies_hides_no_wrong_object() {
+    let world = scene(false);
+    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    world.sandbox.on_request(move |_| {
+        if stored(&store, 6).is_some() && !is_done.swap(true, Relaxed) {
+            for id in ADDED..=6 {
+                let mut object = stored(&store, id).unwrap();
+                object.created += 600_000;
+                object.updated += 600_000;
+                store.put("Copy", "", Uuid::from_u128(id), Some(object));
+            }
+            change_added_object(&store, 0);
+        }
+    });
+    let flags = FLAGS.replace("size 3", "size 6");
+    world
+        .run(&format!("{RESTORE} {flags} --on-conflict skip --verify"))
+        .with(13);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_repeated_id_does_not_turn_a_wrongly_stored_object_into_a_kept_one() {
+    let world = scene(false);
+    let line = |id| {
+        json!({"id": Uuid::from_u128(id), "properties": {"title": "source"}, "vector": [1, id as u32]}).to_string()
+    };
+    let lines = [ADDED, 3, 4, 5, 6, ADDED].map(line).join("\n");
+    std::fs::write(world.at("twice.jsonl"), lines).unwrap();
+    change_right_after_write(&world, 0);
+    let merge = format!("col restore twice.jsonl --name Copy {FLAGS} --on-conflict skip --verify");
+    world.run(&merge).with(13);
+}
+
 #[test]
 #[ignore = "thorough"]
 fn a_lost_reply_does_not_turn_a_wrongly_stored_object_into_a_kept_one() {
     let world = scene(false);
     let lost = Rule::new(WRITE.0, WRITE.1, When::Nth(1..=1), Fault::ResetAfter);
     world.sandbox.faults().add(lost);
-    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
-    world.sandbox.on_request(move |_| {
-        if stored(&store, ADDED).is_some() && !is_done.swap(true, Relaxed) {
-            change_added_object(&store, 0);
-        }
-    });
+    change_right_after_write(&world, 0);
     let merge = format!("{RESTORE} {FLAGS} --verify --on-conflict");
     let ended = world.run(&format!("{merge} skip")).with(13);
     ended.assert_has_words("with --ids, --merge and --on-conflict overwrite");

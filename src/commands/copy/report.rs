@@ -12,7 +12,9 @@ use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::copy::tenants::UNCOMPARED;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
-use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, dangling_references_note};
+use crate::commands::receiver::{
+    MergeOutcomeCounts, REWRITE_BY_IDS, TargetFacts, dangling_references_note,
+};
 use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
 use crate::count::{counted, grouped, some_of};
@@ -209,6 +211,10 @@ impl CollectionCopy<'_> {
                 .shared
                 .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, &mut notes)?,
         );
+        let verified = facts.shared.verification.as_ref().map(|it| it.verdict);
+        if verified == Some(Verdict::Different) && self.target.rules.may_keep_existing() {
+            notes.push(format!("if the source is right, copy {REWRITE_BY_IDS}"));
+        }
         if facts.is_alias_switched() == Some(true) {
             notes.extend(self.target.recorded_new_alias_warning()?);
         }

@@ -59,6 +59,7 @@ pub(super) use aliases::in_use::{alias_in_use_error, visible_aliases};
 pub(super) use aliases::switch::COPY_SWITCH_ALIAS;
 pub(super) use conflicts::content_hashes::{ContentHasher, Contents, HashedContent};
 use conflicts::last_writes::LastWrites;
+pub(super) use conflicts::last_writes::REWRITE_BY_IDS;
 pub(super) use conflicts::lookup::TargetObjectReader;
 pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED};
 pub(super) use conflicts::{

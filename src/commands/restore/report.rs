@@ -4,7 +4,8 @@ use crate::archive::Archive;
 use crate::commands::compare::verify::stage;
 use crate::commands::live::identity::replicas;
 use crate::commands::receiver::{
-    MergeOutcomeCounts, STAYS_DELETED, Supplier, TargetFacts, dangling_references_note,
+    MergeOutcomeCounts, REWRITE_BY_IDS, STAYS_DELETED, Supplier, TargetFacts,
+    dangling_references_note,
 };
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
@@ -121,7 +122,7 @@ impl CollectionRestore<'_> {
         let step = if self.request.switch_alias.is_some() {
             "restore it under another --name"
         } else if self.target.rules.may_keep_existing() {
-            "restore only these objects with --ids, --merge and --on-conflict overwrite, because the same command would keep them"
+            &format!("restore {REWRITE_BY_IDS}")
         } else if self.request.merge {
             "repeat the restore"
         } else {

@@ -141,19 +141,13 @@ impl Client {
 
     /// Like [`Client::server_time`], as the last reply over REST has shown it.
     pub(crate) fn time_of_last_reply(&self) -> Option<i64> {
-        let (time, _) = (*self.last_reply.lock())?;
+        let time = (*self.last_reply.lock())?;
         Some(time.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as i64)
     }
 
     /// A time by the server's clock that is later than its last reply over REST, which shows only whole seconds.
     pub(crate) fn time_after_last_reply(&self) -> Option<i64> {
         self.time_of_last_reply().map(|time| time + 1_000)
-    }
-
-    /// The latest time that the server's clock can show now, according to its last reply over REST.
-    pub(crate) fn latest_possible_time(&self) -> Option<i64> {
-        let (_, received) = (*self.last_reply.lock())?;
-        Some(self.time_after_last_reply()? + received.elapsed().as_millis() as i64)
     }
 
     /// The definition of a collection. The server resolves aliases, so an alias is reported as such.

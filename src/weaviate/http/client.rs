@@ -95,8 +95,8 @@ pub struct Client {
     pub(in crate::weaviate) version: Mutex<Release>,
     /// The server's time in its first reply.
     first_reply: OnceLock<SystemTime>,
-    /// The server's time in its last reply, and when that reply came.
-    pub(in crate::weaviate) last_reply: Mutex<Option<(SystemTime, Instant)>>,
+    /// The server's time in its last reply.
+    pub(in crate::weaviate) last_reply: Mutex<Option<SystemTime>>,
     created: Instant,
     /// True after an answer that only a near server gives so quickly.
     is_near: AtomicBool,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
@@ -42,8 +42,8 @@ const REWRITTEN: &str = "it has changed since the job wrote it, so its reference
 /// Makes the lookout for the objects of a page.
 type Watch = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
 
-/// Gets the keys of a finished batch's objects that have references.
-type OnWritten = Box<dyn Fn(&[Key]) -> Result<()> + Send + Sync>;
+/// Gets the keys of a finished batch's objects that have got all their references.
+type OnWritten = Box<dyn Fn(Vec<Key>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
 
 /// The maximum number of references in one call that appends.
 const MAX_APPENDED: usize = 3_000;
@@ -520,8 +520,9 @@ impl Sink for ReferenceSink {
         }
         self.client.explain_read_only(&self.name, written).await?;
         if let Some(on_written) = &self.on_written {
-            let keys = batch.objects.iter().map(|it| it.links.key.clone());
-            on_written(&Vec::from_iter(keys))?;
+            let whole = batch.objects.iter().filter(|it| it.links.faults.is_empty());
+            let keys = whole.map(|it| it.links.key.clone()).collect();
+            on_written(keys).await?;
         }
         Ok(batch.applied())
     }

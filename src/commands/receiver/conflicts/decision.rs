@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 
-use super::last_writes::LastWrites;
+use super::last_writes::{OwnWrite, WriteRecorder};
 use super::original_times::OriginalUpdateTimes;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::tenants::inactive::InactiveTenants;
@@ -90,7 +90,7 @@ pub(in crate::commands::receiver) struct ConflictResolver {
     /// The file that collects the keys of unlinked objects: existing objects that are kept but lack references.
     unlinked: Option<Versions>,
     kept: Option<Versions>,
-    last_writes: Option<Arc<LastWrites>>,
+    recorder: Option<WriteRecorder>,
 }
 
 /// What the files of this job and of earlier merges say about one existing object of the target.
@@ -125,6 +125,8 @@ struct DecisionState {
     updated: HashMap<Key, i64>,
     /// The keys of the objects that a request of this job may already have written.
     sent: HashSet<Key>,
+    /// For each object that this attempt has sent, the number of its request; `None` if it was in several.
+    requests: HashMap<Key, Option<usize>>,
     /// When the batch's first lookup of existing objects began; `None` once a write request has relied on that lookup.
     first_lookup_start: Option<Instant>,
 }
@@ -137,6 +139,7 @@ impl ConflictResolver {
         existing: TargetObjectReader,
         updated_until: Option<i64>,
         scope: PassScope,
+        recorder: Option<WriteRecorder>,
     ) -> Result<Self> {
         let rules = target.rules;
         let is_by_age = rules.on_conflict == ConflictPolicy::Newer;
@@ -154,7 +157,7 @@ impl ConflictResolver {
             knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
             unlinked: target.open_unlinked_objects_file()?,
             kept: target.open_kept_objects_file()?,
-            last_writes: target.last_writes.clone(),
+            recorder,
             compared: compared
                 .exists()
                 .then(|| Versions::open(&compared))
@@ -292,6 +295,7 @@ impl ConflictResolver {
                 decided,
                 updated: updated.collect(),
                 sent,
+                requests: HashMap::new(),
                 first_lookup_start: Some(began),
             }),
             ours,
@@ -506,19 +510,26 @@ impl BatchDecisions {
     }
 
     /// Records for `--verify` that the job has written the objects of the batch, except those that it has `left`.
-    pub fn record_last_writes(
-        &self,
-        keys: &[Key],
-        left: &HashSet<&Key>,
-        mended: &[Key],
-    ) -> Result<()> {
-        let Some(writes) = &self.resolver.last_writes else {
+    pub async fn record_last_writes(&self, left: &HashSet<&Key>, mended: &[Key]) -> Result<()> {
+        let Some(recorder) = &self.resolver.recorder else {
             return Ok(());
         };
         let perhaps_own = self.kept_but_perhaps_own()?;
         let is_written = |key: &Key| !left.contains(key) || perhaps_own.contains(key);
-        writes.record_batch(keys, is_written)?;
-        writes.record_updates(mended)
+        let (keys, left): (Vec<Key>, _) = self.ours.keys().cloned().partition(is_written);
+        let (mut planned, mut written) = (self.resolver.planned.reader_for_keys(&keys), Vec::new());
+        for key in keys {
+            written.push(OwnWrite {
+                request: self.state.lock().requests.get(&key).copied().flatten(),
+                overwritten: match planned.version_of_key(&key)? {
+                    Some(Version::Updated(time)) => Some(time),
+                    _ => None,
+                },
+                key,
+            });
+        }
+        recorder.record_batch(&written, left).await?;
+        recorder.record_updates(mended.to_vec()).await
     }
 
     /// Looks up the objects of the next write request again, and changes the decision about those that another program
@@ -589,6 +600,12 @@ impl Lookout for BatchDecisions {
             };
             let spared = Vec::from_iter(keys.extract_if(.., is_spared));
             if spared.is_empty() {
+                // Each request with a new object gets a higher number.
+                let number = Some(state.requests.len());
+                for key in &keys {
+                    let request = state.requests.entry(key.clone());
+                    request.and_modify(|it| *it = None).or_insert(number);
+                }
                 state.sent.extend(keys);
             }
             Ok(spared)

@@ -1,12 +1,14 @@
 //! Tells `--verify` which differing objects a merge with `--on-conflict skip` or `newer` was right to leave as they are.
 //!
 //! Such a merge keeps existing objects, and what applications change during the job. But an object whose last write is
-//! the job's own must equal the source. So the job records for each object by when it has written it. The server tells
-//! its time in whole seconds, so a change that closely follows that write may count as the job's.
+//! the job's own must equal the source. So after each batch, the job reads which times the server has given its writes,
+//! and an object with a later update time was changed by others. A gateway may set the `Date` of replies, so that is no
+//! substitute.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use super::lookup::TargetObjectReader;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::receiver::{Target, TargetPlan};
 use crate::commands::session::notes::job_start_millis;
@@ -15,17 +17,20 @@ use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;
 use crate::model::{Key, Times};
 use crate::sync::Mutex;
-use crate::weaviate::Client;
+
+/// The end of the advice after `--verify` has found differences in such a merge.
+pub(in crate::commands) const REWRITE_BY_IDS: &str = "only these objects with --ids, --merge and \
+    --on-conflict overwrite, because the same command would keep them";
 
 /// The record of an object that the job has not written.
 const NEVER: Version = Version::Updated(0);
+/// By how many milliseconds replicas may differ in the time of one update. In older versions, each sets its own.
+const REPLICA_SPREAD_MS: i64 = 1_000;
 
-/// The job's file with the latest update time that its own writes can have given each object. That time is negated
-/// if the last write was an update, which keeps the creation time, whereas a batch sets both times.
+/// The job's file with the update time that its last write has given each object.
 /// After a power failure, on another machine, and in jobs of earlier releases, the file may lack objects.
 pub(in crate::commands) struct LastWrites {
     file: Versions,
-    client: Arc<Client>,
 }
 
 impl LastWrites {
@@ -36,23 +41,7 @@ impl LastWrites {
         }
         let path = folder.prepare_versions_file_path(plan.member)?;
         let file = Versions::open(&path.with_extension("last-writes"))?;
-        let client = plan.client.clone();
-        Ok(Some(Arc::new(LastWrites { file, client })))
-    }
-
-    /// Records which objects of a finished batch were written, and which were not.
-    pub fn record_batch(&self, keys: &[Key], is_written: impl Fn(&Key) -> bool) -> Result<()> {
-        let now = self.client.latest_possible_time();
-        let now = now.map_or(Version::Uncertain, Version::Updated);
-        let record = |key: &Key| (key.clone(), if is_written(key) { now } else { NEVER });
-        self.file.add(keys.iter().map(record))
-    }
-
-    /// Records that the job has just added references to these objects, or has indexed them again.
-    pub fn record_updates(&self, keys: &[Key]) -> Result<()> {
-        let now = self.client.latest_possible_time();
-        let now = now.map_or(Version::Uncertain, |it| Version::Updated(-it));
-        self.file.set_version_of_keys(keys, now)
+        Ok(Some(Arc::new(LastWrites { file })))
     }
 
     /// Records that a repair writes these objects again, at a time that is not known. A kept object stays a kept one.
@@ -65,6 +54,98 @@ impl LastWrites {
         }
         self.file.set_version_of_keys(&own, Version::Uncertain)
     }
+}
+
+/// An object that a batch of the job may have written.
+pub(super) struct OwnWrite {
+    pub key: Key,
+    /// The number of its request within the batch, if only one request can have written it.
+    pub request: Option<usize>,
+    /// The update time of the object that it was to overwrite. If that time stays, the write is lost.
+    pub overwritten: Option<i64>,
+}
+
+/// Fills [`LastWrites`] during one pass.
+pub(in crate::commands::receiver) struct WriteRecorder {
+    pub writes: Arc<LastWrites>,
+    pub target: TargetObjectReader,
+    pub has_replicas: bool,
+}
+
+impl WriteRecorder {
+    /// Records the objects that a finished batch has `written`, which are sorted, and those that it has `left`.
+    pub(super) async fn record_batch(&self, written: &[OwnWrite], left: Vec<Key>) -> Result<()> {
+        let keys = Vec::from_iter(written.iter().map(|it| it.key.clone()));
+        let times = times_of_own_writes(written, &self.read_times(&keys).await?);
+        let times = times
+            .into_iter()
+            .map(|it| it.map_or(Version::Deleted, Version::Updated));
+        // An earlier batch may have written the same id.
+        let known = self.writes.file.keys_with_version(&left)?;
+        let left = left.into_iter().filter(|key| !known.contains(key));
+        let left = left.map(|key| (key, NEVER));
+        self.writes
+            .file
+            .add(keys.into_iter().zip(times).chain(left))
+    }
+
+    /// Records that the job has just added references to these objects, or has indexed them again. Neither changes the
+    /// creation time, so an object that was created after the job's last write is not the job's.
+    pub async fn record_updates(&self, mut keys: Vec<Key>) -> Result<()> {
+        keys.sort();
+        keys.dedup();
+        let stored = self.read_times(&keys).await?;
+        let spread = if self.has_replicas {
+            REPLICA_SPREAD_MS
+        } else {
+            0
+        };
+        let (mut recorded, mut own) = (self.writes.file.reader_for_keys(&keys), Vec::new());
+        for key in keys {
+            let version = match (recorded.version_of_key(&key)?, stored.get(&key)) {
+                (Some(Version::Updated(last)), Some(now)) if now.created > last => continue,
+                (_, Some(now)) => Version::Updated(now.updated.saturating_add(spread)),
+                (_, None) => Version::Uncertain,
+            };
+            own.push((key, version));
+        }
+        self.writes.file.add(own)
+    }
+
+    /// The writes have succeeded, so a final refusal, as of a tenant that is now inactive, only leaves their times unknown.
+    async fn read_times(&self, keys: &[Key]) -> Result<HashMap<Key, Times>> {
+        let mut times = match Box::pin(self.target.read_times(keys)).await {
+            Err(error) if !error.is_transient() => HashMap::new(),
+            read => read?,
+        };
+        times.retain(|_, it| it.updated != 0);
+        Ok(times)
+    }
+}
+
+/// The time of each write, if it follows from the times that are `stored` afterwards.
+///
+/// The server gives all objects of one request the same creation time, also those that existed. So the time that most
+/// of them have is that of the request, even if an application has already replaced some.
+fn times_of_own_writes(written: &[OwnWrite], stored: &HashMap<Key, Times>) -> Vec<Option<i64>> {
+    let created = |it: &OwnWrite| Some(stored.get(&it.key)?.created);
+    let mut of_requests: HashMap<usize, Vec<Option<i64>>> = HashMap::new();
+    for (request, write) in written.iter().filter_map(|it| Some((it.request?, it))) {
+        // A lost overwrite says nothing about the request.
+        let time = created(write).filter(|it| Some(*it) > write.overwritten);
+        of_requests.entry(request).or_default().push(time);
+    }
+    let majority = |(request, mut times): (usize, Vec<Option<i64>>)| {
+        times.sort();
+        let mut groups = times.chunk_by(PartialEq::eq);
+        Some((request, groups.find(|it| 2 * it.len() > times.len())?[0]?))
+    };
+    let of_requests: HashMap<_, _> = of_requests.into_iter().filter_map(majority).collect();
+    let time = |it: &OwnWrite| {
+        let of_request = it.request.and_then(|it| of_requests.get(&it).copied());
+        Some(of_request.or(created(it))?).max(it.overwritten)
+    };
+    written.iter().map(time).collect()
 }
 
 /// Looks up the differing objects of one comparison.
@@ -116,8 +197,7 @@ impl KeptObjects<'_> {
     ) -> bool {
         let is_updated_since_batch = (self.began..times.updated).contains(&times.created);
         match recorded {
-            Some(Version::Updated(negated @ ..0)) => times.updated > -negated,
-            Some(Version::Updated(until)) => times.updated > until || is_updated_since_batch,
+            Some(Version::Updated(own)) => times.updated > own,
             Some(_) => false,
             None if self.overwrites_older && times.updated < in_source.updated => false,
             None => times.created < self.began || is_updated_since_batch && !self.has_references,
@@ -136,6 +216,32 @@ mod tests {
     use crate::model::ObjectId;
 
     #[test]
+    fn the_time_of_a_request_is_the_one_that_most_of_its_objects_have() {
+        // A time of 0 stands for none.
+        for (case, request, overwritten, created, expected) in [
+            ("one is replaced", Some(1), None, [7, 9, 7], [7, 7, 7]),
+            ("one is deleted", Some(1), None, [7, 0, 7], [7, 7, 7]),
+            ("no majority", Some(1), None, [7, 9, 0], [7, 9, 0]),
+            ("unknown requests", None, None, [7, 9, 7], [7, 9, 7]),
+            ("lost overwrites", Some(1), Some(3), [2, 2, 7], [3, 3, 7]),
+        ] {
+            let keys = [1, 2, 3].map(|id| Key::of(ObjectId::from_u128(id)));
+            let written = keys.clone().map(|key| OwnWrite {
+                key,
+                request,
+                overwritten,
+            });
+            let times = created.map(|created| Times {
+                created,
+                updated: 10,
+            });
+            let stored = keys.into_iter().zip(times).filter(|it| it.1.created > 0);
+            let found = times_of_own_writes(&written, &stored.collect());
+            assert_eq!(found, expected.map(|it| (it > 0).then_some(it)), "{case}");
+        }
+    }
+
+    #[test]
     fn an_object_is_kept_unless_its_last_write_may_be_that_of_the_job() {
         let key = |id| Key::of(ObjectId::from_u128(id));
         let [left, written, patched, repaired, unknown] = [1, 2, 3, 4, 5];
@@ -143,8 +249,8 @@ mod tests {
         let file = Versions::open(path.path()).unwrap();
         let records = [
             NEVER,
+            Version::Updated(150),
             Version::Updated(200),
-            Version::Updated(-200),
             Version::Uncertain,
         ];
         file.add((left..).map(key).zip(records)).unwrap();
@@ -167,9 +273,9 @@ mod tests {
             ("perhaps from the job", &plain, unknown, 150, 150, false),
             ("as written", &plain, written, 150, 150, false),
             ("a lost overwrite", &plain, written, 10, 20, false),
-            ("replaced later", &plain, written, 201, 201, true),
+            ("replaced at once", &plain, written, 151, 151, true),
             ("updated at once", &plain, written, 150, 151, true),
-            ("given its references", &linked, patched, 150, 151, false),
+            ("given its references", &linked, patched, 150, 200, false),
             ("perhaps given them", &linked, unknown, 150, 151, false),
             ("updated later", &linked, patched, 150, 201, true),
             ("repaired", &plain, repaired, 150, 900, false),

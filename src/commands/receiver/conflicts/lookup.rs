@@ -16,7 +16,7 @@ use crate::commands::receiver::conflicts::content_hashes::{
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};
-use crate::model::{CollectionName, Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Budget, Page, Source};
 use crate::sync::Mutex;
 use crate::weaviate::{CollectionSource, Mender};
@@ -205,9 +205,15 @@ impl TargetObjectReader {
         Ok(keys.iter().filter_map(unread).collect())
     }
 
-    /// Reads the update times of the target's objects with these sorted keys. The result may include other objects of
-    /// the same id range, and has the time 0 for an object that cannot be read.
+    /// Like [`Self::read_times`], without the creation times.
     pub(super) async fn read_update_times(&self, keys: &[Key]) -> Result<HashMap<Key, i64>> {
+        let times = self.read_times(keys).await?.into_iter();
+        Ok(times.map(|(key, it)| (key, it.updated)).collect())
+    }
+
+    /// Reads the times of the target's objects with these sorted keys. The result may include other objects of
+    /// the same id range, and has the time 0 for an object that cannot be read.
+    pub(super) async fn read_times(&self, keys: &[Key]) -> Result<HashMap<Key, Times>> {
         let mut times = HashMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             let ids = self
@@ -231,8 +237,12 @@ impl TargetObjectReader {
                 .pages_or_note_deleted_tenant(of_tenant, read.await)
                 .await?
             {
-                times.extend(page.times()?.into_iter().map(|(key, it)| (key, it.updated)));
-                times.extend(page.unreadable.into_iter().map(|it| (it.key, 0)));
+                times.extend(page.times()?);
+                times.extend(
+                    page.unreadable
+                        .into_iter()
+                        .map(|it| (it.key, Times::default())),
+                );
             }
         }
         Ok(times)

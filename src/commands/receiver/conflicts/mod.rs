@@ -331,7 +331,7 @@ impl Sink for ConflictSink {
             for key in &decisions.doubted {
                 left.remove(key);
             }
-            decisions.record_last_writes(&batch.keys, &left, &sent.mended)?;
+            decisions.record_last_writes(&left, &sent.mended).await?;
             let written = || batch.keys.iter().filter(|key| !left.contains(key));
             applied.receipt.span = written().min().cloned().zip(written().max().cloned());
         }

@@ -13,6 +13,7 @@ use crate::commands::receiver::Target;
 use crate::commands::receiver::conflicts::ConflictSink;
 use crate::commands::receiver::conflicts::content_hashes::ContentHasher;
 use crate::commands::receiver::conflicts::decision::{ConflictResolver, PassScope};
+use crate::commands::receiver::conflicts::last_writes::WriteRecorder;
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::error::Result;
 use crate::job::Job;
@@ -74,11 +75,26 @@ impl SinkFactory<'_> {
         let client = target.client.clone();
         let renames = target.renames.clone();
         let mut sink = ReferenceSink::new(client, self.made, renames, target.guard.clone())?;
-        if let Some(writes) = target.last_writes.clone() {
-            sink = sink.reporting_writes_to(Box::new(move |it| writes.record_updates(it)));
+        if let Some(recorder) = self.write_recorder()?.map(Arc::new) {
+            sink = sink.reporting_writes_to(Box::new(move |keys| {
+                let recorder = recorder.clone();
+                Box::pin(async move { recorder.record_updates(keys).await })
+            }));
         }
         mender.follow(self.made)?;
         Ok(sink.mending_with(mender.clone()))
+    }
+
+    /// `None` if the job keeps no objects.
+    fn write_recorder(&self) -> Result<Option<WriteRecorder>> {
+        let Some(writes) = self.target.last_writes.clone() else {
+            return Ok(None);
+        };
+        Ok(Some(WriteRecorder {
+            writes,
+            target: self.existing_objects_reader(false)?,
+            has_replicas: self.target.has_replicas(),
+        }))
     }
 
     /// Builds a reader that finds objects of the source in the target and hashes both versions for a comparison.
@@ -108,7 +124,9 @@ impl SinkFactory<'_> {
             return Ok(None);
         }
         let existing = self.existing_objects_reader(self.target.rules.with_vectors)?;
-        let resolver = ConflictResolver::new(self.target, existing, self.updated_until, scope)?;
+        let recorder = self.write_recorder()?;
+        let resolver =
+            ConflictResolver::new(self.target, existing, self.updated_until, scope, recorder)?;
         let equal = self.known_equal.as_deref().map(Versions::open);
         Ok(Some(Arc::new(
             resolver.with_known_equal_objects(equal.transpose()?),

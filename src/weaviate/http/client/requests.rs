@@ -205,7 +205,7 @@ impl Client {
         let server_time = text(header::DATE).and_then(parse_http_date);
         let retry_after =
             text(header::RETRY_AFTER).and_then(|asked| parse_retry_after(asked, server_time));
-        *self.last_reply.lock() = server_time.map(|it| (it, Instant::now()));
+        *self.last_reply.lock() = server_time;
         if let Some(time) = server_time {
             self.first_reply.get_or_init(|| time);
         }
