@@ -1,9 +1,11 @@
 //! `--on-conflict skip` and `newer` excuse what a merge keeps and what applications write, but not the job's own writes.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use elysiactl::sandbox::{Fault, Object, Rule, Settings, Store, When};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use support::program::{Moment, World};
 use uuid::Uuid;
@@ -179,6 +181,35 @@ fn a_lost_reply_does_not_turn_a_wrongly_stored_object_into_a_kept_one() {
                 .contains(title)
         );
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_kill_does_not_turn_the_indexing_of_a_wrong_object_into_the_write_of_an_application() {
+    let world = scene(false);
+    let lost = Rule::new(WRITE.0, WRITE.1, When::Nth(1..=1), Fault::ResetAfter);
+    world.sandbox.faults().add(lost);
+    change_right_after_write(&world, 0);
+    let merge = format!("{RESTORE} {FLAGS} --verify --on-conflict skip --resume");
+    // Two PATCHes index the object, and the job is killed at the read that follows them.
+    let (pid, patches) = (Arc::new(OnceLock::new()), AtomicUsize::new(0));
+    let victim = pid.clone();
+    world.sandbox.on_request(move |request| {
+        if request.method == "PATCH" && request.status.is_none() {
+            patches.fetch_add(1, Relaxed);
+        } else if request.path.starts_with("/v1/objects?")
+            && patches.compare_exchange(2, 3, Relaxed, Relaxed).is_ok()
+        {
+            kill_process(*victim.wait(), Signal::KILL).unwrap();
+        }
+    });
+    let running = world.start(&merge);
+    pid.set(Pid::from_raw(running.pid()).unwrap()).unwrap();
+    let killed = running.wait();
+    assert_eq!(killed.signal, Some(9), "{killed:#?}");
+    let wrong = stored(world.store(), ADDED).unwrap();
+    assert!(wrong.updated > wrong.created && wrong.properties.contains("other"));
+    world.run(&merge).with(13);
 }
 
 #[test]

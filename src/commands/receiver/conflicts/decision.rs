@@ -528,8 +528,10 @@ impl BatchDecisions {
                 key,
             });
         }
+        let mut updated = mended.to_vec();
+        updated.extend(recorder.perhaps_updated(&perhaps_own)?);
         recorder.record_batch(&written, left).await?;
-        recorder.record_updates(mended.to_vec()).await
+        recorder.record_updates(updated).await
     }
 
     /// Looks up the objects of the next write request again, and changes the decision about those that another program
@@ -592,6 +594,10 @@ impl Lookout for BatchDecisions {
                 self.revise_for_concurrent_changes(&keys).await?;
             }
             let mut state = self.state.lock();
+            if let Some(recorder) = &self.resolver.recorder {
+                let again = keys.iter().filter(|key| state.sent.contains(key));
+                recorder.record_repetition(&Vec::from_iter(again.cloned()))?;
+            }
             let is_spared = |key: &mut Key| {
                 state
                     .decided

@@ -5,7 +5,7 @@
 //! and an object with a later update time was changed by others. A gateway may set the `Date` of replies, so that is no
 //! substitute.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::lookup::TargetObjectReader;
@@ -73,6 +73,18 @@ pub(in crate::commands::receiver) struct WriteRecorder {
 }
 
 impl WriteRecorder {
+    /// Records that the job repeats the write of these objects, and so may update them in order to index them.
+    pub(super) fn record_repetition(&self, keys: &[Key]) -> Result<()> {
+        self.writes
+            .file
+            .set_version_of_keys(keys, Version::Uncertain)
+    }
+
+    /// Those `keys` of an unfinished batch that an interrupted attempt may have updated after writing them.
+    pub(super) fn perhaps_updated(&self, keys: &BTreeSet<Key>) -> Result<BTreeSet<Key>> {
+        self.writes.file.keys_with_version(keys)
+    }
+
     /// Records the objects that a finished batch has `written`, which are sorted, and those that it has `left`.
     pub(super) async fn record_batch(&self, written: &[OwnWrite], left: Vec<Key>) -> Result<()> {
         let keys = Vec::from_iter(written.iter().map(|it| it.key.clone()));
