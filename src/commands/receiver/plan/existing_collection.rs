@@ -333,8 +333,8 @@ impl TargetPlan {
         };
 
         let has_committed = self.earlier_job_may_have_written(earlier, &same)?;
-        let of_others = || {
-            let why = format!("collection `{name}` holds objects that do not belong to the job");
+        let of_others = |holds: &str| {
+            let why = format!("collection `{name}` {holds} objects that do not belong to the job");
             let verb = self.rules.words.verb;
             cannot_continue_error(state, &why).with_hint(format!(
                 "{verb} under another name, or delete the collection yourself"
@@ -342,7 +342,7 @@ impl TargetPlan {
         };
         if !has_committed && PLANNED.is_in(state) {
             if !self.rules.merge && !session.is_moved && !holds_nothing_of_others(found).await? {
-                return Err(of_others());
+                return Err(of_others("holds"));
             }
             // A share that was killed while it repeated its first batch has left witnesses that are out of date.
             marks.witnesses.clear();
@@ -382,10 +382,11 @@ impl TargetPlan {
             }
             Resumption::PlanAgain => {
                 let is_readable = || has_only_active_tenants(client, name, found);
-                if !policy.run("list tenants", is_readable).await?
-                    || !holds_nothing_of_others(found).await?
-                {
-                    return Err(of_others());
+                if !policy.run("list tenants", is_readable).await? {
+                    return Err(of_others("has inactive tenants, which may hold"));
+                }
+                if !holds_nothing_of_others(found).await? {
+                    return Err(of_others("holds"));
                 }
                 // An attempt that was killed while it repeated its first batch has left witnesses that are out of date.
                 marks.witnesses.clear();
