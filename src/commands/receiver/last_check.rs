@@ -131,7 +131,10 @@ impl<M: Supplier> Receiver<'_, M> {
             if in_use.contains(&true) {
                 proof.mark_as_begun();
             }
-            match self.switch_pending_aliases(group, &in_use, &proof).await {
+            match self
+                .switch_pending_aliases(group, &in_use, &proof, tries.is_none())
+                .await
+            {
                 Ok(()) => break vec![true; group.len()],
                 Err(error) => {
                     let tries = tries.get_or_insert_with(|| policy.tries("switch the alias"));
@@ -190,9 +193,11 @@ impl<M: Supplier> Receiver<'_, M> {
         group: &[(&M, &mut M::Facts)],
         in_use: &[bool],
         proof: &ReadyForSwitch,
+        is_first_try: bool,
     ) -> Result<()> {
         for ((member, _), is_in_use) in group.iter().zip(in_use) {
-            if !is_in_use {
+            // Before the job's first try, only somebody else can have moved the alias.
+            if !is_in_use || is_first_try && !member.target().is_resumed {
                 member.prepare_for_applications().await?;
             }
         }

@@ -143,3 +143,42 @@ fn what_would_show_a_partial_result_is_refused() {
     world.run(&restore).with(2);
     assert_eq!(world.store().collections(), ["Article"]);
 }
+
+#[test]
+#[ignore = "thorough"]
+fn the_tenants_in_use_are_activated_also_if_somebody_else_moves_the_alias_first() {
+    let world = with_tenants();
+    let store = world.store().clone();
+    store.set_activity("Article", "b", Activity::Cold);
+    let restore = switch(&world) + " --force";
+    store.set_activity("Article", "b", Activity::Hot);
+    world.at_request(1, WRITE, move || store.add_alias("Live", "Back"));
+    world.run(&restore).with(0);
+    assert_eq!(world.store().tenants("Back")["b"], Activity::Hot);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_applications_deactivate_after_the_switch_stays_inactive() {
+    let world = with_tenants();
+    let restore = switch(&world) + " --force --resume";
+    world.run_killed(&restore, 1, ("PUT", "/v1/aliases"), Moment::After);
+    assert!(aliased(&world) == "Back" && world.unfinished().is_some());
+    world.store().set_activity("Back", "c", Activity::Cold);
+    world.run(&restore).with(0);
+    assert_eq!(world.store().tenants("Back")["c"], Activity::Cold);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn nobody_can_vouch_for_a_foreign_target_with_an_inactive_tenant() {
+    let world = with_tenants();
+    let restore = switch(&world) + " --force --resume";
+    world.run_killed(&restore, 1, WRITE, Moment::Before);
+    world.store().fill("Back", 3, 4, 2);
+    world.store().add_tenant("Back", "z", Activity::Cold);
+    let foreign = world.store().dump("Back");
+    let refused = world.run(&format!("{restore} --moved")).with(8);
+    refused.assert_has_words("has inactive tenants, which may hold objects");
+    assert!(world.store().dump("Back") == foreign);
+}
