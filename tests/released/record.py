@@ -27,6 +27,10 @@ AUTHORS = "col backup Author -o in --compression zstd"
 INPUTS = {
     "ids.txt": "".join(f"{uuid.UUID(int=n)}\n" for n in range(1, 12)),
     "patch.json": '{"description": "patched"}\n',
+    "unsorted.jsonl": "".join(
+        json.dumps({"id": str(uuid.UUID(int=n)), "properties": {"title": str(n)}, "vector": [n, 0.5]}) + "\n"
+        for n in (at * 37 % 89 for at in range(1, 89))
+    ),
 }
 
 
@@ -298,6 +302,20 @@ STAGED_BY_COMMIT["fc21ec75"] = {
 JOBS_BY_COMMIT["fc21ec75"] = {
     "repair": replace(SINCE_F60DDD8B["repair"], request="DELETE /v1/batch/objects"),
     "clear-tenants": replace(JOBS["clear-tenants"], request="PUT /v1/schema/Note$"),
+}
+
+# These record the times of their last writes, or the objects that they have kept. The ids of the file are in no order.
+STAGED_BY_COMMIT["0f863d32"] = {
+    "merge-skip": staged(f"{RESTORE} --merge --on-conflict skip --verify", "[objects] references", change_notes),
+    "copy-newer": staged(f"{COPY} --merge --on-conflict newer --verify", "[objects] references", copy_and(change_notes)),
+}
+JOBS_BY_COMMIT["0f863d32"] = {
+    "merge-unsorted": Job(
+        "col restore unsorted.jsonl --name Article --merge --on-conflict skip --verify --force --batch-size 3 --workers 1",
+        BATCH,
+        20,
+        spoil=import_articles,
+    ),
 }
 
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.

@@ -1,7 +1,7 @@
 //! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages, and later releases
 //! in some. `1d5e8d88` has also left a backup in its verification. The jobs of `5044785b` have the progress of a stage, or
 //! a safety archive, and those of `23556f45` also its seal. `fc21ec75` has left copies after their catch-up, a repair, and
-//! a clear of inactive tenants.
+//! a clear of inactive tenants. `0f863d32` has left merges with the times of their writes, one of an unsorted file.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -21,7 +21,7 @@ const STEP: usize = 4;
 /// `step` ordinary stages of `089ecc31`, and all recordings of the later releases, which have other files.
 fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
     let mut folders = [
-        "089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45", "fc21ec75",
+        "089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45", "fc21ec75", "0f863d32",
     ]
     .map(|it| entries(&released(it).join("jobs")))
     .concat();
