@@ -10,7 +10,7 @@ use crate::cli::numbers;
 use crate::cli::render::clean;
 use crate::count::{counted, retries};
 use crate::event::Plan;
-use crate::job::Verdict;
+use crate::job::{JobKind, Verdict};
 use crate::journal::history::{AttemptEnd, History};
 
 /// A stage is listed if it has taken this many milliseconds, or a hundredth of the job.
@@ -59,13 +59,19 @@ pub fn stages(history: &History) -> Vec<[String; 2]> {
 }
 
 /// What is worth saying in the line about a job, such as "3 attempts", "1 outage", "10 retries" and "verified".
-pub fn remarks(history: &History) -> Vec<String> {
+///
+/// A comparison excuses the objects that its job has reported, so a target is "verified" only if the job is complete.
+/// For a backup, the word is the mark of its archive.
+pub fn remarks(history: &History, kind: Option<JobKind>) -> Vec<String> {
+    let ending = history.runs.last().and_then(|it| it.ending.as_ref());
+    let is_verified = history.final_verify_verdict() == Some(Verdict::Complete)
+        && (kind == Some(JobKind::Backup) || ending.is_some_and(|it| it.exit_code == 0));
     let (attempts, outages) = (history.attempt_count(), history.outages().count() as u64);
     let all = [
         (attempts > 1).then(|| counted(attempts, "attempt")),
         (outages > 0).then(|| counted(outages, "outage")),
         (history.retry_count() > 0).then(|| retries(history.retry_count())),
-        (history.final_verify_verdict() == Some(Verdict::Complete)).then(|| "verified".to_owned()),
+        is_verified.then(|| "verified".to_owned()),
     ];
     all.into_iter().flatten().collect()
 }

@@ -82,7 +82,7 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
     parts.extend((tally.rejected > 0).then(|| format!("{} rejected", grouped(tally.rejected))));
     parts.extend(size_of_result(state.spec.identity.kind, tally.bytes));
     parts.extend((!history.runs.is_empty()).then(|| account::span(history.running_time_millis())));
-    parts.extend(account::remarks(history));
+    parts.extend(account::remarks(history, Some(state.spec.identity.kind)));
     plan.words(
         if state.is_done { "result" } else { "so far" },
         parts.join(", "),

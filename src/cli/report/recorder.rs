@@ -8,7 +8,7 @@ use crate::cli::report::account;
 use crate::engine::Memory;
 use crate::error::{Error, Kind, Remedy};
 use crate::event::{Event, Notice};
-use crate::job::JobId;
+use crate::job::{JobId, JobKind};
 use crate::journal::StateDir;
 use crate::journal::history::{AttemptEnd, AttemptRecord, CLOSE, History, MOVING, ShownPlan};
 use crate::retry::silence_before_failure;
@@ -63,6 +63,8 @@ struct Slot {
 struct Attempt {
     /// `None` until the job is created or found.
     job: Option<JobId>,
+    /// `None` until the job has started.
+    kind: Option<JobKind>,
     run: AttemptRecord,
     /// The history of the job without this attempt.
     earlier: History,
@@ -222,9 +224,12 @@ impl Recorder {
             Event::Planned(plan) => {
                 ShownPlan::append_unless_full(&mut slot.plans, &plan.title, &plan.fields)
             }
-            Event::Started { job, kept, .. } => {
+            Event::Started {
+                job, kind, kept, ..
+            } => {
                 let plans = std::mem::take(&mut slot.plans);
                 let attempt = slot.switch_to_job(jobs, job, now);
+                attempt.kind = Some(*kind);
                 if !plans.is_empty() {
                     attempt.earlier.plans = plans;
                 }
@@ -331,7 +336,7 @@ impl Recorder {
                     .unwrap_or_else(|| attempt.earlier.with_attempt_added(&attempt.run));
                 self.news.push(News::Done {
                     millis: history.running_time_millis(),
-                    remarks: account::remarks(&history),
+                    remarks: account::remarks(&history, attempt.kind),
                 });
             }
             Notice::Left(job, Some(error)) if is_refusal(error) && !self.started.contains(job) => {

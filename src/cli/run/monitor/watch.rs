@@ -276,7 +276,7 @@ impl<'a> View<'a> {
             format!(
                 "{}  {}",
                 load_of(state),
-                account::remarks(history).join("  ")
+                account::remarks(history, state.kind).join("  ")
             )
             .trim()
             .to_owned(),
@@ -336,7 +336,7 @@ fn result(state: &State, ending: &AttemptEnd, history: &History) -> String {
     );
     let done = [
         vec![counted(state.tally.accepted + history.unchanged, "object")],
-        account::remarks(history),
+        account::remarks(history, Some(state.spec.identity.kind)),
     ]
     .concat()
     .join(", ");
