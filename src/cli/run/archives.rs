@@ -47,10 +47,9 @@ impl Run {
         from: Option<&str>,
     ) -> Result<Vec<String>> {
         let hint = self.hint_for_names(words, from);
-        if let (Some(hint), None, [first, ..]) = (&hint, from, words) {
+        if let (Some((word, hint)), None) = (&hint, from) {
             return Err(
-                Error::new(Kind::NotFound, format!("there is no archive `{first}`"))
-                    .with_hint(hint),
+                Error::new(Kind::NotFound, format!("there is no archive `{word}`")).with_hint(hint),
             );
         }
         let ids = words.iter().filter(|word| !is_path(word)).cloned();
@@ -62,7 +61,7 @@ impl Run {
         let found =
             run_on_blocking_thread(move || commands::find_archives(&session, &from, &ids)).await;
         let found = found.map_err(|error| match hint {
-            Some(hint) if error.kind() == Kind::NotFound => error.with_hint(hint),
+            Some((_, hint)) if error.kind() == Kind::NotFound => error.with_hint(hint),
             _ => error,
         })?;
         let mut found = found.iter().map(|path| path.display().to_string());
@@ -74,9 +73,15 @@ impl Run {
     }
 
     /// The hint for a command that names collections in the place of archives, and for `latest` without a destination.
-    fn hint_for_names(&self, words: &[String], from: Option<&str>) -> Option<String> {
-        if let Some(hint) = words.first().and_then(|it| hint_for_latest(it, from)) {
-            return Some(hint.to_owned());
+    /// It comes with the word that is no archive.
+    fn hint_for_names<'w>(
+        &self,
+        words: &'w [String],
+        from: Option<&str>,
+    ) -> Option<(&'w String, String)> {
+        let first = words.first()?;
+        if let Some(hint) = hint_for_latest(first, from) {
+            return Some((first, hint.to_owned()));
         }
         let is_collection = |word: &String| {
             let is_archive =
@@ -85,19 +90,26 @@ impl Run {
                 && !is_latest(word)
                 && CollectionName::parse(word).is_ok_and(|name| name.as_str() == word)
         };
+        let has_only_names = words.iter().all(is_collection);
         let hint = match &self.line.command {
             Command::Col(ColCommand::Restore(args)) if args.files == words => {
+                // The word may be meant as the target, so the archives must not be written to their own collections.
+                if !has_only_names && args.names.is_empty() {
+                    let name = words.iter().find(|it| is_collection(it))?;
+                    let hint = format!("to restore into that collection, write --name {name}");
+                    return Some((name, hint));
+                }
                 "for the last archive of a collection, add --latest".to_owned()
             }
             Command::Col(ColCommand::Verify(_)) => format!(
                 "to check the last archive of a collection, run `{}`; add --live to compare it \
                  with the collection",
-                PrintedCommand::of(Verb::Verify, format!("latest:{}", words.first()?))
+                PrintedCommand::of(Verb::Verify, format!("latest:{first}"))
                     .with([Flag::From(from.unwrap_or(USUAL_FOLDER).to_owned())])
             ),
             _ => return None,
         };
-        words.iter().all(is_collection).then_some(hint)
+        has_only_names.then_some((first, hint))
     }
 
     /// What the flags ask for at `from`.
