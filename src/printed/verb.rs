@@ -18,6 +18,7 @@ pub(crate) enum Verb {
     Show,
     Check,
     Verify,
+    Diff,
     Health,
     Status,
     ListArchives,
@@ -50,6 +51,7 @@ impl Verb {
             Verb::Show => " col show",
             Verb::Check => " col check",
             Verb::Verify => " col verify",
+            Verb::Diff => " col diff",
             Verb::Health => " health",
             Verb::Status => " status",
             Verb::ListArchives => " backups ls",
@@ -97,6 +99,7 @@ impl Verb {
                 &server.target,
                 &places.new_jobs,
             ],
+            Verb::Diff => vec![&server.profile, &server.connection, &server.target],
             Verb::Status => vec![
                 &places.archives,
                 &places.label,

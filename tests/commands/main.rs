@@ -14,6 +14,7 @@ mod nights;
 mod orchard;
 mod reads;
 mod recovery;
+mod repeated;
 mod rollback;
 mod situations;
 mod sleeping_tenants;

@@ -390,7 +390,10 @@ pub(super) fn list(run: &Run) -> Result<Done> {
         ([_, ..], _) => "run the command that is listed with the job that you mean".to_owned(),
         ([], None) => format!("run `{}` for a list of all jobs", printed::jobs_ls()),
         ([], Some(JobKind::Restore)) => {
-            "to start a restore, name an archive, or pass --latest <COLLECTION> or --all".to_owned()
+            format!(
+                "to start a restore, name an archive, or pass --latest <COLLECTION> or --all; `{}` shows how an earlier one has ended",
+                printed::jobs_ls()
+            )
         }
         ([], Some(JobKind::Backup)) => "name the collections to back up, or pass --all".to_owned(),
         ([], Some(kind)) => format!("to start a {kind}, name its collections"),

@@ -1,8 +1,9 @@
 //! Decides whether a repeated copy can skip its work, because a finished job has done it and neither collection has
-//! changed since.
+//! changed since. It activates no tenant to compare it, and says what it has left out.
 
 use std::collections::BTreeSet;
 
+use crate::commands::compare::verify::stage;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::recorded_skipped_vectors;
@@ -10,14 +11,18 @@ use crate::commands::live::identity::{
     check_server_address_unchanged, state_with_source_as_target,
 };
 use crate::commands::receiver::{
-    TimeToLiveRule, are_finished_targets_unchanged, report_job_already_done,
+    TimeToLiveRule, are_finished_targets_unchanged, note_uncompared_tenants,
+    report_job_already_done,
 };
+use crate::commands::request::CopyOptions;
 use crate::commands::session::notes::job_start_millis;
 use crate::commands::session::{Outcome, Session, outcome_of_finished_job};
 use crate::count::counted;
 use crate::error::{Error, Result};
+use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::Tenant;
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::Collection;
 
 /// Returns the outcome of the finished job if source and target still agree, and fails if they differ. Returns `None`
@@ -34,7 +39,7 @@ pub(super) async fn earlier_outcome_if_still_equal(
     {
         return Ok(None);
     }
-    let mut differing = 0;
+    let (mut differing, mut unread) = (0, Vec::new());
     for (member, planned) in (0..).zip(group) {
         let request = &planned.request;
         if !recorded_skipped_vectors(state, member)?.is_superset(&planned.selection.left_out) {
@@ -54,19 +59,79 @@ pub(super) async fn earlier_outcome_if_still_equal(
         if request.block_writes.is_some_and(|block| block.stays) {
             check_source_still_blocked(session, planned, state).await?;
         }
-        differing += count_differences(session, planned, state).await?;
+        let found = compare_active_tenants(session, planned, state).await?;
+        differing += found.differing;
+        unread.push(found.unread_tenants);
         if differing > state.tally.rejected {
             let what = format!("they differ in {}", counted(differing, "object"));
             return Err(changed_target_error(planned, state, &what));
         }
     }
-    let (done, outcome) = (
-        format!("copied `{}`", identity.source),
-        outcome_of_finished_job(session, state)?,
-    );
+    let mut outcome = outcome_of_finished_job(session, state)?;
+    for (planned, unread) in group.iter().zip(unread) {
+        if stage::WANTED.is_in(state) {
+            note_uncompared_tenants(session, &planned.request.collection, unread);
+        } else if let Some(sentence) = describe_unverified_part(planned, unread) {
+            session.warn(&sentence);
+            outcome.notes.push(sentence);
+            outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
+        }
+    }
+    let done = format!("copied `{}`", identity.source);
     Ok(Some(report_job_already_done(
         session, state, &done, outcome,
     )))
+}
+
+/// Why the contents of a good copy may differ from its source, so that a repeated command does not compare them.
+fn why_contents_may_differ(request: &CopyOptions) -> Option<&'static str> {
+    if request.revectorize {
+        Some("the server has computed their vectors")
+    } else {
+        request
+            .switch_alias
+            .as_ref()
+            .map(|_| "applications may have changed them through the alias")
+    }
+}
+
+/// Says what `--verify` has left out after a job that did not verify, and how to compare it. `None` without that flag,
+/// and if everything was compared.
+fn describe_unverified_part(planned: &CollectionPlan, unread_tenants: usize) -> Option<String> {
+    let (request, ends) = (&planned.request, &planned.ends);
+    let tenants = counted(unread_tenants as u64, "inactive tenant");
+    let tenants = (unread_tenants > 0).then(|| format!("{tenants} of `{}`", request.collection));
+    let contents = why_contents_may_differ(request).map(|why| {
+        format!(
+            "the contents of the objects of `{}`, because {why}",
+            request.name
+        )
+    });
+    let parts = Vec::from_iter(tenants.into_iter().chain(contents));
+    if !request.verify || parts.is_empty() {
+        return None;
+    }
+    let changes_objects = request.revectorize
+        || request.skip_vectors
+        || request.skip_references
+        || request.moved.is_some()
+        || !request.subset.properties.is_empty();
+    let way = if changes_objects {
+        "no command compares such a copy without writing objects".to_owned()
+    } else {
+        let (from, to) = (ends.source.address(), ends.target.address());
+        let diff = PrintedCommand::of(Verb::Diff, &request.collection)
+            .operands([&request.name])
+            .on_server(from)
+            .with((from != to).then(|| Flag::TargetUrl(to.to_owned())));
+        let first = if unread_tenants > 0 {
+            "activate the tenants on both sides and "
+        } else {
+            ""
+        };
+        format!("to list all differences, also intended ones, {first}run `{diff}`")
+    };
+    Some(format!("not compared: {}; {way}", parts.join(", and ")))
 }
 
 /// Fails if the source of a finished copy with `--leave-blocked` accepts writes again, as it does after a restart of
@@ -91,12 +156,20 @@ async fn check_source_still_blocked(
     }
 }
 
-/// Compares the source with the target of a finished copy, and returns the number of objects that differ.
-async fn count_differences(
+/// What the comparison after a finished copy has found.
+struct Findings {
+    /// The number of objects that differ.
+    differing: u64,
+    /// The number of tenants that were left out, because they are inactive in the source.
+    unread_tenants: usize,
+}
+
+/// Compares the source with the target of a finished copy.
+async fn compare_active_tenants(
     session: &Session,
     planned: &CollectionPlan,
     state: &State,
-) -> Result<u64> {
+) -> Result<Findings> {
     let request = &planned.request;
     let Collection::Found(made) = &planned.target.current_collection else {
         return Err(changed_target_error(
@@ -112,9 +185,13 @@ async fn count_differences(
     let is_active = |tenant: &&Tenant| !planned.seen.to_activate.contains(*tenant);
     let active = planned.seen.chosen.iter().filter(is_active);
     let active: Vec<Tenant> = active.cloned().collect();
+    let mut unread_tenants = planned.seen.chosen.len() - active.len();
     if made.has_tenants()? {
         let there = session.server_handle(&ends.target).tenants(&request.name);
         let there = BTreeSet::from_iter(there.await?.into_iter().map(|it| it.name));
+        // The job has created these in the target only if they were active then.
+        let skipped = planned.seen.skipped.iter().chain(&planned.seen.offloaded);
+        unread_tenants += skipped.filter(|it| there.contains(*it)).count();
         let wanted = request.tenants_in_target(&active);
         if let Some(tenant) = wanted.iter().find(|it| !there.contains(it.as_str())) {
             let why = format!("the target lacks the tenant `{tenant}`");
@@ -128,17 +205,18 @@ async fn count_differences(
         &ends.found.definition,
         began,
     )?;
-    // Comparing all contents would also report changes in the target. Those are expected once applications use it, and
-    // in vectors that the server computes.
-    let compares_all = request.verify && request.switch_alias.is_none() && !request.revectorize;
+    let compares_all = request.verify && why_contents_may_differ(request).is_none();
     let comparison = Comparison {
         began: if compares_all { 0 } else { began },
         ..comparison.with_selection(&selection)
     };
-    Ok(comparison
-        .count_differences()
-        .await?
-        .differing_object_count())
+    Ok(Findings {
+        differing: comparison
+            .count_differences()
+            .await?
+            .differing_object_count(),
+        unread_tenants,
+    })
 }
 
 fn changed_target_error(planned: &CollectionPlan, state: &State, why: &str) -> Error {

@@ -225,6 +225,11 @@ impl<'a> Driver<'a> {
         {
             return self.add_missing_access().await.map(|()| outcome);
         }
+        if self.unfinished == Unfinished::Resume
+            && !earlier.as_ref().is_some_and(Earlier::will_be_resumed)
+        {
+            operation.note_repeated_overwrite(&plan)?;
+        }
         if session.is_dry_run {
             Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
             return self

@@ -76,6 +76,11 @@ pub(in crate::commands) trait Operation {
         Ok(None)
     }
 
+    /// Tells the user if the new job that `--resume` starts repeats a finished one, and so undoes later changes.
+    fn note_repeated_overwrite(&self, _: &Self::Plan) -> Result<()> {
+        Ok(())
+    }
+
     /// Carries out `--dry-run`: shows the plan with estimates, and refuses what the real run would refuse before its
     /// first write.
     async fn dry_run(&self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;

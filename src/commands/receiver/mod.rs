@@ -100,7 +100,7 @@ pub(super) use stage::{CommonTargetFacts, Stage, TargetFacts};
 pub(super) use target_setup::created_collection::CreatedCollection;
 pub(super) use target_setup::creation::PreparedCollection;
 pub(super) use target_setup::finished_target::{
-    are_finished_targets_unchanged, report_job_already_done,
+    are_finished_targets_unchanged, note_uncompared_tenants, report_job_already_done,
 };
 pub(super) use target_setup::life_cycle::{
     are_all_written_targets_gone, cancel_restore_or_copy, check_cancellable_and_create_client,

@@ -1,30 +1,34 @@
-//! Repeats the result of a finished restore if the target collection is unchanged since then.
+//! Decides what a restore with `--resume` does if its job has finished: it repeats the result, or says that it writes
+//! again. `docs/resuming.md` has the rule as a table.
 
 use std::path::Path;
 
 use crate::commands::compare::diff::{self, Comparison, RestoredPart};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::points::TenantSources;
-use crate::commands::inventory::read_marks;
+use crate::commands::inventory::{format_to_minute, read_marks};
 use crate::commands::listing::reconcile;
-use crate::commands::receiver::{are_finished_targets_unchanged, report_job_already_done};
+use crate::commands::live::identity::is_at_job_address;
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::receiver::{
+    are_finished_targets_unchanged, note_uncompared_tenants, report_job_already_done,
+};
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
-use crate::count::counted;
+use crate::count::{counted, join_names_for_display};
 use crate::error::Result;
-use crate::job::Verdict;
+use crate::job::{ConflictPolicy, Verdict};
 use crate::journal::State;
 use crate::model::Tenant;
-use crate::weaviate::Collection;
+use crate::weaviate::{Collection, TenantStatus};
 
 /// The outcome of the finished job with this `state`, or `None` if the restore must run again because a target has
-/// changed. Unlike a live source, an archive never changes, so the driver does not simply repeat a merge over what
-/// applications have written since.
+/// changed. That is so if all targets are gone, or if the target of a merge has the same counts but other contents.
+/// Such a merge overwrites later edits, unless it keeps existing objects. Other counts are an error.
 pub(super) async fn earlier_outcome_if_unchanged(
     session: &Session,
-
     group: &[ArchivePlan],
     state: &State,
 ) -> Result<Option<Outcome>> {
@@ -44,11 +48,11 @@ pub(super) async fn earlier_outcome_if_unchanged(
                 kept: planned.target.rules.may_keep_existing(),
                 changed_since: None,
             };
-            let found = compare_finished_target(session, planned, state, allowed).await?;
+            let (found, unread) = compare_finished_target(session, planned, state, allowed).await?;
             if is_merge && found.verdict_for_verify_flag() == Verdict::Different {
                 return Ok(None);
             }
-            verified.extend(is_wanted.then_some(found));
+            verified.extend(is_wanted.then_some((planned, found, unread)));
         }
     }
     if !session.is_dry_run {
@@ -68,7 +72,8 @@ pub(super) async fn earlier_outcome_if_unchanged(
     };
     let mut outcome = outcome_of_finished_job(session, state)?;
     let lacks_tenants = |it: &&ArchivePlan| it.request.tenant_sources.is_some();
-    for found in &verified {
+    for (planned, found, unread) in &verified {
+        note_uncompared_tenants(session, &planned.target.name, *unread);
         add_comparison_to_outcome(session, found, state, &mut outcome)?;
     }
     if Box::pin(warn_of_missing_tenants(
@@ -77,17 +82,61 @@ pub(super) async fn earlier_outcome_if_unchanged(
         &|_| false,
     ))
     .await?
+        || group.iter().any(|it| it.recorded_difference.is_some())
     {
         outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
     }
     Ok(Some(report_job_already_done(session, state, done, outcome)))
 }
 
+/// Tells the user that the restore undoes later changes, if it overwrites a collection into which a finished job has
+/// already restored the same archive.
+pub(super) fn note_repeated_overwrite(session: &Session, group: &[ArchivePlan]) -> Result<()> {
+    let overwritten = Vec::from_iter(group.iter().filter(|it| {
+        let request = &it.request;
+        request.merge
+            && request.on_conflict == ConflictPolicy::Overwrite
+            && !(request.skip_data || request.fills || request.retry.is_some())
+            && it.target.collection_exists()
+    }));
+    if overwritten.is_empty() {
+        return Ok(());
+    }
+    for job in session.state.jobs()?.iter().rev().flat_map(|it| &it.state) {
+        let repeated = overwritten
+            .iter()
+            .filter(|it| has_restored(session, job, it));
+        let names = Vec::from_iter(repeated.map(|it| it.target.name.as_str()));
+        if !names.is_empty() {
+            session.emit_note(&format!(
+                "job {} of {} has already restored the same archive to `{}`; this command restores it \
+                 again, so later changes are undone",
+                job.job,
+                job.started_at().map_or(job.started.clone(), format_to_minute),
+                join_names_for_display(&names)
+            ));
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// True if `job` is a finished restore of objects from the `planned` archive into the same target.
+fn has_restored(session: &Session, job: &State, planned: &ArchivePlan) -> bool {
+    let (identity, target) = (&job.spec.identity, &planned.target);
+    let mut members = identity.archive_hash.split(", ").zip(identity.targets());
+    job.is_done
+        && identity.with_data
+        && (session.is_moved || is_at_job_address(job, &target.client))
+        && members.any(|it| it == (planned.stored.hash(), target.name.as_str()))
+}
+
 /// The ways in which the target of a finished job may differ from its archive.
 struct AllowedDifferences {
     /// True if the target may have further objects.
     extra: bool,
-    /// True if the job may have kept existing objects that differ from the archived ones.
+    /// True if the job may have kept existing objects that differ from the archived ones. A finished job cannot tell
+    /// those from wrong ones, so then only missing objects are found.
     kept: bool,
     /// Objects that were updated at or after this time of the server may differ.
     changed_since: Option<i64>,
@@ -109,7 +158,7 @@ pub(super) async fn verify_skipped_collection(
     }
     let name = &planned.target.name;
     let was_verified = stage::WANTED.is_in(state);
-    let mut found = Comparison::default();
+    let (mut found, mut unread) = (Comparison::default(), 0);
     if planned.request.restores_objects(&planned.archive) {
         let changed_since = if was_verified {
             // Every object was equal at the end of the job.
@@ -123,7 +172,7 @@ pub(super) async fn verify_skipped_collection(
             kept: options.fills,
             changed_since,
         };
-        found = compare_finished_target(session, planned, state, allowed).await?;
+        (found, unread) = compare_finished_target(session, planned, state, allowed).await?;
     }
     if !was_verified
         && TenantSources::read(&session.state, &state.job, name.as_str())?
@@ -142,6 +191,7 @@ pub(super) async fn verify_skipped_collection(
         );
     }
     session.emit_note(&note);
+    note_uncompared_tenants(session, name, unread);
     for finding in found.describe_findings() {
         session.warn(&format!("`{name}`: {finding}"));
     }
@@ -149,13 +199,13 @@ pub(super) async fn verify_skipped_collection(
 }
 
 /// Compares the target of a finished job with its archive, because objects may have changed although their number has
-/// not.
+/// not. Also returns the number of inactive tenants that are left out because the job had `--verify`.
 async fn compare_finished_target(
     session: &Session,
     planned: &ArchivePlan,
     state: &State,
     allowed: AllowedDifferences,
-) -> Result<Comparison> {
+) -> Result<(Comparison, usize)> {
     let folder = session.state.open_job(&state.job)?;
     let rejected = reconcile::read_rejected_keys(&folder, planned.target.member)?;
     let target = &planned.target;
@@ -164,6 +214,7 @@ async fn compare_finished_target(
         .check_and_select_objects()
         .await?
         .selection;
+    let mut unread = 0;
     if let Collection::Found(found) = &target.current_collection {
         selection.left_out_properties.extend(
             target
@@ -172,10 +223,15 @@ async fn compare_finished_target(
         );
         if stage::WANTED.is_in(state) && found.has_tenants()? {
             // The job itself has compared the tenants that are inactive now.
-            let active = target
-                .existing_collection_handle(session, found)
-                .fetch_active_tenants()
+            let all = session
+                .server_handle(&target.client)
+                .tenants(&target.name)
                 .await?;
+            let inactive = all.iter().filter(|it| it.status != TenantStatus::Hot);
+            unread = inactive
+                .filter(|it| selection.has(&Tenant::named(&it.name)))
+                .count();
+            let active = active_tenants_among(&all);
             selection.narrow(&active.iter().map(Tenant::to_string).collect());
         }
     }
@@ -187,7 +243,7 @@ async fn compare_finished_target(
         ..planned.archive_part_for_comparison(selection)
     };
     let comparison = diff::verify_restore(session, part);
-    session.stop.cuts_short(comparison).await
+    Ok((session.stop.cuts_short(comparison).await?, unread))
 }
 
 /// Adds the verdict and the findings of a comparison to the `outcome` of a finished job. If the job was not verified

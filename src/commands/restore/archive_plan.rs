@@ -13,6 +13,7 @@ use super::precheck::{Precheck, selection};
 use super::replacement_checks::would_accept_replace;
 use super::{ArchivePlan, RestoreOperation, foreign_file_gaps, questions};
 use crate::archive::Selection;
+use crate::catalog::Verification;
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::earlier::Earlier;
 use crate::commands::live::lookup;
@@ -24,6 +25,7 @@ use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::StageProgress;
 use crate::model::{Tenant, matches_glob};
+use crate::storage::{Places, Writing};
 use crate::weaviate::{Client, Collection};
 
 impl RestoreOperation<'_> {
@@ -80,6 +82,7 @@ impl Group {
                 request: request.clone(),
                 selection,
                 contents: OnceCell::new(),
+                recorded_difference: None,
                 survey: None,
                 safety_archive: None,
                 target: TargetPlan {
@@ -119,6 +122,28 @@ impl ArchivePlan {
             definition: &self.target.fitted.definition,
             contents: &self.contents,
             progress: StageProgress::unrecorded(),
+        }
+    }
+
+    /// Warns if the record beside the archive says that it differed from its collection, and notes that for the
+    /// verdict. A record that cannot be read stops no restore, so it is not worth a long wait.
+    pub(super) fn warn_of_recorded_difference(&mut self, session: &Session, places: &Places) {
+        let (request, archive) = (&self.request, &self.stored);
+        if request.skip_data || request.retry.is_some() || !archive.is_ours() {
+            return;
+        }
+        let (path, policy) = (
+            archive.path(),
+            session.with_short_retries().context().policy,
+        );
+        let record = places
+            .open(path.parent().unwrap_or(&path), &policy, Writing::default())
+            .and_then(|it| Verification::of(&*it, archive.place().1, archive.hash()));
+        if record.is_ok_and(|it| it.is_some_and(|it| it.differs_from_source)) {
+            session.warn(self.recorded_difference.insert(format!(
+                "`{}` differed from its collection when it was made, so objects may be wrong or missing",
+                request.archive.display()
+            )));
         }
     }
 

@@ -42,6 +42,8 @@ pub(super) struct CollectionRestore<'a> {
     pub session: &'a Session,
     pub request: RestoreOptions,
     pub archive: Arc<Archive>,
+    /// The sentence which says that the backup's `--verify` has found the archive different from its collection.
+    pub recorded_difference: Option<String>,
 
     /// The summary of the archived objects. It is empty until the archive has been read.
     pub contents: OnceCell<contents::Contents>,

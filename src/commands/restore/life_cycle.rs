@@ -37,6 +37,7 @@ use crate::engine::decode_facts;
 use crate::error::{Restart, Result};
 use crate::job::Identity;
 use crate::journal::{JobFolder, Obligation, State};
+use crate::storage::Places;
 use crate::sync::Mutex;
 
 impl RestoreOperation<'_> {
@@ -106,6 +107,10 @@ impl Operation for RestoreOperation<'_> {
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
+        let places = Places::default();
+        for planned in &mut group {
+            planned.warn_of_recorded_difference(self.session, &places);
+        }
         group
             .iter()
             .try_for_each(questions::refuse_missing_properties_key)?;
@@ -138,6 +143,10 @@ impl Operation for RestoreOperation<'_> {
             return Ok(None);
         }
         already_done::earlier_outcome_if_unchanged(self.session, group, finished).await
+    }
+
+    fn note_repeated_overwrite(&self, group: &Vec<ArchivePlan>) -> Result<()> {
+        already_done::note_repeated_overwrite(self.session, group)
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
@@ -421,6 +430,7 @@ pub(super) fn build_restore_verb<'a>(
             safety,
             request: planned.request,
             archive: Arc::new(planned.archive),
+            recorded_difference: planned.recorded_difference,
             contents: planned.contents,
             selection: planned.selection,
             number: target.member,

@@ -81,6 +81,8 @@ pub(super) struct ArchivePlan {
     archive: Archive,
     /// The archive that was named, without its holders and without a moved tenant.
     stored: Archive,
+    /// The sentence which says that the backup's `--verify` has found the archive different from its collection.
+    recorded_difference: Option<String>,
     target: TargetPlan,
     /// True if an earlier request has shown that the API key may read the objects of the target.
     is_known_readable: bool,

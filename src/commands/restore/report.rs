@@ -349,6 +349,7 @@ impl CollectionRestore<'_> {
             return Ok(left_out);
         }
         left_out.extend(self.archive.doubt().map(str::to_owned));
+        left_out.extend(self.recorded_difference.clone());
         left_out.extend(facts.skipped_aliases()?.describe_for_report());
         Ok(left_out)
     }

@@ -20,7 +20,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, Verdict};
 use crate::journal::State;
-use crate::model::Tenant;
+use crate::model::{CollectionName, Tenant};
 use crate::weaviate::Collection;
 
 impl Target<'_> {
@@ -240,6 +240,20 @@ pub(in crate::commands) async fn are_finished_targets_unchanged(
         }
     }
     Ok(true)
+}
+
+/// Tells the user that a repeated command has not compared `count` inactive tenants of the collection `name` again.
+pub(in crate::commands) fn note_uncompared_tenants(
+    session: &Session,
+    name: &CollectionName,
+    count: usize,
+) {
+    if count > 0 {
+        let tenants = counted(count as u64, "inactive tenant");
+        session.emit_note(&format!(
+            "not compared: {tenants} of `{name}`, because a repeated command reads only active ones"
+        ));
+    }
 }
 
 /// Tells the user that a finished job has already done the requested work, which `done` describes. Returns that job's

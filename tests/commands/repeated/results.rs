@@ -1,0 +1,123 @@
+//! A result says no more than the job knows, and a slip in the arguments writes nothing.
+
+use elysiactl::sandbox::ObjectFault;
+
+use super::*;
+
+fn archive(world: &World) -> String {
+    format!("out/{}", world.archives("out")[0])
+}
+
+fn reject_one_object(world: &World) {
+    let fault = ObjectFault::Says("invalid object");
+    world
+        .sandbox
+        .faults()
+        .fail_object(Uuid::from_u128(3), fault);
+}
+
+#[test]
+fn only_a_complete_job_is_called_verified() {
+    let world = scene(None);
+    world
+        .run(&format!("{RESTORE} --verify"))
+        .with(0)
+        .assert_has(", verified");
+    reject_one_object(&world);
+    for command in [
+        "col restore --from out --latest Doc --name One --verify",
+        "col copy Doc Two --verify",
+        "backups drill --from out --same-cluster",
+    ] {
+        let ended = world.run(command);
+        ended.assert_has_words("5 objects, 1 rejected");
+        assert!(
+            ended.code != Some(0) && !ended.has(", verified"),
+            "{ended:#?}"
+        );
+        let shown = world.run(&format!("jobs show {}", world.jobs().pop().unwrap().job));
+        assert!(!shown.with(0).stdout.contains(", verified"));
+    }
+}
+
+/// Records beside the archive that it differed from its collection, and returns the path of that record.
+fn record_difference(world: &World) -> String {
+    world.run(&format!("col verify {}", archive(world))).with(0);
+    let path = world.at(&format!("out/.{}.verified.json", world.archives("out")[0]));
+    let mut record: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    for (member, value) in [
+        ("is_good", false),
+        ("differs_from_source", true),
+        ("is_intact", true),
+    ] {
+        record[member] = json!(value);
+    }
+    std::fs::write(&path, record.to_string()).unwrap();
+    path
+}
+
+#[test]
+fn an_archive_that_differed_from_its_collection_restores_as_incomplete() {
+    let world = scene(None);
+    let record = record_difference(&world);
+    let restore = |flags| world.run(&format!("col restore {} {flags}", archive(&world)));
+    for _ in ["new", "repeated"] {
+        let ended = restore("--name Copy --verify --resume").with(3);
+        ended.assert_has_words("differed from its collection when it was made");
+        assert!(!ended.has(", verified"));
+    }
+    world.assert_equal("Doc", "Copy");
+    restore("--replace --force").with(14);
+    restore("--name Empty --skip-data").with(0);
+    std::fs::write(&record, "{").unwrap();
+    restore("--name Damaged").with(0);
+    std::fs::remove_file(&record).unwrap();
+    std::fs::create_dir(&record).unwrap();
+    restore("--name Unreadable").with(0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_difference_survives_a_resume_and_does_not_fail_a_retry_of_rejects() {
+    let world = scene(None);
+    record_difference(&world);
+    let restore = format!("col restore {} {SMALL} --name", archive(&world));
+    let job = kill(&world, &format!("{restore} Copy"), WRITE);
+    world.run(&format!("jobs resume {job}")).with(3);
+    reject_one_object(&world);
+    world.run(&format!("{restore} Other")).with(3);
+    world.sandbox.faults().clear_object(Uuid::from_u128(3));
+    let job = world.jobs().pop().unwrap().job;
+    world
+        .run(&format!("col restore --retry-rejects {job}"))
+        .with(0);
+}
+
+#[test]
+fn a_collection_among_the_archives_is_refused_before_the_first_write() {
+    let world = scene(None);
+    let file = archive(&world);
+    assert!(alter(world.store(), "Doc", ""));
+    let writes = world.writes();
+    for words in [
+        format!("{file} Staging"),
+        format!("Staging {file}"),
+        "latest Staging --from out".to_owned(),
+    ] {
+        let ended = world.run(&format!("col restore {words} --merge --force"));
+        ended.with(10).assert_has_words("--name Staging");
+    }
+    assert_eq!(world.writes(), writes);
+
+    world
+        .run(&format!("col restore {file} missing.json --merge --force"))
+        .with(10);
+    assert!(!is_altered(&world, "Doc", ""));
+    create(&world, "Other", false);
+    let other = world.run("col backup Other -o other").with(0).path();
+    std::fs::rename(world.path().join(other), world.at("Staging")).unwrap();
+    world
+        .run(&format!("col restore {file} Staging --merge --force"))
+        .with(0);
+}
