@@ -39,6 +39,13 @@ pub(crate) fn new_secret(path: &Path) -> io::Result<File> {
     owner::keep(&file).map(|()| file)
 }
 
+/// Creates a file in `folder` that has no name, and so is gone once it is closed.
+pub(crate) fn unnamed_file(folder: &Path) -> io::Result<File> {
+    let path = folder.join(format!(".scratch-{}", uuid::Uuid::new_v4().simple()));
+    let file = new_file(&path)?;
+    fs::remove_file(&path).map(|()| file)
+}
+
 fn create(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true).mode(0o600);

@@ -182,12 +182,8 @@ impl StateDir {
     pub fn scratch_file(&self) -> Result<fs::File> {
         durable::create_folder(&self.jobs)?;
         check_space(&self.jobs)?;
-        let name = format!(".scratch-{}", self.unused_id());
-        let path = self.jobs.join(name);
-        let making = || format!("cannot create a file in `{}`", self.jobs.display());
-        let file = disk::new_file(&path).doing(making)?;
-        fs::remove_file(&path).doing(making)?;
-        Ok(file)
+        disk::unnamed_file(&self.jobs)
+            .doing(|| format!("cannot create a file in `{}`", self.jobs.display()))
     }
 
     /// Reads the state of a job and whether it is running; `None` if the job does not exist.

@@ -4,6 +4,7 @@ mod block_limit;
 mod clear;
 mod diff;
 mod drill;
+mod growth;
 mod identity;
 mod indexes;
 mod kept_objects;

@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
-use crate::commands::listing::versions::{Version, Versions};
+use crate::commands::listing::versions::{Version, Versions, key_before_tenant};
 use crate::commands::live::handle::Fields;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::indexes::findability::ObjectsMissingFromTarget;
 use crate::error::Result;
 use crate::job::Bounds;
 use crate::journal::{KeyWalk, StageProgress};
-use crate::model::{Definition, Key, ObjectId, Tenant};
+use crate::model::{Definition, Key, Tenant};
 
 /// The most keys of missing objects that are held in memory before they are written to the job's list on disk.
 const MAX_KEYS_IN_MEMORY: usize = 2_000;
@@ -94,11 +94,10 @@ impl Target<'_> {
         absent: &Versions,
     ) -> Result<()> {
         let done = walk.cursor().cloned();
-        let first = done.as_ref().map_or(ObjectId::NIL, |key| key.id);
-        let ends = [first, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
+        let after = done.clone().or_else(|| key_before_tenant(tenant));
         let live = self.collection_handle(made);
         let source = live.new_object_source(Fields::Keys, [tenant.clone()]);
-        let mut wanted = written.reader_for_keys(&ends);
+        let mut wanted = written.reader_for_range(after, Some(Key::last_in(tenant)));
         let rest = Bounds::Keys {
             after: done.clone(),
             until: None,
@@ -108,7 +107,7 @@ impl Target<'_> {
         let mut last = None::<Option<Key>>;
         let mut missing = Vec::new();
         while let Some((key, _)) = wanted.next().await? {
-            if key.tenant != *tenant || done.as_ref().is_some_and(|done| key <= *done) {
+            if key.tenant != *tenant {
                 continue;
             }
             while last
