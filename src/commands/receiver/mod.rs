@@ -91,9 +91,7 @@ pub(super) use schema::merge_compatibility::MissingProperties;
 pub(super) use schema::object_conversion::implicitly_dropped_properties;
 pub use schema::reshape::Reshape;
 pub(super) use schema::reshape::WantedSchema;
-pub(super) use schema::unnamed_vector::{
-    DEFAULT_VECTOR_PATCH_FILE, command_writing_default_vector_patch, needs_default_vector_patch,
-};
+pub(super) use schema::unnamed_vector::VectorPatch;
 pub(super) use schema::validation::{check_all_distance_metrics, check_handwritten_schema};
 pub(super) use schema::vectorizer::{inherit_vectorizer_settings, is_ref2vec_module};
 pub(super) use stage::{CommonTargetFacts, Stage, TargetFacts};

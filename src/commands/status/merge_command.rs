@@ -6,9 +6,7 @@
 use super::context::StatusContext;
 use super::recovery::format_with_decryption_hint;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
-use crate::commands::receiver::{
-    DEFAULT_VECTOR_PATCH_FILE, command_writing_default_vector_patch, needs_default_vector_patch,
-};
+use crate::commands::receiver::VectorPatch;
 use crate::model::{ReferenceGraph, reachable_from};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
@@ -34,19 +32,21 @@ impl StatusContext<'_> {
             .iter()
             .all(|it| self.live_schema_matches_archive(it));
         // One patch applies to all collections of the command.
-        let is_patched = !has_same_schemas && entries.iter().all(|it| self.needs_vector_patch(it));
-        let patch = Flag::Repeated("schema-patch".into(), DEFAULT_VECTOR_PATCH_FILE.into());
+        let mut patches = entries.iter().map(|it| self.vector_patch(it));
+        let first = (!has_same_schemas).then(|| patches.next()?).flatten();
+        let patch = first.filter(|first| patches.all(|it| it.as_ref() == Some(first)));
+        let file = patch.as_ref().map(VectorPatch::file_name);
         let names = entries.iter().map(|it| it.collection.as_str());
         let merge = restore
             .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
-            .with(is_patched.then_some(patch))
+            .with(file.map(|it| Flag::Repeated("schema-patch".into(), it)))
             .with((!has_same_schemas).then_some(Flag::ForceSchema))
             .with(self.recovery.revectorize_flag_if_needed(names))
             .with(self.request.remedy_flags.from.clone());
         let merge = format_with_decryption_hint(&merge, self.choice, places);
-        match is_patched {
-            true => format!("{} and {merge}", command_writing_default_vector_patch()),
-            false => merge,
+        match patch {
+            Some(patch) => format!("{} and {merge}", patch.write_command()),
+            None => merge,
         }
     }
 
@@ -185,15 +185,11 @@ impl StatusContext<'_> {
         (may_be_halved || !self.vanished_archived_tenants(same_run).is_empty()).then_some(same_run)
     }
 
-    /// True if the archive `entry` has an unnamed vector, and its collection on the server the vector `default`.
-    fn needs_vector_patch(&self, entry: &Entry) -> bool {
-        let live = self.server.and_then(|it| it.schemas.get(&entry.collection));
-        let archive = self
-            .overview
-            .and_then(|it| it.stock.open_archive(entry).ok());
-        archive
-            .zip(live)
-            .is_some_and(|(it, live)| needs_default_vector_patch(it.last_definition(), live))
+    /// The patch for an archive `entry` with an unnamed vector, if its collection on the server has a named one instead.
+    fn vector_patch(&self, entry: &Entry) -> Option<VectorPatch> {
+        let live = self.server?.schemas.get(&entry.collection)?;
+        let archive = self.overview?.stock.open_archive(entry).ok()?;
+        VectorPatch::for_merge(archive.last_definition(), live)
     }
 
     /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be

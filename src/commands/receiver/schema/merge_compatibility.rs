@@ -6,9 +6,7 @@
 
 use serde_json::Value;
 
-use super::unnamed_vector::{
-    DEFAULT_VECTOR_PATCH_FILE, command_writing_default_vector_patch, needs_default_vector_patch,
-};
+use super::unnamed_vector::VectorPatch;
 use crate::commands::receiver::{RestoreOrCopyWording, Target, TargetRules, incompatible_error};
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Error, Kind, Result};
@@ -137,7 +135,7 @@ pub(in crate::commands) fn check_schemas_can_merge(
     Ok(additions)
 }
 
-/// Names the patch that a merge needs if the collection has the vector `default` in the place of the unnamed one. With
+/// Names the patch that a merge needs if the collection has a named vector in the place of the unnamed one. With
 /// `--force-schema` alone the vectors arrive, but every comparison takes their new name for a difference.
 fn refuse_renamed_vector_unless_forced(
     session: &Session,
@@ -148,18 +146,17 @@ fn refuse_renamed_vector_unless_forced(
 ) -> Result<()> {
     let is_of_vectors =
         |it: &SettingDifference| it.path.starts_with("/vector") && !it.is_operational();
-    if !needs_default_vector_patch(wanted, found)
-        || !definition_holds(wanted, found)?.iter().any(is_of_vectors)
-    {
+    let Some(patch) = VectorPatch::for_merge(wanted, found) else {
+        return Ok(());
+    };
+    if !definition_holds(wanted, found)?.iter().any(is_of_vectors) {
         return Ok(());
     }
-    let origin = rules.words.origin;
+    let (origin, vector) = (rules.words.origin, &patch.name);
     let message =
-        format!("collection `{name}` has the vector `default`, and {origin} has an unnamed one");
-    let hint = format!(
-        "run {}, and pass --schema-patch {DEFAULT_VECTOR_PATCH_FILE}",
-        command_writing_default_vector_patch()
-    );
+        format!("collection `{name}` has the vector `{vector}`, and {origin} has an unnamed one");
+    let (command, file) = (patch.write_command(), patch.file_name());
+    let hint = format!("run {command}, and pass --schema-patch {file}");
     if !rules.force_schema {
         return Err(incompatible_error(message, hint).advising(&[AdvisedOption::SchemaPatch]));
     }

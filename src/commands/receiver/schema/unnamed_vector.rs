@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::commands::receiver::schema::index_type_change::settings_kept_after_type_change;
 use crate::commands::receiver::schema::patch::apply_merge_patch;
 use crate::error::Result;
-use crate::model::{Definition, set_member};
+use crate::model::{Definition, PropertyType, set_member};
 
 /// The top-level members of a schema that configure its unnamed vector.
 const UNNAMED_VECTOR_SETTINGS: [&str; 3] = ["vectorizer", "vectorIndexType", "vectorIndexConfig"];
@@ -26,25 +26,42 @@ pub(super) fn has_unnamed_vector(class: &Value) -> bool {
             .is_none_or(|it| it.is_empty())
 }
 
-/// The file in which hints keep the patch that moves the unnamed vector to the name `default`.
-pub(in crate::commands) const DEFAULT_VECTOR_PATCH_FILE: &str = "default-vector.json";
-
-/// The shell command, between backticks, that writes [`DEFAULT_VECTOR_PATCH_FILE`].
-pub(in crate::commands) fn command_writing_default_vector_patch() -> String {
-    format!(r#"`echo '{{"vectorConfig": {{"default": {{}}}}}}' > {DEFAULT_VECTOR_PATCH_FILE}`"#)
+/// The schema patch that moves the unnamed vector to a name, as hints print it.
+#[derive(PartialEq)]
+pub(in crate::commands) struct VectorPatch {
+    pub name: String,
 }
 
-/// True if the `wanted` schema has an unnamed vector, and the existing collection `found` has the vector `default` in
-/// its place.
-pub(in crate::commands) fn needs_default_vector_patch(
-    wanted: &Definition,
-    found: &Definition,
-) -> bool {
-    let both = wanted.value().ok().zip(found.value().ok());
-    both.is_some_and(|(wanted, found)| {
-        !has_unnamed_vector(&found)
-            && name_replacing_unnamed_vector(&wanted, &found) == Some(DEFAULT_VECTOR_NAME)
-    })
+impl VectorPatch {
+    /// The patch that a merge needs if the `wanted` schema has an unnamed vector, and the existing collection `found`
+    /// has a named one in its place.
+    pub fn for_merge(wanted: &Definition, found: &Definition) -> Option<Self> {
+        let (wanted, found) = (wanted.value().ok()?, found.value().ok()?);
+        let name = name_replacing_unnamed_vector(&wanted, &found)?.to_owned();
+        let is_alone = wanted["vectorConfig"]
+            .as_object()
+            .is_none_or(|it| it.is_empty());
+        let can_move = !has_unnamed_vector(&found) && (is_alone || name == DEFAULT_VECTOR_NAME);
+        // The name becomes a part of a shell command.
+        (can_move && PropertyType::is_valid_name(&name, true)).then_some(VectorPatch { name })
+    }
+
+    pub fn file_name(&self) -> String {
+        format!("{}-vector.json", self.name)
+    }
+
+    /// The shell command, between backticks, that writes the patch to its file.
+    pub fn write_command(&self) -> String {
+        let (name, file) = (&self.name, self.file_name());
+        // A vector with another name is added beside the unnamed one, unless the patch removes that.
+        let removal = match name.as_str() {
+            DEFAULT_VECTOR_NAME => String::new(),
+            _ => UNNAMED_VECTOR_SETTINGS
+                .map(|it| format!(r#", "{it}": null"#))
+                .concat(),
+        };
+        format!(r#"`echo '{{"vectorConfig": {{"{name}": {{}}}}{removal}}}' > {file}`"#)
+    }
 }
 
 /// The name of the new named vector in the `target` schema that takes over from the unnamed vector of `source`: either
