@@ -211,6 +211,7 @@ impl CollectionCopy<'_> {
                 .shared
                 .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, &mut notes)?,
         );
+        notes.extend(self.target.respelling_advice(facts)?);
         let verified = facts.shared.verification.as_ref().map(|it| it.verdict);
         if verified == Some(Verdict::Different) && self.target.rules.may_keep_existing() {
             notes.push(format!("if the source is right, copy {REWRITE_BY_IDS}"));

@@ -107,6 +107,7 @@ impl CollectionRestore<'_> {
                 .shared
                 .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, notes)?,
         );
+        notes.extend(self.target.respelling_advice(facts)?);
         notes.extend(self.advice_on_differences(facts));
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let with_tenants = verdict

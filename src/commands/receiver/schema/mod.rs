@@ -9,6 +9,7 @@ pub(super) mod merge_compatibility;
 pub(super) mod object_conversion;
 mod patch;
 pub(super) mod reshape;
+mod respelling;
 mod shared_patch;
 pub(super) mod unnamed_vector;
 pub(super) mod validation;
