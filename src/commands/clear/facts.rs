@@ -74,6 +74,8 @@ pub(super) struct ObjectsLeft {
     pub unread: u64,
     /// The number of deleted witnesses: the objects that identify the collection, which are deleted last.
     pub witnesses: u64,
+    /// The number of objects, selected or not, that the cleared tenants still hold. Jobs before 0.1.10 lack it.
+    pub total: Option<u64>,
 }
 
 impl ClearFacts {

@@ -32,8 +32,9 @@ use crate::journal::Obligation;
 use crate::journal::{JobFolder, Note, StageProgress, State};
 use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
+use crate::printed::{self, Flag, PrintedCommand};
 use crate::weaviate::{
-    Client, Collection, CollectionEraser, CollectionSource, IdSource, TenantStatus,
+    Client, Collection, CollectionEraser, CollectionSource, IdSource, Indexes, TenantStatus,
 };
 
 /// The number of inactive tenants whose objects go with the collection, and are missing from the job's count.
@@ -187,6 +188,7 @@ impl Clear<'_> {
             stuck: 0,
             unread: 0,
             witnesses,
+            total: Some(all),
         };
         if all > 0 && self.deletes_by_id(facts) {
             let policy = self.session.context().policy;
@@ -401,6 +403,27 @@ impl Clear<'_> {
         obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.guard).await
     }
 
+    /// The note for a selection that has deleted most objects, but not all. Until the server's cleanup, searches reach
+    /// the others through the deleted nodes of the graph, and a shard that is loaded again no longer allows that.
+    fn thinned_index_note(&self, deleted: u64, left: ObjectsLeft) -> Option<String> {
+        let has_graph = |all: Indexes| all.vectors.iter().any(|it| it.is_graph);
+        if !self.selection.selects_objects()
+            || !(1..deleted).contains(&left.total?)
+            || !Indexes::of(&self.live.definition).is_ok_and(has_graph)
+        {
+            return None;
+        }
+        let inactive = self.request.inactive;
+        let repair = PrintedCommand::of(printed::Verb::Check, &self.request.collection)
+            .with([Flag::Repair, Flag::Tenants(self.request.tenants.clone())])
+            .with((inactive == ClearInactive::Activate).then_some(Flag::ActivateTenants))
+            .with((inactive == ClearInactive::Skip).then_some(Flag::SkipInactive));
+        Some(format!(
+            "most objects were deleted, so vector searches may miss the rest after a restart of the server \
+             or a deactivation of their tenant; in that case, run `{repair}`"
+        ))
+    }
+
     /// The tenants whose remaining objects are counted: the cleared ones, or all active ones after a re-creation.
     async fn tenants_for_final_count(&self, facts: &ClearFacts) -> Result<Vec<Tenant>> {
         if self.deletes_by_id(facts) || self.chosen == [Tenant::NONE] {
@@ -543,6 +566,7 @@ impl Verb for Clear<'_> {
                 .subset
                 .describe_selection_for_report(tally.accepted),
         );
+        notes.extend(self.thinned_index_note(tally.accepted, left));
         if let Some(count) = UNCOUNTED_TENANTS.of(&self.folder.state()?)? {
             self.session
                 .reporter

@@ -1,10 +1,10 @@
 //! A note or a hint names the true cause and a step that works, and is absent where it does not apply.
 
-use elysiactl::sandbox::sample_definition;
+use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use serde_json::{Value, json};
 use support::program::start;
 
-use super::{filled, in_shell, send, shop};
+use super::{create_with_tenants, filled, in_shell, printed, send, shop};
 
 /// The first text between backticks that begins with `start`.
 #[track_caller]
@@ -80,4 +80,38 @@ fn a_merge_whose_texts_the_server_respells_names_a_patch_that_verifies() {
         let patched = world.run(&format!("{merge} --schema-patch types.json"));
         assert!(!patched.with(0).has("respells"));
     }
+}
+
+#[test]
+fn only_a_clear_of_most_objects_but_not_all_names_the_repair() {
+    for (index, deleted, is_noted) in [
+        ("hnsw", 5, false),
+        ("hnsw", 6, true),
+        ("hnsw", 10, false),
+        ("flat", 6, false),
+    ] {
+        let (world, mut schema) = (shop(), sample_definition("Lamps"));
+        schema["vectorIndexType"] = json!(index);
+        world.store().create(&schema).unwrap();
+        world.store().fill("Lamps", 10, 4, 1);
+        let ids = Vec::from_iter((0..deleted).map(|nth| sample_id("Lamps", 1, nth).to_string()));
+        std::fs::write(world.at("ids"), ids.join("\n")).unwrap();
+        let ended = world.run("col clear Lamps --ids @ids --force").with(0);
+        assert_eq!(ended.has("col check Lamps --repair"), is_noted, "{ended:?}");
+    }
+}
+
+#[test]
+fn the_repair_after_a_clear_reaches_its_inactive_tenant() {
+    let world = shop();
+    create_with_tenants(&world, "Shop", &["north", "south"]);
+    world.store().set_activity("Shop", "north", Activity::Cold);
+    let ids = [0, 1].map(|nth| sample_id("Shop", 1, nth).to_string());
+    std::fs::write(world.at("ids"), ids.join("\n")).unwrap();
+    let ended = world.run("col clear Shop --ids @ids --tenant north --activate-tenants --force");
+    let repair = printed(
+        &ended.with(0).words(),
+        "col check Shop --repair --tenant north --activate-tenants",
+    );
+    world.run(&format!("{repair} --force")).with(0);
 }
