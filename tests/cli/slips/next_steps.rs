@@ -115,3 +115,25 @@ fn the_repair_after_a_clear_reaches_its_inactive_tenant() {
     );
     world.run(&format!("{repair} --force")).with(0);
 }
+
+#[test]
+fn an_id_that_cannot_be_derived_is_not_answered_with_derive_ids() {
+    let world = shop();
+    std::fs::write(
+        world.at("schema.json"),
+        sample_definition("Hive").to_string(),
+    )
+    .unwrap();
+    for id in [json!({"$oid": "65a0"}), json!([1, 2])] {
+        std::fs::write(
+            world.at("hives.jsonl"),
+            format!("{}\n", json!({"_id": id, "title": "roof"})),
+        )
+        .unwrap();
+        let ended = world.run(
+            "col restore hives.jsonl --schema schema.json --flat --id-column _id --derive-ids",
+        );
+        ended.assert_says("an id must be a text or a number");
+        assert!(!ended.with(14).has("pass --derive-ids"));
+    }
+}

@@ -38,6 +38,8 @@ pub(crate) struct Advice {
     other: Option<String>,
     /// True if a flag names the member with the properties.
     pub names_properties: bool,
+    /// True if the user has already passed `--derive-ids`.
+    pub derives_ids: bool,
 }
 
 impl Advice {
@@ -330,6 +332,7 @@ impl Columns {
             .or(strange.first().filter(|_| is_defined))
             .map(|it| column_as_shell_word(it.0));
         advice.names_properties = names_properties;
+        advice.derives_ids = mapping.file_options.reading.derive_ids;
         advice
     }
 

@@ -177,6 +177,11 @@ impl Findings {
         if !self.first_lacks_id {
             return error;
         }
+        if advice.derives_ids {
+            let hint = "an id must be a text or a number; change the ids in the file, \
+                        or take them from another column with --id-column <NAME>";
+            return error.with_remedy(Remedy::DescribeFile, hint);
+        }
         if let Some(flags) = advice.flags() {
             return error.with_remedy(Remedy::DescribeFile, flags);
         }
