@@ -88,7 +88,7 @@ impl Requests {
                 biased;
                 _ = given_up.run_until_cancelled(too_late) => {
                     given_up.cancel();
-                    Err(Error::new(Kind::Interrupted, "interrupted while the object store does not answer"))
+                    Err(Error::new(Kind::Interrupted, "interrupted while waiting for the object store"))
                 }
                 outcome = policy.run(doing, request) => outcome,
             };

@@ -1,7 +1,9 @@
 //! A note or a hint names the true cause and a step that works, and is absent where it does not apply.
 
 use elysiactl::sandbox::{Activity, sample_definition, sample_id};
+use rustix::process::Signal;
 use serde_json::{Value, json};
+use support::object_store::{ObjectStore, StoreFault};
 use support::program::start;
 
 use super::{create_with_tenants, filled, in_shell, printed, send, shop};
@@ -136,4 +138,32 @@ fn an_id_that_cannot_be_derived_is_not_answered_with_derive_ids() {
         ended.assert_says("an id must be a text or a number");
         assert!(!ended.with(14).has("pass --derive-ids"));
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_signal_during_a_slow_download_does_not_blame_the_store() {
+    let (world, store) = (filled(&["Lamps"]), ObjectStore::start());
+    let start_with_store = |words: &str| {
+        let mut command = world.command(words);
+        command.envs(store.environment());
+        start(command)
+    };
+    start_with_store("col backup Lamps --format jsonl -o s3://bucket/a")
+        .wait()
+        .with(0);
+    let (arrived, arrival) = std::sync::mpsc::channel();
+    store.fail(move |method, path| {
+        let is_download = method.as_str() == "GET" && path.contains("/objects/part-");
+        (is_download && arrived.send(()).is_ok()).then_some(StoreFault::Silence)
+    });
+    let running = start_with_store("col restore --latest Lamps --name Back --from s3://bucket/a");
+    arrival
+        .recv_timeout(std::time::Duration::from_secs(60))
+        .unwrap();
+    running.signal(Signal::INT);
+    running
+        .wait()
+        .with(4)
+        .assert_says("interrupted while waiting for the object store");
 }
