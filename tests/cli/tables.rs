@@ -842,10 +842,11 @@ fn a_backup_warns_of_a_reference_to_a_deleted_collection() {
     write(&world, "t.json", classes.to_string());
     world.run("col create t.json").with(0);
     let ended = world.run("col backup T -o before").with(0);
-    assert!(!ended.stderr.contains("refers to"), "{ended:#?}");
+    assert!(!ended.stderr.contains("warning:"), "{ended:#?}");
     world.run("col rm Tag --force").with(0);
     let ended = world.run("col backup T -o out").with(0);
     ended.assert_has("property `old` of `T` refers to `Tag`, which does not exist");
+    assert!(!ended.has("--with-references"), "{ended:#?}");
     let restore = format!("col restore {} --name New", ended.path().display());
     world
         .run(&restore)

@@ -87,6 +87,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         ..run.limits(&args.job, Limits::default())?
     });
     request.selector = Some(selector(args));
+    request.has_typed_names = !args.all && !run.from_profile.are_names_implied;
     request.left_out = unmatched;
     let access = AccessOptions { new_keys_to: None };
     request.access = args.with_access.then_some(access);

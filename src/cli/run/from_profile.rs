@@ -37,6 +37,8 @@ pub(super) struct FromProfile {
     pub table: Option<BackupTable>,
     /// True if a backup goes to the destination of the table, and the user has not typed it.
     pub is_output_implied: bool,
+    /// True if the table chooses the collections of a backup, because the user has typed no name.
+    pub are_names_implied: bool,
     /// The address of the server whose backups the table describes.
     pub server: Option<String>,
     pub periods: KeptPeriods,
@@ -163,6 +165,7 @@ impl FromProfile {
             "output cluster_label format verify resume resume_within",
         );
         if draft.names().is_empty() {
+            self.are_names_implied = true;
             add(draft, table, "exclude");
             match table.words("collections") {
                 [] => draft.add("all", &[true.to_string()]),

@@ -49,7 +49,7 @@ use super::driver::Driver;
 use super::inventory::new_archives::NewArchives;
 use super::live::lookup::LiveCollection;
 use super::live::source::{InspectedSource, ReadScope};
-use super::request::{BackupOptions, BlockedUntil};
+use super::request::{BackupOptions, BlockedUntil, Request};
 use super::session::server::Server;
 use super::session::{OperationFuture, Outcome, Session, Unfinished};
 use crate::error::{Error, Kind, Result};
@@ -147,6 +147,7 @@ pub(super) fn back_up<'a>(
         Ok::<_, Error>(BackupOperation {
             session: driver.session,
             request,
+            command: driver.request,
             client: server.new_client(Role::Source)?,
             storage: storage.clone(),
             identity: backup_job_identity(request)?,
@@ -207,6 +208,8 @@ enum RepeatReason {
 struct BackupOperation<'a> {
     session: &'a Session,
     request: &'a BackupOptions,
+    /// The whole command, which may have further collections.
+    command: &'a Request,
     client: Arc<Client>,
     storage: Arc<dyn Storage>,
     identity: Identity,

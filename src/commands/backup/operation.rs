@@ -294,7 +294,7 @@ impl Operation for BackupOperation<'_> {
             selection,
             ..
         } = planned;
-        plan::warn_of_missing_reference_targets(session, client, &found.definition).await?;
+        plan::check_reference_targets(session, client, self.command, &found.definition).await?;
         let mut selected = None;
         if !request.schema_only {
             selected = seen.count_matching_objects(session, selection).await?;
@@ -319,7 +319,8 @@ impl Operation for BackupOperation<'_> {
             return Ok(());
         }
         let (session, request, client) = (self.session, self.request, &self.client);
-        plan::warn_of_missing_reference_targets(session, client, &planned.found.definition).await?;
+        plan::check_reference_targets(session, client, self.command, &planned.found.definition)
+            .await?;
         session.show_plan(&self.build_displayed_plan(planned, None).await?);
         let writable = self.storage.check_writable();
         if let Some(warning) = map_destination_error(writable, self.destination_flag)? {

@@ -1,17 +1,20 @@
 //! The plan of a backup, as the user sees it.
 
+use std::collections::BTreeSet;
+
 use crate::archive::ArchiveSink;
 use crate::commands::backup::BackupOptions;
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::source::{Inactive, InspectedSource};
+use crate::commands::request::Request;
 use crate::commands::session::Session;
 use crate::commands::session::estimate;
 use crate::commands::session::estimate::{RequestCost, SampleEncoding};
 use crate::count::grouped;
 use crate::error::{Kind, Result};
 use crate::event::Plan;
-use crate::model::Definition;
+use crate::model::{CollectionName, Definition, is_meant, is_pattern};
 use crate::pipe::{Selection, Sink};
 use crate::weaviate::{Client, Collection};
 
@@ -74,13 +77,16 @@ pub(super) fn build_backup_plan(
     plan
 }
 
-/// Warns of each property that refers to a deleted collection, because a restore will refuse it.
-pub(super) async fn warn_of_missing_reference_targets(
+/// Warns of each property that refers to a deleted collection, because a restore will refuse it. Also names the
+/// referenced collections that the `command` may have forgotten.
+pub(super) async fn check_reference_targets(
     session: &Session,
     client: &Client,
+    command: &Request,
     definition: &Definition,
 ) -> Result<()> {
     let name = definition.name()?;
+    let mut forgotten = BTreeSet::new();
     for property in definition.references()? {
         for target in property.targets().iter().filter(|target| **target != name) {
             match session.server_handle(client).collection(target).await {
@@ -90,11 +96,31 @@ pub(super) async fn warn_of_missing_reference_targets(
                 )),
                 Err(error) if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) => return Err(error),
                 // Other errors are ignored, because the API key need not be allowed to see other collections.
-                _ => {}
+                _ => forgotten.extend(is_forgotten(command, &name, target).then(|| format!("`{target}`"))),
             }
         }
     }
+    if !forgotten.is_empty() {
+        session.emit_note(&format!(
+            "`{name}` refers to {}, which this command does not name; a restore of references needs \
+             their targets, so back those up separately or with --with-references",
+            Vec::from_iter(forgotten).join(", ")
+        ));
+    }
     Ok(())
+}
+
+/// True if the user has typed `name` in the `command`, and has neither selected nor excluded its reference `target`.
+fn is_forgotten(command: &Request, name: &CollectionName, target: &CollectionName) -> bool {
+    let selector = command.selector.as_ref();
+    selector.is_some_and(|selector| {
+        let mut patterns = selector.names.iter().filter(|it| is_pattern(it));
+        let mut mentioned = selector.names.iter().chain(&selector.exclude);
+        command.has_typed_names
+            && !selector.with_references
+            && !patterns.any(|it| is_meant(it, name.as_str()))
+            && !mentioned.any(|it| is_meant(it, target.as_str()))
+    })
 }
 
 /// Adds the estimated size of the archive and the number of requests to `plan`. The estimate comes from the selected

@@ -71,6 +71,9 @@ pub struct Request {
     /// The names or patterns by which the user selected the collections. A pattern may match other collections when the
     /// same command runs again.
     pub(crate) selector: Option<Selector>,
+    /// True if the names of `selector` stand in the running `col backup`, and do not come from a profile.
+    #[serde(skip)]
+    pub(crate) has_typed_names: bool,
     /// Set if roles and users are backed up, restored or copied, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) access: Option<AccessOptions>,
@@ -311,6 +314,7 @@ impl Request {
             work,
             limits,
             selector: None,
+            has_typed_names: false,
             access: None,
             partition: None,
             is_forced: false,

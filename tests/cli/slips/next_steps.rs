@@ -167,3 +167,35 @@ fn a_signal_during_a_slow_download_does_not_blame_the_store() {
         .with(4)
         .assert_says("interrupted while waiting for the object store");
 }
+
+#[test]
+fn only_a_backup_of_typed_names_notes_the_referenced_collections_that_it_leaves_out() {
+    let world = filled(&["Author"]);
+    let properties = [("by", "Author"), ("editor", "Author"), ("next", "Book")]
+        .map(|(name, target)| json!({"name": name, "dataType": [target]}));
+    world
+        .store()
+        .create(&json!({"class": "Book", "properties": properties}))
+        .unwrap();
+    let profile = format!(
+        "[profile.default]\nurl = \"{}\"\n[profile.default.backup]\noutput = \"~/b\"\ncollections = [\"Book\"]",
+        world.sandbox.url()
+    );
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
+    for (words, notes) in [
+        ("backup book", 1),
+        ("backup Book --dry-run", 1),
+        ("backup", 0),
+        ("backup Book,author --dry-run", 0),
+        ("backup Book --with-references --dry-run", 0),
+        ("backup Book --exclude Author --dry-run", 0),
+        ("backup B* --dry-run", 0),
+        ("backup --all --dry-run", 0),
+        ("clear Book --backup-to safe --force", 0),
+    ] {
+        let said = world.run(&format!("col {words}")).with(0).stderr;
+        let found = said.matches("note: `Book` refers to `Author`, which");
+        assert_eq!(found.count(), notes, "{words}: {said}");
+    }
+}
