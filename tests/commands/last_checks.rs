@@ -152,7 +152,7 @@ fn a_resumed_copy_does_not_switch_to_a_target_that_lacks_writes() {
     write_more(world.store(), "Article");
     let ended = world.run(MOVE).with(3);
     ended.assert_says("25 objects added to the source");
-    ended.assert_says("one whole attempt");
+    ended.assert_says("start again after each interruption\n");
     assert_eq!(live(&world), "Article");
 }
 

@@ -59,10 +59,7 @@ impl IntactArchive {
 
 /// Tells the user of a resumed job that the check of the archive at `path` cannot continue from an earlier attempt.
 pub(in crate::commands) fn announce_check_from_start(session: &Session, path: &Path) {
-    session.emit_note(&format!(
-        "the check of the stored bytes of `{}` needs one whole attempt",
-        path.display()
-    ));
+    session.emit_note(&format!("checking `{}` from its start", path.display()));
 }
 
 /// The proof that a job may delete or overwrite objects of a collection: it has promised no safety archive, or this

@@ -86,18 +86,15 @@ impl<M: Supplier> Receiver<'_, M> {
         target: &Target<'_>,
     ) -> Result<()> {
         let switches = AliasSwitch::job_switches_any_alias(&*self.folder.cached_state()?);
-        let check = match stage {
+        let note = match stage {
             Stage::MakeSearchable | Stage::Count | Stage::Compare | Stage::Verify if switches => {
-                "the checks before the switch of the alias start again after each interruption, so they need"
+                "the checks before the switch of the alias start again after each interruption"
             }
-            Stage::Compare => {
-                "the comparison of the ids starts again after each interruption, so it needs"
-            }
+            Stage::Compare => "the comparison of the ids starts again after each interruption",
             _ => return Ok(()),
         };
         if target.is_resumed && !self.has_announced_restart.swap(true, Ordering::Relaxed) {
-            let note = format!("{check} one whole attempt");
-            self.session.emit_note(&note);
+            self.session.emit_note(note);
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use support::object_store::{ObjectStore, StoreFault};
-use support::program::start;
+use support::program::{World, start};
 
 use super::{create_with_tenants, filled, in_shell, printed, send, shop};
 
@@ -198,4 +198,19 @@ fn only_a_backup_of_typed_names_notes_the_referenced_collections_that_it_leaves_
         let found = said.matches("note: `Book` refers to `Author`, which");
         assert_eq!(found.count(), notes, "{words}: {said}");
     }
+}
+
+#[test]
+fn a_resumed_clear_says_that_it_checks_its_archive_from_the_start() {
+    let world = World::with(30);
+    let clear = "col clear Article --method by-id --backup-to safe --force --resume";
+    let running = world.start_held(clear, 1, ("DELETE", "/v1/batch/objects"));
+    running.signal(Signal::KILL);
+    running.wait();
+    world.sandbox.faults().clear();
+    world
+        .run(clear)
+        .with(0)
+        .assert_says("note: checking `")
+        .assert_says("` from its start\n");
 }

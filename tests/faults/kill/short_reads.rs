@@ -71,7 +71,7 @@ impl Site {
     }
 
     /// Resumes a job until it ends, with at most `most` parts in each attempt. It may read the archive `passes` times. Once
-    /// the job has said that a check needs a whole attempt, it gets one that can read every part once.
+    /// the job has said that it checks the archive from its start, it gets an attempt that can read every part once.
     fn finish(&self, words: &str, mut most: usize, passes: usize) -> Ended {
         let mut all = 0;
         loop {
@@ -84,7 +84,7 @@ impl Site {
             if ended.signal.is_none() {
                 return ended;
             }
-            if ended.stderr.contains("needs one whole attempt") {
+            if ended.stderr.contains("` from its start") {
                 most = PARTS;
             }
         }
