@@ -55,11 +55,10 @@ pub(super) fn of(
     };
     let Some(reply) = Reply::of(&cause) else {
         let is_of_certificate = innermost(&cause).contains(WRONG_CERTIFICATE);
-        return outage_if(is_of_certificate, unanswered(cause, doing));
+        return outage_if(is_of_certificate, unanswered(cause, doing, service));
     };
     // If the machine's service for credentials fails or does not respond, that may be temporary.
-    let text = cause.to_string();
-    if CREDENTIAL_SERVICES.iter().any(|it| text.contains(it)) {
+    if is_of_credential_service(&cause) {
         // Azure's service also answers 404 while it is updated, but Amazon's does so for a machine without a role.
         let status = reply.status;
         if matches!(status, 408 | 410 | 429 | 500..) || status == 404 && has_served {
@@ -168,13 +167,23 @@ fn permission_hint(action: Action, service: Service) -> String {
     }
 }
 
-fn unanswered(cause: Cause, doing: &str) -> Error {
+fn is_of_credential_service(cause: &Cause) -> bool {
+    let text = cause.to_string();
+    CREDENTIAL_SERVICES.iter().any(|it| text.contains(it))
+}
+
+fn unanswered(cause: Cause, doing: &str, service: Service) -> Error {
     let why = innermost(&cause);
     let message = format!("{doing}: {why}");
     let error = match &cause {
         Cause::NotFound { .. } => Error::new(Kind::NotFound, format!("{doing}: not found")),
         _ if why.contains(WRONG_CERTIFICATE) => Error::new(Kind::Failed, message)
             .with_hint("set AWS_CA_BUNDLE to a file with the certificate of the store's authority"),
+        _ if is_of_the_network(&cause) && is_of_credential_service(&cause) => {
+            let lack = "no credentials were found, and no service for credentials answers";
+            Error::transient(format!("{doing}: {lack}: {why}"))
+                .with_hint(format!("set {}", service.credentials()))
+        }
         _ if is_of_the_network(&cause) => {
             Error::transient(message).with_hint("start the store or check its endpoint")
         }
@@ -216,6 +225,24 @@ fn trouble_of(error: &Error) -> Option<Trouble> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_silent_service_for_credentials_is_not_called_an_outage_of_the_store() {
+        for (service, host, hint) in [
+            (Service::S3, "169.254.169.254", "set AWS_ACCESS_KEY_ID"),
+            (Service::Google, "metadata.google.internal", "set GOOGLE_"),
+            (Service::Azure, "169.254.169.254", "set AZURE_"),
+            (Service::S3, "127.0.0.1", "start the store"),
+        ] {
+            let text = format!("Error performing GET http://{host}/ in 1s - HTTP error");
+            let (store, source) = ("store", std::io::Error::other(text).into());
+            let cause = Cause::Generic { store, source };
+            let error = of(cause, "cannot list", Action::List, service, false);
+            assert!(error.is_transient() && error.hint().unwrap().starts_with(hint));
+            let names_credentials = error.message().contains("no credentials were found");
+            assert_eq!(names_credentials, hint.starts_with("set"), "{error}");
+        }
+    }
 
     #[test]
     fn a_service_for_credentials_is_retried_unless_it_says_that_there_are_none() {
