@@ -5,6 +5,7 @@ mod addresses;
 mod archives;
 mod basics;
 mod blocked;
+mod cargo_runner;
 mod cautions;
 mod checks;
 mod commands;
