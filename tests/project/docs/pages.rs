@@ -96,7 +96,8 @@ pub fn linked_text(page: &Path, target: &str) -> Option<String> {
 #[test]
 fn every_link_to_a_file_or_a_heading_is_valid() {
     let others = "ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md \
-        src/archive/format.md src/journal/format.md";
+        src/archive/format.md src/journal/format.md benches/README.md \
+        tests/README.md tests/scripts/README.md tests/simulation/README.md";
     let others = others.split(' ').map(|name| root().join(name));
     let mut broken = Vec::new();
     for page in all().into_iter().chain(others) {
