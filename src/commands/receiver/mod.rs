@@ -23,6 +23,26 @@
 //!   the copy's source can have something new.
 //! - A restore refuses to create an alias beside those of the archived collection, and a copy warns. They also switch
 //!   it in different stages. Released commands and journals depend on both differences.
+//!
+//! Weaviate does not record who wrote an object. A job tells its own writes from an application's in these ways; use
+//! one of them, and add no other. A *stored time* is a creation or update time that the server has given an object.
+//!
+//! | record | evidence | decides |
+//! |---|---|---|
+//! | the journal's intents | ids | which batch is in doubt |
+//! | `planned` in `conflicts/decision.rs` | ids, stored times before the write | what an interrupted merge may have written |
+//! | `kept`, also there | ids, stored times in the source | what a copy's last comparison excuses |
+//! | `seen`; `compared`, also there | ids; stored times | what others have deleted; changed since `--replace` compared |
+//! | `OwnWritesFile` | ids, our clock + 100 ms | whether a tenant stays active, and which objects await references |
+//! | `LastWrites` | the stored time of most objects of a request; + 1 s for updates with replicas | what `--verify` excuses |
+//! | `conflicts/between_passes.rs`, `pending_references.rs` | contents | whether references are still added |
+//! | `OriginalUpdateTimes` | contents | an object's true age, for `newer` |
+//! | `SentObjects` | contents | whether others wrote during a first sync |
+//! | `StandbyRecord` | stored times, contents | whether others wrote to a standby |
+//! | `SERVER_START_TIME`, `ended`, `written_until`, `CutOver`, `RUNNING_AT` | the `Date` header | what came before or after the job |
+//!
+//! A copy takes `SERVER_START_TIME` from its source, but also compares it with the stored times of its target. That
+//! assumes that the two clocks agree.
 
 mod aliases;
 mod conflicts;
