@@ -18,7 +18,6 @@ pub(crate) enum Verb {
     Show,
     Check,
     Verify,
-    Diff,
     Health,
     Status,
     ListArchives,
@@ -51,7 +50,6 @@ impl Verb {
             Verb::Show => " col show",
             Verb::Check => " col check",
             Verb::Verify => " col verify",
-            Verb::Diff => " col diff",
             Verb::Health => " health",
             Verb::Status => " status",
             Verb::ListArchives => " backups ls",
@@ -99,7 +97,6 @@ impl Verb {
                 &server.target,
                 &places.new_jobs,
             ],
-            Verb::Diff => vec![&server.profile, &server.connection, &server.target],
             Verb::Status => vec![
                 &places.archives,
                 &places.label,

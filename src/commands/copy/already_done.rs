@@ -22,7 +22,6 @@ use crate::error::{Error, Result};
 use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::Tenant;
-use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::Collection;
 
 /// Returns the outcome of the finished job if source and target still agree, and fails if they differ. Returns `None`
@@ -98,7 +97,7 @@ fn why_contents_may_differ(request: &CopyOptions) -> Option<&'static str> {
 /// Says what `--verify` has left out after a job that did not verify, and how to compare it. `None` without that flag,
 /// and if everything was compared.
 fn describe_unverified_part(planned: &CollectionPlan, unread_tenants: usize) -> Option<String> {
-    let (request, ends) = (&planned.request, &planned.ends);
+    let request = &planned.request;
     let tenants = counted(unread_tenants as u64, "inactive tenant");
     let tenants = (unread_tenants > 0).then(|| format!("{tenants} of `{}`", request.collection));
     let contents = why_contents_may_differ(request).map(|why| {
@@ -117,19 +116,10 @@ fn describe_unverified_part(planned: &CollectionPlan, unread_tenants: usize) -> 
         || request.moved.is_some()
         || !request.subset.properties.is_empty();
     let way = if changes_objects {
-        "no command compares such a copy without writing objects".to_owned()
+        "no command compares such a copy without writing objects"
     } else {
-        let (from, to) = (ends.source.address(), ends.target.address());
-        let diff = PrintedCommand::of(Verb::Diff, &request.collection)
-            .operands([&request.name])
-            .on_server(from)
-            .with((from != to).then(|| Flag::TargetUrl(to.to_owned())));
-        let first = if unread_tenants > 0 {
-            "activate the tenants on both sides and "
-        } else {
-            ""
-        };
-        format!("to list all differences, also intended ones, {first}run `{diff}`")
+        "`elysiactl col diff` with the same source and target lists all differences, also intended \
+         ones, once any inactive tenants are activated on both sides"
     };
     Some(format!("not compared: {}; {way}", parts.join(", and ")))
 }

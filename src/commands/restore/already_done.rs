@@ -19,9 +19,10 @@ use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
 use crate::count::{counted, join_names_for_display};
 use crate::error::Result;
-use crate::job::{ConflictPolicy, Verdict};
+use crate::job::{ConflictPolicy, Identity, Verdict};
 use crate::journal::State;
-use crate::model::Tenant;
+use crate::model::{Tenant, matches_glob};
+use crate::pipe::Selection;
 use crate::weaviate::{Collection, TenantStatus};
 
 /// The outcome of the finished job with this `state`, or `None` if the restore must run again because a target has
@@ -53,6 +54,15 @@ pub(super) async fn earlier_outcome_if_unchanged(
                 return Ok(None);
             }
             verified.extend(is_wanted.then_some((planned, found, unread)));
+        } else if is_in_use && planned.request.verify && !session.is_dry_run {
+            let name = &planned.target.name;
+            session.emit_note(&format!(
+                "not compared: the objects of `{name}`, because applications may have changed them through the alias"
+            ));
+            let unread =
+                leave_out_inactive_tenants(session, planned, &mut planned.selection.clone())
+                    .await?;
+            note_uncompared_tenants(session, name, unread);
         }
     }
     if !session.is_dry_run {
@@ -91,7 +101,11 @@ pub(super) async fn earlier_outcome_if_unchanged(
 
 /// Tells the user that the restore undoes later changes, if it overwrites a collection into which a finished job has
 /// already restored the same archive.
-pub(super) fn note_repeated_overwrite(session: &Session, group: &[ArchivePlan]) -> Result<()> {
+pub(super) fn note_repeated_overwrite(
+    session: &Session,
+    wanted: &Identity,
+    group: &[ArchivePlan],
+) -> Result<()> {
     let overwritten = Vec::from_iter(group.iter().filter(|it| {
         let request = &it.request;
         request.merge
@@ -105,7 +119,7 @@ pub(super) fn note_repeated_overwrite(session: &Session, group: &[ArchivePlan]) 
     for job in session.state.jobs()?.iter().rev().flat_map(|it| &it.state) {
         let repeated = overwritten
             .iter()
-            .filter(|it| has_restored(session, job, it));
+            .filter(|it| has_restored(session, job, it, &wanted.tenants));
         let names = Vec::from_iter(repeated.map(|it| it.target.name.as_str()));
         if !names.is_empty() {
             session.emit_note(&format!(
@@ -121,14 +135,21 @@ pub(super) fn note_repeated_overwrite(session: &Session, group: &[ArchivePlan]) 
     Ok(())
 }
 
-/// True if `job` is a finished restore of objects from the `planned` archive into the same target.
-fn has_restored(session: &Session, job: &State, planned: &ArchivePlan) -> bool {
+/// True if `job` is a finished restore of objects from the `planned` archive into the same collection and any of these
+/// `tenants`.
+fn has_restored(session: &Session, job: &State, planned: &ArchivePlan, tenants: &[String]) -> bool {
     let (identity, target) = (&job.spec.identity, &planned.target);
     let mut members = identity.archive_hash.split(", ").zip(identity.targets());
+    let (then, now) = (&identity.tenants, tenants);
+    let is_selected_now = |old: &String| {
+        now.iter()
+            .any(|new| matches_glob(old, new) || matches_glob(new, old))
+    };
     job.is_done
         && identity.with_data
         && (session.is_moved || is_at_job_address(job, &target.client))
         && members.any(|it| it == (planned.stored.hash(), target.name.as_str()))
+        && (then.is_empty() || now.is_empty() || then.iter().any(is_selected_now))
 }
 
 /// The ways in which the target of a finished job may differ from its archive.
@@ -214,26 +235,17 @@ async fn compare_finished_target(
         .check_and_select_objects()
         .await?
         .selection;
-    let mut unread = 0;
     if let Collection::Found(found) = &target.current_collection {
         selection.left_out_properties.extend(
             target
                 .rules
                 .target_only_properties(&target.fitted.definition, found)?,
         );
-        if stage::WANTED.is_in(state) && found.has_tenants()? {
-            // The job itself has compared the tenants that are inactive now.
-            let all = session
-                .server_handle(&target.client)
-                .tenants(&target.name)
-                .await?;
-            let inactive = all.iter().filter(|it| it.status != TenantStatus::Hot);
-            unread = inactive
-                .filter(|it| selection.has(&Tenant::named(&it.name)))
-                .count();
-            let active = active_tenants_among(&all);
-            selection.narrow(&active.iter().map(Tenant::to_string).collect());
-        }
+    }
+    let mut unread = 0;
+    if stage::WANTED.is_in(state) {
+        // The job itself has compared the tenants that are inactive now.
+        unread = leave_out_inactive_tenants(session, planned, &mut selection).await?;
     }
     let part = RestoredPart {
         rejected,
@@ -244,6 +256,33 @@ async fn compare_finished_target(
     };
     let comparison = diff::verify_restore(session, part);
     Ok((session.stop.cuts_short(comparison).await?, unread))
+}
+
+/// Removes the inactive tenants of the target from `selection`, and returns their number.
+async fn leave_out_inactive_tenants(
+    session: &Session,
+    planned: &ArchivePlan,
+    selection: &mut Selection,
+) -> Result<usize> {
+    let target = &planned.target;
+    if !matches!(&target.current_collection, Collection::Found(found) if found.has_tenants()?) {
+        return Ok(0);
+    }
+    let all = session
+        .server_handle(&target.client)
+        .tenants(&target.name)
+        .await?;
+    let inactive = all.iter().filter(|it| it.status != TenantStatus::Hot);
+    let count = inactive
+        .filter(|it| selection.has(&Tenant::named(&it.name)))
+        .count();
+    selection.narrow(
+        &active_tenants_among(&all)
+            .iter()
+            .map(Tenant::to_string)
+            .collect(),
+    );
+    Ok(count)
 }
 
 /// Adds the verdict and the findings of a comparison to the `outcome` of a finished job. If the job was not verified

@@ -4,6 +4,7 @@
 //! Nothing here changes the server. `plan` turns an [`ArchivePlan`] into the text that the user sees.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::sync::OnceCell;
@@ -132,14 +133,23 @@ impl ArchivePlan {
         if request.skip_data || request.retry.is_some() || !archive.is_ours() {
             return;
         }
-        let (path, policy) = (
-            archive.path(),
-            session.with_short_retries().context().policy,
-        );
-        let record = places
-            .open(path.parent().unwrap_or(&path), &policy, Writing::default())
-            .and_then(|it| Verification::of(&*it, archive.place().1, archive.hash()));
-        if record.is_ok_and(|it| it.is_some_and(|it| it.differs_from_source)) {
+        let policy = session.with_short_retries().context().policy;
+        let record_beside = |path: PathBuf| {
+            let storage = places
+                .open(path.parent()?, &policy, Writing::default())
+                .ok()?;
+            Verification::of(&*storage, path.file_name()?.to_str()?, archive.hash()).ok()?
+        };
+        // The path may be a symbolic link into the destination.
+        let paths = archive
+            .path()
+            .canonicalize()
+            .into_iter()
+            .chain([archive.path()]);
+        if paths
+            .filter_map(record_beside)
+            .any(|it| it.differs_from_source)
+        {
             session.warn(self.recorded_difference.insert(format!(
                 "`{}` differed from its collection when it was made, so objects may be wrong or missing",
                 request.archive.display()

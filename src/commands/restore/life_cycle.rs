@@ -146,7 +146,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     fn note_repeated_overwrite(&self, group: &Vec<ArchivePlan>) -> Result<()> {
-        already_done::note_repeated_overwrite(self.session, group)
+        already_done::note_repeated_overwrite(self.session, &self.group.identity, group)
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {

@@ -178,12 +178,9 @@ fn a_copy_that_did_not_verify_names_its_inactive_tenants_and_stores_nothing() {
             .store()
             .set_activity(collection, tenant, Activity::Hot);
     }
-    let words = ended.words();
-    let hint = words
-        .split('`')
-        .find_map(|it| it.strip_prefix("elysiactl "));
+    ended.assert_has_words("`elysiactl col diff` with the same source and target");
     let writes = world.writes();
-    let found = world.run(hint.unwrap()).with(13);
+    let found = world.run("col diff Doc Copy").with(13);
     assert!(
         found.stdout.contains(&Uuid::from_u128(1).to_string()),
         "{found:#?}"
@@ -195,7 +192,7 @@ fn a_copy_that_did_not_verify_names_its_inactive_tenants_and_stores_nothing() {
 #[ignore = "thorough"]
 fn a_copy_with_an_alias_or_new_vectors_is_verified_only_by_its_job() {
     for (flag, way) in [
-        ("--switch-alias Live", "col diff Doc Copy"),
+        ("--switch-alias Live", "col diff"),
         ("--revectorize", "no command compares"),
     ] {
         for (first, code) in [("", 3), ("--verify", 0)] {
@@ -262,4 +259,32 @@ fn a_repeated_replace_says_first_that_it_undoes_later_changes() {
     assert_eq!(world.store().count("Doc"), 6);
     world.run("col backup Doc -o out").with(0);
     assert!(!run("--resume --dry-run").with(0).has(UNDONE));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_restore_of_another_tenant_is_no_repetition() {
+    let world = scene(Some(Activity::Hot));
+    for (tenant, is_repeated) in [("a", false), ("b", false), ("a", true), ("*", true)] {
+        let replace = format!(
+            "col restore --from out --latest Doc --tenant {tenant} --replace --force --resume"
+        );
+        assert_eq!(
+            world.run(&replace).with(0).has(UNDONE),
+            is_repeated,
+            "{tenant}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_behind_its_alias_says_that_it_is_not_compared_again() {
+    let world = scene(Some(Activity::Cold));
+    world.store().add_alias("Live", "Doc");
+    let restore = format!("{RESTORE} --switch-alias Live --verify --force --resume");
+    assert!(!world.run(&restore).with(0).has("not compared"));
+    let again = world.run(&restore).with(0);
+    again.assert_has_words("note: not compared: the objects of `Copy`");
+    again.assert_has_words("note: not compared: 2 inactive tenants");
 }

@@ -68,6 +68,8 @@ fn an_archive_that_differed_from_its_collection_restores_as_incomplete() {
         assert!(!ended.has(", verified"));
     }
     world.assert_equal("Doc", "Copy");
+    std::os::unix::fs::symlink(archive(&world), world.at("link.json")).unwrap();
+    world.run("col restore link.json --name Linked").with(3);
     restore("--replace --force").with(14);
     restore("--name Empty --skip-data").with(0);
     std::fs::write(&record, "{").unwrap();
