@@ -58,7 +58,9 @@ class Bench:
 
     def write(self, name: str, ids: Sequence[str], title: str) -> None:
         with (self.folder / f"{name}.jsonl").open("w") as file:
-            file.writelines(json.dumps({"id": it, "properties": {"title": f"{title} {it}"}}) + "\n" for it in ids)
+            for it in ids:
+                vector = list(bytes.fromhex(it[-8:]))
+                print(json.dumps({"id": it, "properties": {"title": f"{title} {it}"}, "vector": vector}), file=file)
 
     def command(self, file: str, flags: str) -> list[str]:
         return [str(self.program), "col", "restore", f"{file}.jsonl", *flags.split()]

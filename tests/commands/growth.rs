@@ -123,7 +123,10 @@ fn a_merge_of_objects_of_which_half_exist() {
 #[test]
 #[ignore = "thorough"]
 fn a_merge_with_references() {
-    assert_linear(true, |it| it.merge(&it.ids, "overwrite"));
+    assert_linear(true, |it| {
+        it.fill(2);
+        it.merge(&it.ids, "overwrite")
+    });
 }
 
 #[test]
@@ -151,4 +154,26 @@ fn a_verified_import() {
             &format!("--schema schema.json --verify --batch-size {BATCH}"),
         )
     });
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_merge_reads_the_times_of_its_scattered_writes_together() {
+    let scene = Scene::new(1_000, false);
+    let (new, old) = scene.ids.split_at(100);
+    scene.restore(old, "--name Doc --merge");
+    scene.restore(
+        new,
+        "--name Doc --merge --on-conflict skip --batch-size 100",
+    );
+    let requests = scene.world.sandbox.requests();
+    let is_found_alone = |id: &&Uuid| {
+        let path = format!("/v1/objects/Doc/{id}");
+        requests
+            .iter()
+            .any(|it| it.path.starts_with(&path) && it.status == Some(200))
+    };
+    // A few objects are read to identify the collection.
+    assert!(new.iter().filter(is_found_alone).count() < 20);
+    assert_eq!(scene.world.store().count("Doc"), scene.ids.len());
 }

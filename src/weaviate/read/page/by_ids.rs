@@ -42,16 +42,20 @@ impl Client {
                             .await?,
                     );
                 }
-                let found = self.find_these(grpc, &request, keys).await?;
+                let found = self.find_these(grpc, &request, keys, Parts::All).await?;
                 let mut page = self
                     .reread_inexact(ReadPage::of_searched(found), &request)
                     .await?;
                 self.keep_agreed(&mut page, &lists);
                 page
             }
+            (ReadPlan::KeysOverGrpc, Some(grpc)) if !is_replicated && keys.len() > AT_ONCE => {
+                ReadPage::of_searched(self.find_these(grpc, &request, keys, Parts::Keys).await?)
+            }
             _ => ReadPage::empty(),
         };
-        // The server's filter misses objects whose ids were first written in upper case (1.40).
+        // The server's filter misses objects whose ids were first written in upper case (1.40), and some after a crash.
+        // So only a request for the object itself proves that it is missing.
         let found: HashSet<&Key> = page.keys().collect();
         let others = keys.iter().filter(|key| !found.contains(key));
         let others: Vec<Key> = others.cloned().collect();
@@ -75,8 +79,9 @@ impl Client {
         grpc: &Grpc,
         request: &PageRequest<'_>,
         keys: &[Key],
+        parts: Parts,
     ) -> Result<SearchPage> {
-        let search = request.search(Parts::All);
+        let search = request.search(parts);
         let reply = self.call(grpc, Method::Search, with_ids(&search, keys));
         SearchPage::parse(reply.await?, request.tenant)
     }
