@@ -10,6 +10,7 @@ use serde_json::json;
 use support::program::{Ended, Moment, World};
 use support::sample;
 use support::status;
+use uuid::Uuid;
 
 const TIME_BASED: &str = "TimeBasedResolution";
 const DELETE_ON_CONFLICT: &str = "DeleteOnConflict";
@@ -853,5 +854,44 @@ fn a_replica_that_misses_the_deletions_of_a_replace_does_not_bring_the_objects_b
         .with(0);
     for node in 1..=3 {
         assert_eq!(cluster.store().replica(node).count("Article"), 60);
+    }
+}
+
+/// Among many other objects, those of a batch are requested by their ids. A filter would ask only the stale replica.
+#[test]
+#[ignore = "thorough"]
+fn a_merge_that_compares_no_replicas_still_rechecks_scattered_objects_at_quorum() {
+    let cluster = Cluster::new(USUAL);
+    let (world, store) = (&cluster.world, cluster.store());
+    let dumped = store.dump("Article");
+    let [stale, archived, newest] =
+        [("stale", 0), ("archived", 1_000), ("newest", 2_000)].map(|(title, later)| {
+            Vec::from_iter(dumped.iter().map(|it| {
+                let mut object = updated(store, it, later);
+                object.properties = json!({"title": title}).to_string().into();
+                (it.id, object)
+            }))
+        });
+    let put = |versions: &[(Uuid, Object)]| {
+        for (id, object) in versions {
+            store.put("Article", "", *id, Some(object.clone()));
+        }
+    };
+    put(&archived);
+    world.run("col backup Article -o backups").with(0);
+    put(&stale);
+    store.fill("Article", 2_500, 4, 2);
+    // The first request has only the first object. The others are checked again before they are sent.
+    cluster.miss(|_| put(&newest[1..]));
+
+    let archive = &world.archives("backups")[0];
+    world
+        .run(&format!(
+            "col restore backups/{archive} --merge --on-conflict newer --consistency one --force"
+        ))
+        .with(0);
+    for (id, expected) in archived[..1].iter().chain(&newest[1..]) {
+        let found = store.replica(1).object("Article", "", *id).unwrap();
+        assert_eq!(found.properties, expected.properties);
     }
 }

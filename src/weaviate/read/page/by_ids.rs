@@ -49,7 +49,10 @@ impl Client {
                 self.keep_agreed(&mut page, &lists);
                 page
             }
-            (ReadPlan::KeysOverGrpc, Some(grpc)) if !is_replicated && keys.len() > AT_ONCE => {
+            // A filter asks one replica. A request for one object asks a quorum, even if replicas are not compared.
+            (ReadPlan::KeysOverGrpc, Some(grpc))
+                if self.replication(collection).is_none() && keys.len() > AT_ONCE =>
+            {
                 ReadPage::of_searched(self.find_these(grpc, &request, keys, Parts::Keys).await?)
             }
             _ => ReadPage::empty(),
