@@ -18,6 +18,7 @@ use crate::commands::inventory::archived::entry_from_archive;
 use crate::commands::proof::IntactArchive;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
+use crate::retry::Policy;
 use crate::storage::{self, Storage, hurried};
 
 /// Marks one of our archives as verified. `is_decrypted` is true if a check has decrypted it.
@@ -178,6 +179,24 @@ pub(in crate::commands) fn clear_recorded_difference(archive: &Archive) -> Resul
         ),
         None => Ok(()),
     }
+}
+
+/// True if `archive` is recorded as different from its collection, either in the `storage` of its folder or, for a
+/// symbolic link, beside the linked archive. Only the first of those records must be readable.
+pub(in crate::commands) fn has_recorded_difference(
+    archive: &Archive,
+    storage: &dyn Storage,
+) -> Result<bool> {
+    let is_recorded = |storage: &dyn Storage, name: &str| {
+        Verification::of(storage, name, archive.hash())
+            .map(|found| found.is_some_and(|it| it.differs_from_source))
+    };
+    let is_recorded_beside_linked = || {
+        let path = archive.path().canonicalize().ok()?;
+        let folder = storage::open(path.parent()?, &Policy::default()).ok()?;
+        is_recorded(&*folder, path.file_name()?.to_str()?).ok()
+    };
+    Ok(is_recorded_beside_linked() == Some(true) || is_recorded(storage, archive.place().1)?)
 }
 
 fn last_verification(archive: &Archive) -> Result<Option<Verification>> {

@@ -4,7 +4,6 @@
 //! Nothing here changes the server. `plan` turns an [`ArchivePlan`] into the text that the user sees.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::sync::OnceCell;
@@ -14,9 +13,9 @@ use super::precheck::{Precheck, selection};
 use super::replacement_checks::would_accept_replace;
 use super::{ArchivePlan, RestoreOperation, foreign_file_gaps, questions};
 use crate::archive::Selection;
-use crate::catalog::Verification;
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::earlier::Earlier;
+use crate::commands::inventory::record::has_recorded_difference;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{
     MissingProperties, TargetPlan, adapt_schema_to_version, refuse_unconfirmed_vectorization,
@@ -134,22 +133,11 @@ impl ArchivePlan {
             return;
         }
         let policy = session.with_short_retries().context().policy;
-        let record_beside = |path: PathBuf| {
-            let storage = places
-                .open(path.parent()?, &policy, Writing::default())
-                .ok()?;
-            Verification::of(&*storage, path.file_name()?.to_str()?, archive.hash()).ok()?
-        };
-        // The path may be a symbolic link into the destination.
-        let paths = archive
-            .path()
-            .canonicalize()
-            .into_iter()
-            .chain([archive.path()]);
-        if paths
-            .filter_map(record_beside)
-            .any(|it| it.differs_from_source)
-        {
+        let path = archive.path();
+        let has_differed = places
+            .open(path.parent().unwrap_or(&path), &policy, Writing::default())
+            .and_then(|storage| has_recorded_difference(archive, &*storage));
+        if has_differed.unwrap_or(false) {
             session.warn(self.recorded_difference.insert(format!(
                 "`{}` differed from its collection when it was made, so objects may be wrong or missing",
                 request.archive.display()

@@ -2,8 +2,8 @@
 //! live data, so applications lose whatever it lacks.
 
 use crate::archive::{Archive, Contents};
-use crate::catalog::Verification;
 use crate::commands::inventory::left_out_tenant_names;
+use crate::commands::inventory::record::has_recorded_difference;
 use crate::commands::request::RestoreOptions;
 use crate::count::some_of;
 use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
@@ -135,7 +135,7 @@ pub(super) fn require_whole_archive(request: &RestoreOptions, archive: &Archive)
     let Some(flag) = replace_or_switch_flag(request) else {
         return Ok(());
     };
-    let (header, (storage, name)) = (archive.header(), archive.place());
+    let header = archive.header();
     let options = &header.options;
     let mut hint = format!(
         "choose another archive from `{}`, or restore this one beside the collection with --name \
@@ -173,9 +173,7 @@ pub(super) fn require_whole_archive(request: &RestoreOptions, archive: &Archive)
                     .to_owned();
         }
         &format!("lacks inactive tenants ({})", gaps.join("; "))
-    } else if Verification::of(&**storage, name, archive.hash())?
-        .is_some_and(|it| it.differs_from_source)
-    {
+    } else if has_recorded_difference(archive, &**archive.place().0)? {
         "differed from its collection when it was made"
     } else {
         return Ok(());

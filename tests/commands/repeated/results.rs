@@ -68,8 +68,6 @@ fn an_archive_that_differed_from_its_collection_restores_as_incomplete() {
         assert!(!ended.has(", verified"));
     }
     world.assert_equal("Doc", "Copy");
-    std::os::unix::fs::symlink(archive(&world), world.at("link.json")).unwrap();
-    world.run("col restore link.json --name Linked").with(3);
     restore("--replace --force").with(14);
     restore("--name Empty --skip-data").with(0);
     std::fs::write(&record, "{").unwrap();
@@ -77,6 +75,21 @@ fn an_archive_that_differed_from_its_collection_restores_as_incomplete() {
     std::fs::remove_file(&record).unwrap();
     std::fs::create_dir(&record).unwrap();
     restore("--name Unreadable").with(0);
+}
+
+#[test]
+fn a_link_to_an_archive_does_not_hide_its_difference() {
+    let world = scene(None);
+    record_difference(&world);
+    std::os::unix::fs::symlink(archive(&world), world.at("link")).unwrap();
+    write(&world, "Doc", "", 7, "not archived");
+    let writes = world.writes();
+    for flags in ["--replace", "--name Next --switch-alias Live"] {
+        let refused = world.run(&format!("col restore link {flags} --force"));
+        refused.with(14).assert_says("differed from its collection");
+    }
+    assert_eq!(world.writes(), writes);
+    world.run("col restore link --name Linked").with(3);
 }
 
 #[test]
