@@ -18,7 +18,6 @@ use crate::commands::inventory::archived::entry_from_archive;
 use crate::commands::proof::IntactArchive;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::retry::Policy;
 use crate::storage::{self, Storage, hurried};
 
 /// Marks one of our archives as verified. `is_decrypted` is true if a check has decrypted it.
@@ -170,15 +169,23 @@ pub(in crate::commands) fn mark_failed_verification(archive: &Archive) -> Result
 }
 
 /// Clears the recorded difference of an intact archive that once differed from its collection, and is now found equal
-/// to it.
+/// to it. For a symbolic link, that includes the record beside the linked archive.
 pub(in crate::commands) fn clear_recorded_difference(archive: &Archive) -> Result<()> {
-    match last_verification(archive)?.filter(|it| it.is_intact) {
-        Some(earlier) => write_verification_file(
-            archive,
-            &new_verification(archive, true, false).with_decrypted(earlier.is_decrypted()),
-        ),
+    let clear = |storage: &Arc<dyn Storage>, name: &str| match Verification::of(
+        &**storage,
+        name,
+        archive.hash(),
+    )?
+    .filter(|it| it.is_intact)
+    {
+        Some(earlier) => new_verification(archive, true, false)
+            .with_decrypted(earlier.is_decrypted())
+            .save(&*with_permissions_of(storage, name)?, name),
         None => Ok(()),
-    }
+    };
+    let (storage, name) = archive.place();
+    clear(storage, name)?;
+    linked_place(archive).map_or(Ok(()), |(storage, name)| clear(&storage, &name))
 }
 
 /// True if `archive` is recorded as different from its collection, either in the `storage` of its folder or, for a
@@ -191,12 +198,17 @@ pub(in crate::commands) fn has_recorded_difference(
         Verification::of(storage, name, archive.hash())
             .map(|found| found.is_some_and(|it| it.differs_from_source))
     };
-    let is_recorded_beside_linked = || {
-        let path = archive.path().canonicalize().ok()?;
-        let folder = storage::open(path.parent()?, &Policy::default()).ok()?;
-        is_recorded(&*folder, path.file_name()?.to_str()?).ok()
-    };
-    Ok(is_recorded_beside_linked() == Some(true) || is_recorded(storage, archive.place().1)?)
+    let is_recorded_beside_linked = linked_place(archive)
+        .is_some_and(|(storage, name)| is_recorded(&*storage, &name).unwrap_or(false));
+    Ok(is_recorded_beside_linked || is_recorded(storage, archive.place().1)?)
+}
+
+/// The folder and the name that `archive` leads to; `None` unless it is a symbolic link.
+fn linked_place(archive: &Archive) -> Option<(Arc<dyn Storage>, String)> {
+    let link = Some(archive.path()).filter(|it| it.is_symlink())?;
+    let path = link.canonicalize().ok()?;
+    let folder = storage::open(path.parent()?, &hurried()).ok()?;
+    Some((folder, path.file_name()?.to_str()?.to_owned()))
 }
 
 fn last_verification(archive: &Archive) -> Result<Option<Verification>> {
@@ -234,8 +246,12 @@ fn write_verification_file(archive: &Archive, found: &Verification) -> Result<()
 pub(in crate::commands) fn storage_with_archive_permissions(
     archive: &Archive,
 ) -> Result<Arc<dyn Storage>> {
-    let (storage, _) = archive.place();
-    match std::fs::metadata(archive.path()) {
+    let (storage, name) = archive.place();
+    with_permissions_of(storage, name)
+}
+
+fn with_permissions_of(storage: &Arc<dyn Storage>, name: &str) -> Result<Arc<dyn Storage>> {
+    match std::fs::metadata(storage.path(name)) {
         Ok(about) if about.mode() & 0o040 != 0 => {
             storage::open_for_group(&storage.path(""), &hurried())
         }

@@ -78,7 +78,7 @@ fn an_archive_that_differed_from_its_collection_restores_as_incomplete() {
 }
 
 #[test]
-fn a_link_to_an_archive_does_not_hide_its_difference() {
+fn a_link_to_an_archive_shows_and_clears_its_difference() {
     let world = scene(None);
     record_difference(&world);
     std::os::unix::fs::symlink(archive(&world), world.at("link")).unwrap();
@@ -90,6 +90,10 @@ fn a_link_to_an_archive_does_not_hide_its_difference() {
     }
     assert_eq!(world.writes(), writes);
     world.run("col restore link --name Linked").with(3);
+
+    world.store().put("Doc", "", Uuid::from_u128(7), None);
+    world.run("col verify link --live").with(0);
+    world.run("col restore link --replace --force").with(0);
 }
 
 #[test]
