@@ -179,16 +179,29 @@ pub(in crate::journal) fn open_copy(of: &JobFolder, change: impl FnOnce(&Path)) 
     dir.open_job(of.id())?.open_store()
 }
 
+/// Copies a folder. An open sled renames and deletes its snapshots in the background, so the copy starts again if a file
+/// vanishes.
 pub(in crate::journal) fn copy_all(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
+    while let Err(error) = try_copy_all(from, to) {
+        assert!(
+            error.kind() == std::io::ErrorKind::NotFound && from.exists(),
+            "{error}"
+        );
+        std::fs::remove_dir_all(to).unwrap();
+    }
+}
+
+fn try_copy_all(from: &Path, to: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
         let to = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy_all(&entry.path(), &to),
-            false => drop(std::fs::copy(entry.path(), to).unwrap()),
+        match entry.file_type()?.is_dir() {
+            true => try_copy_all(&entry.path(), &to)?,
+            false => drop(std::fs::copy(entry.path(), to)?),
         }
     }
+    Ok(())
 }
 
 /// Checks that every lane has exactly the ids that it must have after `commits`.
