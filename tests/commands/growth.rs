@@ -85,7 +85,13 @@ impl Scene {
 
 #[track_caller]
 fn assert_linear(has_references: bool, job: impl Fn(&Scene) -> u64) {
-    let [small, large] = [30, 300].map(|batches| {
+    assert_linear_from(30, has_references, job);
+}
+
+/// Compares this number of `batches` with ten times as many.
+#[track_caller]
+fn assert_linear_from(batches: usize, has_references: bool, job: impl Fn(&Scene) -> u64) {
+    let [small, large] = [batches, 10 * batches].map(|batches| {
         let scene = Scene::new(batches, has_references);
         let reads = job(&scene);
         assert_eq!(scene.world.store().count("Doc"), batches * BATCH);
@@ -112,8 +118,9 @@ fn a_merge_of_objects_that_are_all_new_or_all_exist() {
 #[test]
 #[ignore = "thorough"]
 fn a_merge_of_objects_of_which_half_exist() {
-    for policy in ["skip", "fail"] {
-        assert_linear(false, |it| {
+    // The first dozens of batches have hardly any records to look up, so they are no measure for later ones.
+    for (policy, batches) in [("skip", 60), ("fail", 100)] {
+        assert_linear_from(batches, false, |it| {
             it.fill(2);
             it.merge(&it.ids, policy)
         });
