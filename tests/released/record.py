@@ -318,6 +318,19 @@ JOBS_BY_COMMIT["0f863d32"] = {
     ),
 }
 
+# These merges look up each scattered id and write each list of references by itself.
+STAGED_BY_COMMIT["cb1ed369"] = {
+    "merge-skip": staged(f"{RESTORE} --merge --on-conflict skip --verify", "objects references", change_notes),
+}
+JOBS_BY_COMMIT["cb1ed369"] = {
+    "merge-unsorted": Job(
+        "col restore unsorted.jsonl --name Article --merge --on-conflict skip --verify --force --batch-size 20 --workers 1",
+        BATCH,
+        2,
+        spoil=import_articles,
+    ),
+}
+
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
 STATES = {
     "backup-run": Job(f"col backup Article Author -o out --cluster-label example {SMALL}", PAGE, 2),

@@ -2,6 +2,7 @@
 //! in some. `1d5e8d88` has also left a backup in its verification. The jobs of `5044785b` have the progress of a stage, or
 //! a safety archive, and those of `23556f45` also its seal. `fc21ec75` has left copies after their catch-up, a repair, and
 //! a clear of inactive tenants. `0f863d32` has left merges with the times of their writes, one of an unsorted file.
+//! `cb1ed369` has left merges of a shuffled file and with references.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -22,6 +23,7 @@ const STEP: usize = 4;
 fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
     let mut folders = [
         "089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45", "fc21ec75", "0f863d32",
+        "cb1ed369",
     ]
     .map(|it| entries(&released(it).join("jobs")))
     .concat();
