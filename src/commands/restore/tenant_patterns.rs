@@ -312,7 +312,7 @@ impl UnmatchedPatterns {
             new_name: self.request.name.as_ref().map(ToString::to_string),
             tenants: BTreeSet::from([word.clone()]),
             // Collections that lack the same tenants share a command, whatever they refer to.
-            references: Vec::new(),
+            ..TenantRestore::default()
         };
         MatchInOlderArchive {
             word,

@@ -42,7 +42,7 @@ pub(in crate::commands) fn restore_command_for_archive(
 }
 
 /// The part that one collection has in a printed command that restores some of its tenants.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::commands) struct TenantRestore {
     pub collection: String,
     pub archive: PathBuf,
