@@ -46,13 +46,22 @@ pub(super) fn verdict_on_shrunken_tenants(
 }
 
 impl RestoreOptions {
-    /// The part of a printed command that restores these `tenants` of `archive` into `target`.
+    /// The part of a printed command that restores these `tenants` of `archive` into `target`. `wanted` has the
+    /// tenants that any collection gets.
     fn printed_tenant_restore_arguments(
         &self,
         archive: &Archive,
         target: &CollectionName,
         tenants: BTreeSet<String>,
+        wanted: &BTreeSet<String>,
     ) -> Result<TenantRestore> {
+        let shared_tenants = archive
+            .tenants()
+            .iter()
+            .map(|it| &it.name)
+            .filter(|it| wanted.contains(*it) && !tenants.contains(*it))
+            .cloned()
+            .collect();
         let collection = &archive.header().collection;
         let references = archive.last_definition().referred_collections()?;
         Ok(TenantRestore {
@@ -61,6 +70,7 @@ impl RestoreOptions {
             new_name: (target != collection).then(|| target.to_string()),
             references: references.iter().map(ToString::to_string).collect(),
             tenants,
+            shared_tenants,
         })
     }
 }
@@ -202,8 +212,8 @@ impl CollectionRestore<'_> {
         }))
     }
 
-    /// The printed command that restores the `tenants` of this collection. `None` if there are none, or if an earlier
-    /// collection of the `group` prints the same command. It names the tenants if there are at most `max_named`.
+    /// The printed commands that restore the `tenants` of this collection. `None` if there are none, or if an earlier
+    /// collection of the `group` prints the same ones. Each names the tenants if there are at most `max_named`.
     fn tenant_restore_command<'m>(
         &self,
         group: &[CollectionRestore<'m>],
@@ -221,6 +231,7 @@ impl CollectionRestore<'_> {
                     &it.archive,
                     &it.target.name,
                     own,
+                    &wanted,
                 )?);
             }
         }
@@ -229,9 +240,13 @@ impl CollectionRestore<'_> {
             flags.push(Flag::Tenants(self.request.tenants.clone()));
         }
         let own = self.archive.header().collection.as_str();
-        let mut commands =
-            TenantRestore::printed_commands_naming_up_to(max_named, &all, &flags).into_iter();
-        Ok(commands.find(|it| it.0[0] == own).map(|it| it.1))
+        let commands: Vec<String> =
+            TenantRestore::printed_commands_naming_up_to(max_named, &all, &flags)
+                .into_iter()
+                .filter(|(collections, _)| collections[0] == own)
+                .map(|(_, command)| command)
+                .collect();
+        Ok((!commands.is_empty()).then(|| commands.join(" and ")))
     }
 }
 

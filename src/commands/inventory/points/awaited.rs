@@ -124,10 +124,12 @@ impl DestinationContents {
     pub fn plan_awaited_tenant_restores(&self, all: &[AwaitedTenants]) -> Vec<TenantRestore> {
         let holdings = &self.holdings;
         let mut by_archive: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();
+        let mut by_run: BTreeMap<Option<usize>, BTreeSet<TenantHash>> = BTreeMap::new();
         for it in all {
             by_archive.entry(it.place).or_default().extend(&it.tenants);
             // The server has refused the references to these tenants, so the collections that have them take part.
             let run = holdings.timeline.run_that_made_archive(it.place);
+            by_run.entry(run).or_default().extend(&it.tenants);
             let name = holdings.entry_of_archive(it.place).collection.as_str();
             for (place, other) in holdings.archives.iter().enumerate() {
                 if run.is_some()
@@ -138,7 +140,6 @@ impl DestinationContents {
                 }
             }
         }
-        let wanted = BTreeSet::from_iter(all.iter().flat_map(|it| &it.tenants));
         let restore = |(place, hashes): (usize, BTreeSet<TenantHash>)| {
             let archive = self
                 .open_archive(holdings.entry_of_archive(place))
@@ -146,11 +147,13 @@ impl DestinationContents {
                 .filter(has_readable_tenant_names)?;
             let names = archive.tenants().iter().map(|it| &it.name);
             let mut names = Vec::from_iter(names.chain(archive.skipped_tenants()));
+            let wanted = by_run.get(&holdings.timeline.run_that_made_archive(place))?;
             names.retain(|it| wanted.contains(&TenantHash::from_name(it)));
             names.first()?;
-            let names = names
+            let (tenants, shared_tenants) = names
                 .into_iter()
-                .filter(|it| hashes.contains(&TenantHash::from_name(it)));
+                .cloned()
+                .partition(|it| hashes.contains(&TenantHash::from_name(it)));
             let references = archive
                 .last_definition()
                 .referred_collections()
@@ -159,7 +162,8 @@ impl DestinationContents {
                 collection: holdings.entry_of_archive(place).collection.clone(),
                 archive: archive.path(),
                 new_name: None,
-                tenants: names.cloned().collect(),
+                tenants,
+                shared_tenants,
                 references: references.iter().map(ToString::to_string).collect(),
             })
         };

@@ -1,5 +1,7 @@
 //! Builds the printed commands that restore a restore point, or only some of its tenants.
 
+mod grouping;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -51,6 +53,8 @@ pub(in crate::commands) struct TenantRestore {
     /// The tenants to restore. The set is empty for a collection that is in the command only because it refers to
     /// another restored collection.
     pub tenants: BTreeSet<String>,
+    /// Further tenants that the archive holds, and that a command may take from it because other collections get them.
+    pub shared_tenants: BTreeSet<String>,
     /// The names of the collections that this collection has references to.
     pub references: Vec<String>,
 }
@@ -62,11 +66,8 @@ impl TenantRestore {
         vec![Flag::Merge, skip, Flag::ForceSchema, Flag::Verify]
     }
 
-    /// Returns the fewest printed commands that carry out `all` these restores, each with the collections that get
+    /// Returns the printed commands that carry out `all` these restores, each with the collections that get
     /// tenants from it. `flags` are appended to each command.
-    ///
-    /// Collections that refer to each other must get a tenant together. Others share a command only if they lack the
-    /// same tenants, because a merge into an existing tenant would bring back its deleted objects.
     pub fn printed_commands(all: &[TenantRestore], flags: &[Flag]) -> Vec<(Vec<String>, String)> {
         TenantRestore::printed_commands_naming_up_to(MAX_PRINTED_TENANTS, all, flags)
     }
@@ -77,44 +78,26 @@ impl TenantRestore {
         all: &[TenantRestore],
         flags: &[Flag],
     ) -> Vec<(Vec<String>, String)> {
-        let mut groups: Vec<Vec<&TenantRestore>> = Vec::new();
-        for next in all {
-            let is_joined = |group: &mut Vec<&TenantRestore>| {
-                group.iter().any(|it| it.belongs_in_same_command(next))
-            };
-            let mut group = Vec::from_iter(groups.extract_if(.., is_joined).flatten());
-            if group.iter().any(|it| it.collection == next.collection) {
-                groups.push(std::mem::take(&mut group));
-            }
-            group.push(next);
-            groups.push(group);
+        let mut commands = Vec::new();
+        for group in grouping::group_into_commands(all) {
+            let members: Vec<&TenantRestore> = group.members.iter().map(|at| &all[*at]).collect();
+            let names = members
+                .iter()
+                .filter(|it| group.tenants.iter().any(|name| it.tenants.contains(*name)))
+                .map(|it| it.collection.clone())
+                .collect();
+            let text = tenant_restore_command_text(&members, &group.tenants, flags, max_named);
+            commands.push((names, text));
         }
-        let each = groups.iter().filter_map(|group| {
-            let lacking = group.iter().filter(|it| !it.tenants.is_empty());
-            let names = Vec::from_iter(lacking.map(|it| it.collection.clone()));
-            (!names.is_empty())
-                .then(|| (names, tenant_restore_command_text(group, flags, max_named)))
-        });
-        each.collect()
-    }
-
-    /// True if both restores belong in one printed command: they restore different collections from the same folder,
-    /// and either add the same tenants, or one refers to a collection that gets tenants from the other.
-    fn belongs_in_same_command(&self, other: &TenantRestore) -> bool {
-        let needs = |one: &Self, two: &Self| {
-            !two.tenants.is_empty() && one.references.contains(&two.collection)
-        };
-        let lack_the_same = !self.tenants.is_empty() && self.tenants == other.tenants;
-        parent_folder(&self.archive) == parent_folder(&other.archive)
-            && self.collection != other.collection
-            && (lack_the_same || needs(self, other) || needs(other, self))
+        commands
     }
 }
 
-/// The command that restores the tenants of `group`, between backticks. For more than `max_named` tenants it names
+/// The command that restores these `tenants` of `group`, between backticks. For more than `max_named` tenants it names
 /// none, and merges the whole restore points.
 fn tenant_restore_command_text(
     group: &[&TenantRestore],
+    tenants: &BTreeSet<&str>,
     flags: &[Flag],
     max_named: usize,
 ) -> String {
@@ -125,7 +108,6 @@ fn tenant_restore_command_text(
         let name = it.new_name.as_ref()?;
         Some(Flag::Name(format!("{}={name}", it.collection)))
     });
-    let tenants = BTreeSet::from_iter(group.iter().flat_map(|it| it.tenants.iter().cloned()));
     let command = restore_command_for_points(&Vec::from_iter(archives)).with(names);
     if tenants.len() > max_named {
         let command = command.with(flags.to_vec());
@@ -133,7 +115,9 @@ fn tenant_restore_command_text(
             "`{command}` (which also adds the objects that the other tenants have lost since)"
         );
     }
-    let command = command.with([Flag::Tenants(Vec::from_iter(tenants))]);
+    let command = command.with([Flag::Tenants(
+        tenants.iter().map(ToString::to_string).collect(),
+    )]);
     format!("`{}`", command.with(flags.to_vec()))
 }
 
@@ -146,6 +130,7 @@ mod tests {
             collection: collection.to_owned(),
             archive: format!("/vault/{collection}_1").into(),
             new_name: None,
+            shared_tenants: ["x", "y", "z"].map(str::to_owned).into(),
             tenants: tenants.split_whitespace().map(str::to_owned).collect(),
             references: references.split_whitespace().map(str::to_owned).collect(),
         }
