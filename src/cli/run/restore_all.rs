@@ -58,7 +58,11 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         }
         left_out.extend(earlier.left_out);
     } else {
-        let mut held = chosen.held;
+        let mut held: Vec<LeftOut> = chosen
+            .held
+            .iter()
+            .map(|(name, error)| LeftOut::from_error(name, error))
+            .collect();
         (requests, is_incomplete) = triage(
             run,
             (&session, &ends),
@@ -69,9 +73,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         )
         .await?;
         // The last error is that of the command, and should be a cause.
-        for (name, error) in held.into_iter().rev() {
-            left_out.push(LeftOut::from_error(&name, &error));
-        }
+        left_out.extend(held.into_iter().rev());
     }
     let mut done = Done::default();
     if !requests.is_empty() || !left_out.is_empty() {
@@ -149,14 +151,14 @@ async fn archives_of_unfinished_job(
     Ok(same_selection::choice_of_job(earlier, &paths))
 }
 
-/// The requests that the job carries out, and whether a collection that is restored already lacks tenants or is not
-/// wholly verified. Adds those that need a decision to the `held` collections.
+/// The requests that the job carries out, and whether a collection that is restored already lacks tenants, has a
+/// flawed archive or is not wholly verified. Adds those that need a decision to the `held` collections.
 async fn triage(
     run: &Run,
     (session, ends): (&Session, &Connections),
     args: &RestoreArgs,
     requests: Vec<RestoreOptions>,
-    held: &mut Vec<(String, Error)>,
+    held: &mut Vec<LeftOut>,
     restarted: Option<&EarlierRestore>,
 ) -> Result<(Vec<RestoreOptions>, bool)> {
     if requests.is_empty() {
@@ -164,7 +166,7 @@ async fn triage(
     }
     let operation =
         RestoreOperation::open_archives(session, &ends.servers().main, requests.clone())?;
-    let names = held.iter().map(|it| it.0.clone()).collect();
+    let names = held.iter().map(|it| it.subject.clone()).collect();
     let Triaged {
         results,
         lacks_tenants: mut is_incomplete,
@@ -193,8 +195,15 @@ async fn triage(
                     .note(&format!("job {id} has already restored `{name}`"));
                 without_access.extend(request.opened.filter(|_| !earlier.has_access));
             }
-            Triage::Held(error) if error.kind() == Kind::Declined => waiting.push((name, error)),
-            Triage::Held(error) => held.push((name, error)),
+            Triage::Held(error) if error.kind() == Kind::Declined => {
+                waiting.push(LeftOut::from_error(&name, &error))
+            }
+            Triage::Held(error) => held.push(LeftOut::from_error(&name, &error)),
+            Triage::Occupied(_, error) => {
+                let mut part = LeftOut::from_error(&name, &error);
+                part.is_named_elsewhere = true;
+                held.push(part);
+            }
         }
     }
     held.extend(waiting);
@@ -207,7 +216,7 @@ async fn triage(
             Some(restore) => format!("to add these, run `{restore}`"),
             None => "the backups have no roles and users, so leave --with-access out".to_owned(),
         };
-        held.push(("--with-access".to_owned(), error.with_hint(hint)));
+        held.push(LeftOut::from_error("--with-access", &error.with_hint(hint)));
     }
     Ok((kept, is_incomplete))
 }

@@ -105,6 +105,9 @@ pub(crate) struct LeftOut {
     kept: Option<String>,
     hint: Option<String>,
     cause: Option<String>,
+    /// True if the error of another part names this one too, so that it needs no message of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_named_elsewhere: bool,
 }
 
 impl LeftOut {
@@ -116,6 +119,7 @@ impl LeftOut {
             kept: error.kept().map(str::to_owned),
             hint: error.hint().map(str::to_owned),
             cause: std::error::Error::source(error).map(ToString::to_string),
+            is_named_elsewhere: false,
         }
     }
 

@@ -110,11 +110,23 @@ impl CollectionRestore<'_> {
         notes.extend(self.target.respelling_advice(facts)?);
         notes.extend(self.advice_on_differences(facts));
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
-        let with_tenants = verdict
+        let overall = verdict
+            .max(self.verdict_on_archive(notes))
             .max(self.verdict_on_inactive_tenants(group, notes)?)
             .max(verdict_on_shrunken_tenants(&facts.dwindled, notes));
-        self.record_object_completeness(verdict, with_tenants)?;
-        Ok(with_tenants)
+        self.record_object_completeness(verdict, overall)?;
+        Ok(overall)
+    }
+
+    /// The verdict on the flaws of the archive itself, which no further restore of it can repair. Names them in `notes`.
+    fn verdict_on_archive(&self, notes: &mut Vec<String>) -> Verdict {
+        let doubt = self.archive.doubt();
+        if self.request.retry.is_some() || doubt.is_none() && self.recorded_difference.is_none() {
+            return Verdict::Complete;
+        }
+        notes.extend(doubt.map(str::to_owned));
+        notes.extend(self.recorded_difference.clone());
+        Verdict::Incomplete
     }
 
     /// What the user can do if `--verify` has found differences.
@@ -135,12 +147,12 @@ impl CollectionRestore<'_> {
     }
 
     /// Notes in the state of an incomplete merge or `--all` job whether the objects of this collection are complete. A
-    /// later `--all` learns from that whether the collection lacks more than inactive tenants.
-    fn record_object_completeness(&self, of_objects: Verdict, with_tenants: Verdict) -> Result<()> {
+    /// later `--all` learns from that whether the collection lacks anything that its archive holds.
+    fn record_object_completeness(&self, of_objects: Verdict, overall: Verdict) -> Result<()> {
         let request = &self.request;
         if request.everything.is_none() && !request.merge
             || request.retry.is_some()
-            || with_tenants == Verdict::Complete
+            || overall == Verdict::Complete
         {
             return Ok(());
         }
@@ -324,9 +336,8 @@ impl CollectionRestore<'_> {
         if request.has_later_backup && takes_its_place && !request.skip_data && !has_changed_nothing
         {
             remarks.push(format!(
-                "`{archived}` has a later backup, which may hold what this restore has undone; \
-                 make a new backup, so that the next restore does not take that one; a backup that only \
-                 resumes a stopped one is not enough"
+                "run `col backup` now, because the newest archive of `{archived}` is from before this \
+                 restore; resuming a stopped backup is not enough"
             ));
         }
         Ok(remarks)
@@ -349,8 +360,6 @@ impl CollectionRestore<'_> {
         if self.request.retry.is_some() {
             return Ok(left_out);
         }
-        left_out.extend(self.archive.doubt().map(str::to_owned));
-        left_out.extend(self.recorded_difference.clone());
         left_out.extend(facts.skipped_aliases()?.describe_for_report());
         Ok(left_out)
     }

@@ -5,6 +5,8 @@
 //! it, and it has lost nothing since. A merge leaves existing tenants of older archives alone, so it counts only if it or
 //! later merges have covered all of those.
 
+mod occupied;
+
 use std::collections::BTreeSet;
 
 use crate::commands::compare::verify::stage;
@@ -22,8 +24,8 @@ use crate::commands::restore::already_done::verify_skipped_collection;
 use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::restore::questions::describe_unconfirmed_vector_cost;
-use crate::commands::restore::replacement_checks::would_accept_replace;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
+use crate::commands::session::Session;
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
@@ -31,7 +33,9 @@ use crate::job::{JobKind, Verdict};
 use crate::journal::State;
 use crate::model::{Definition, ReferenceGraph, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::storage::Places;
 use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
+use occupied::Occupancy;
 
 /// What `col restore --all` does with one archive.
 pub(crate) enum Triage {
@@ -39,9 +43,19 @@ pub(crate) enum Triage {
     /// The restore fills the existing collection, which an application has created again and which is empty.
     Fill,
     /// The archive is skipped, because this earlier job has restored the archive, and its collection is still there.
-    /// The verdict is that of `--verify`, and is incomplete if that could not compare everything.
+    /// The verdict is that of `--verify`, and is incomplete if that could not compare everything, or if the archive
+    /// itself is flawed.
     Done(Box<EarlierRestore>, Option<Verdict>),
     Held(Error),
+    /// The collection is held back because it is not empty. In the result of the triage, the error of an earlier `Held`
+    /// collection names this one too.
+    Occupied(Occupancy, Error),
+}
+
+impl Triage {
+    fn needs_decision(&self) -> bool {
+        matches!(self, Triage::Held(_) | Triage::Occupied(..))
+    }
 }
 
 /// The decisions of `col restore --all`, one for each archive.
@@ -73,11 +87,13 @@ impl RestoreOperation<'_> {
                 },
             );
         }
+        repeat_archive_flaws(self.session, &mut group, &mut all);
+        occupied::refuse_together(&group, &mut all)?;
         let lacks_tenants = Box::pin(self.warn_if_tenants_missing(&group, &all)).await?;
         loop {
             group.retain(|planned| {
                 let triage = &all[planned.target.member as usize];
-                if matches!(triage, Triage::Held(_)) {
+                if triage.needs_decision() {
                     held.insert(planned.archive.header().collection.to_string());
                 }
                 matches!(triage, Triage::Create | Triage::Fill)
@@ -195,10 +211,13 @@ impl RestoreOperation<'_> {
                     "`{name}` is not wholly verified, because only a job activates tenants; in the \
                      place of this command, run `{}` and any merge that it prints, which also \
                      adds the archived objects that `{name}` lacks",
-                    verified_merge_command(planned, group)?
+                    verified_merge_command(&[planned], group)?
                 ));
             }
             return Ok(Triage::Done(Box::new(earlier), verdict));
+        }
+        if let Some(occupancy) = holds {
+            return self.triage_occupied_target(planned, occupancy, group).await;
         }
         let archived = planned.archive.header().collection.to_string();
         // Without its only collection, the command would have nothing to do.
@@ -209,13 +228,7 @@ impl RestoreOperation<'_> {
                 PrintedCommand::same().with([Flag::Exclude(archived)])
             ),
         };
-        let merge = verified_merge_command(planned, group)?;
         let removal = PrintedCommand::of(Verb::Remove, name);
-        if let Some(holds) = holds {
-            return Err(self
-                .nonempty_target_error(planned, holds, &merge, &otherwise)
-                .await);
-        }
         match describe_schema_incompatibility(&planned.target.fitted.definition, found)? {
             None => self
                 .refuse_unconfirmed_vector_cost(planned)
@@ -290,37 +303,24 @@ impl RestoreOperation<'_> {
         Ok(None)
     }
 
-    /// The error that refuses a target which is not empty; `holds` says what the target has. The hint offers the
-    /// command `merge`, and ends with `otherwise`.
-    async fn nonempty_target_error(
+    /// Holds back a target which is not empty.
+    async fn triage_occupied_target(
         &self,
         planned: &ArchivePlan,
-        holds: &str,
-        merge: &PrintedCommand,
-        otherwise: &str,
-    ) -> Error {
-        let (session, name) = (self.session, &planned.target.name);
+        occupancy: Occupancy,
+        group: &[ArchivePlan],
+    ) -> Result<Triage> {
         // Another job may be filling the collection, and then the hint says how to finish that job.
         let refusal = planned
             .target
-            .check_new_or_mergeable(session, None)
+            .check_new_or_mergeable(self.session, None)
             .await
             .err();
         if let Some(error) = refusal.filter(|it| it.remedy() == Some(&Remedy::FinishOtherJob)) {
-            return error;
+            return Ok(Triage::Held(error));
         }
-        let message = format!("collection `{name}` already exists and {holds}");
-        let replace = if would_accept_replace(&planned.request, &planned.stored) {
-            "; to make it equal to the archive, pass --replace in the place of --merge and --on-conflict"
-        } else {
-            ""
-        };
-        Error::new(Kind::TargetRefused, message)
-            .with_kept(format!("`{name}` was not changed"))
-            .with_hint(format!(
-                "to add the archived objects and keep those that were written since the \
-                 backup, run `{merge}`{replace}; afterwards, run this command again{otherwise}"
-            ))
+        let error = occupied::refusal(&[planned], occupancy, group)?;
+        Ok(Triage::Occupied(occupancy, error))
     }
 
     /// True if a collection that this command leaves as it is lacks inactive tenants, or has got outdated ones. Warns of them.
@@ -346,11 +346,12 @@ impl RestoreOperation<'_> {
                     recorded_gaps.extend(gaps.map(|it| format!("`{name}`: {}", it.to_sentence())));
                 }
                 Triage::Held(error) if error.kind() == Kind::TargetRefused => {}
+                Triage::Occupied(..) => {}
                 _ => continue,
             }
             existing.push(planned);
         }
-        let refused = results.iter().map(|it| matches!(it, Triage::Held(_)));
+        let refused = results.iter().map(Triage::needs_decision);
         let refused = Vec::from_iter(refused);
         let is_refused = |it: &ArchivePlan| refused[it.target.member as usize];
         if warn_of_missing_tenants(self.session, &existing, &is_refused).await? {
@@ -377,13 +378,13 @@ impl RestoreOperation<'_> {
         &self,
         planned: &ArchivePlan,
         found: &Definition,
-    ) -> Result<Option<&'static str>> {
+    ) -> Result<Option<Occupancy>> {
         let live = CollectionHandle::new(self.session, &self.client, &planned.target.name, found);
         let mut tenants = vec![Tenant::NONE];
         if found.has_tenants()? {
             let all = live.server_handle().tenants(&planned.target.name).await?;
             if all.iter().any(|it| it.status != TenantStatus::Hot) {
-                return Ok(Some("has inactive tenants, which may hold objects"));
+                return Ok(Some(Occupancy::InactiveTenants));
             }
             tenants = all.iter().map(|it| Tenant::named(&it.name)).collect();
         }
@@ -395,7 +396,7 @@ impl RestoreOperation<'_> {
             &live.new_object_source(Fields::KeysOverRest, tenants),
         )
         .await?;
-        Ok((!first.is_empty()).then_some("holds objects"))
+        Ok((!first.is_empty()).then_some(Occupancy::Objects))
     }
 
     /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. A
@@ -444,44 +445,79 @@ pub(super) fn describe_possible_vector_cost(planned: &ArchivePlan) -> Result<Opt
         .describe_computed_vectors("would compute", objects)
 }
 
-/// The printed command that adds the objects of the `planned` archive to its collection, keeps newer ones, and compares
-/// the result.
-fn verified_merge_command(planned: &ArchivePlan, group: &[ArchivePlan]) -> Result<PrintedCommand> {
-    let mode = [Flag::Merge, Flag::on_conflict("newer"), Flag::Verify];
-    let flags = planned.request.flags_to_repeat(&planned.archive, &mode);
-    Ok(linked_archives_restore_command(planned, group)?.with(flags))
+/// Warns again of each flawed archive that an earlier job has restored, and makes its verdict incomplete, as that job did.
+fn repeat_archive_flaws(session: &Session, group: &mut [ArchivePlan], results: &mut [Triage]) {
+    let places = Places::default();
+    for (planned, result) in group.iter_mut().zip(results) {
+        let Triage::Done(_, verdict) = result else {
+            continue;
+        };
+        planned.warn_of_recorded_difference(session, &places);
+        let doubt = planned.archive.doubt();
+        if let Some(doubt) = doubt {
+            session.warn(&format!("`{}`: {doubt}", planned.target.name));
+        }
+        if doubt.is_some() || planned.recorded_difference.is_some() {
+            *verdict = Some(Verdict::Incomplete);
+        }
+    }
 }
 
-/// The printed command that restores the `planned` archive, together with the archives of the `group` that are linked
-/// to it by references. A reference can be written only if its target exists, so one command must restore all these
-/// collections. Each collection keeps its new name. `group` has all archives of the job, in their order.
-fn linked_archives_restore_command(
-    planned: &ArchivePlan,
+/// The printed command that adds the objects of the `wanted` archives to their collections, keeps newer ones, and
+/// compares the result.
+fn verified_merge_command(
+    wanted: &[&ArchivePlan],
     group: &[ArchivePlan],
 ) -> Result<PrintedCommand> {
+    let mode = [Flag::Merge, Flag::on_conflict("newer"), Flag::Verify];
+    Ok(restore_command(
+        &with_linked_archives(wanted, group)?,
+        &mode,
+    ))
+}
+
+/// The `wanted` archives, together with the archives of the `group` that are linked to them by references. A reference
+/// can be written only if its target exists, so one command must restore all these collections. `group` has all
+/// archives of the job, in their order.
+fn with_linked_archives<'a>(
+    wanted: &[&ArchivePlan],
+    group: &'a [ArchivePlan],
+) -> Result<Vec<&'a ArchivePlan>> {
     let mut collections = Vec::new();
     for it in group {
         let targets = it.stored.last_definition().referred_collections()?;
         collections.push((&it.stored.header().collection, targets));
     }
-    let places = ReferenceGraph::among(&collections).group_of(planned.target.member as usize);
-    let linked = Vec::from_iter(places.into_iter().map(|at| &group[at]));
-    let names = linked.iter().filter_map(|it| {
-        let (archived, target) = (&it.stored.header().collection, &it.target.name);
-        (archived != target).then(|| Flag::Name(format!("{archived}={target}")))
-    });
-    if linked.len() == 1 {
-        return Ok(
-            restore_command_for_archive(&planned.stored, &planned.request.archive).with(names),
-        );
-    }
-    let archives = linked.iter().map(|it| {
-        (
-            it.stored.header().collection.as_str(),
-            it.request.archive.as_path(),
-        )
-    });
-    Ok(restore_command_for_points(&Vec::from_iter(archives)).with(names))
+    let members = wanted.iter().map(|it| it.target.member as usize);
+    let places = ReferenceGraph::among(&collections).groups(members).concat();
+    Ok(places.into_iter().map(|at| &group[at]).collect())
+}
+
+/// The printed command that restores the archives of these `plans` with the flags of `mode`. Each collection keeps its
+/// new name.
+fn restore_command(plans: &[&ArchivePlan], mode: &[Flag]) -> PrintedCommand {
+    let command = if let [only] = plans {
+        restore_command_for_archive(&only.stored, &only.request.archive)
+    } else {
+        let mut archives = Vec::new();
+        for planned in plans {
+            let collection = planned.stored.header().collection.as_str();
+            archives.push((collection, planned.request.archive.as_path()));
+        }
+        restore_command_for_points(&archives)
+    };
+    let names = plans.iter().filter_map(|it| name_flag(it));
+    let flags = plans
+        .iter()
+        .flat_map(|it| it.request.flags_to_repeat(&it.archive, mode));
+    command.with(names).with(flags)
+}
+
+/// The flag that gives the collection its new name, if it has one.
+fn name_flag(planned: &ArchivePlan) -> Option<Flag> {
+    let archived = &planned.stored.header().collection;
+    let target = &planned.target.name;
+    (archived != target).then(|| Flag::Name(format!("{archived}={target}")))
 }
 
 /// True if the error is about one collection, and the user can decide how to go on.

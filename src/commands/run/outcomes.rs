@@ -103,8 +103,14 @@ impl Outcomes {
     }
 
     /// Adds the error of a part of the request that has failed before any job started. No resume retries that part, so
-    /// the error's hint is always shown.
+    /// the error's hint is always shown, unless another error speaks for it.
     pub(super) fn add_early_failure(&mut self, reporter: &dyn Reporter, part: &LeftOut) {
+        if part.is_named_elsewhere {
+            self.failures
+                .push((part.subject.clone(), part.to_error().kind()));
+            self.errors.push(part.clone());
+            return;
+        }
         self.left_out.insert(part.subject.clone());
         self.add_job_result(reporter, &part.subject, Err(part.to_error()));
     }

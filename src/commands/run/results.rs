@@ -44,7 +44,11 @@ impl CollectionResult {
         CollectionResult {
             collection: restore_target_name(request),
             exit_code: Some(verdict.unwrap_or(Verdict::Complete).exit_code()),
-            is_verified: verdict.map(|it| it == Verdict::Complete),
+            is_verified: if request.verify {
+                verdict.map(|it| it == Verdict::Complete)
+            } else {
+                None
+            },
             job: Some(job.clone()),
             archive: Some(request.archive.display().to_string()),
             ..CollectionResult::default()

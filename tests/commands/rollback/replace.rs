@@ -450,7 +450,8 @@ fn the_plan_for_a_deleted_tenant_says_that_it_is_created() {
 #[test]
 #[ignore = "thorough"]
 fn a_restore_that_passes_over_a_later_backup_asks_for_a_new_one() {
-    const ADVICE: &str = "make a new backup, so that the next restore does not take that one; a backup that only resumes";
+    const ADVICE: &str =
+        "run `col backup` now, because the newest archive of `Article` is from before this restore";
     let world = World::with(5);
     let by_path = back_up(&world, "");
     let good = jiff::Timestamp::now().as_second() + 1;
