@@ -15,6 +15,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::ArchivePlan;
+use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
 use crate::count::{counted, join_names_for_display};
@@ -135,21 +136,51 @@ pub(super) fn note_repeated_overwrite(
     Ok(())
 }
 
-/// True if `job` is a finished restore of objects from the `planned` archive into the same collection and any of these
-/// `tenants`.
+/// True if `job` is a finished restore of objects from the `planned` archive into the same collection and tenant.
+/// `tenants` is the selection of the running command.
 fn has_restored(session: &Session, job: &State, planned: &ArchivePlan, tenants: &[String]) -> bool {
     let (identity, target) = (&job.spec.identity, &planned.target);
     let mut members = identity.archive_hash.split(", ").zip(identity.targets());
-    let (then, now) = (&identity.tenants, tenants);
-    let is_selected_now = |old: &String| {
-        now.iter()
-            .any(|new| matches_glob(old, new) || matches_glob(new, old))
-    };
     job.is_done
         && identity.with_data
         && (session.is_moved || is_at_job_address(job, &target.client))
         && members.any(|it| it == (planned.stored.hash(), target.name.as_str()))
-        && (then.is_empty() || now.is_empty() || then.iter().any(is_selected_now))
+        && has_written_same_tenant(session, job, planned, tenants)
+}
+
+/// True if `job` has written to a tenant that the `planned` restore of these `tenants` writes to, or if there are no
+/// tenants. With `--tenant-for-all`, that is not the tenant which is read.
+fn has_written_same_tenant(
+    session: &Session,
+    job: &State,
+    planned: &ArchivePlan,
+    tenants: &[String],
+) -> bool {
+    // An unreadable request must not stop a restore for the sake of a note.
+    let earlier = EarlierRestore::load_for_job(session, job.clone()).unwrap_or_default();
+    let earlier_name = earlier
+        .as_ref()
+        .and_then(|it| it.options.first()?.reading.tenant_for_all.as_ref());
+    let earlier_tenants = &job.spec.identity.tenants;
+    let selects = |patterns: &[String], name: &str| {
+        planned.stored.tenants().iter().any(|it| it.name == name)
+            && (patterns.is_empty() || patterns.iter().any(|it| matches_glob(it, name)))
+    };
+    let is_selected_now = |old: &String| {
+        tenants
+            .iter()
+            .any(|new| matches_glob(old, new) || matches_glob(new, old))
+    };
+    match (earlier_name, &planned.request.reading.tenant_for_all) {
+        (Some(old), Some(new)) => old == new,
+        (Some(old), None) => selects(tenants, old),
+        (None, Some(new)) => selects(earlier_tenants, new),
+        (None, None) => {
+            earlier_tenants.is_empty()
+                || tenants.is_empty()
+                || earlier_tenants.iter().any(is_selected_now)
+        }
+    }
 }
 
 /// The ways in which the target of a finished job may differ from its archive.
