@@ -2,9 +2,10 @@
 //!
 //! That would be wrong for a job whose collections are gone, and may be wrong for one that has rested for long.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::catalog::split_collection_from_archive_name;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
@@ -133,16 +134,33 @@ pub(super) fn hand_over_to_restart(
     commands::apply_use_archive_flag(session, &earlier.job.job, &mut request, &chosen.paths)
 }
 
-/// Names the archives that a new job would take in the place of those of the unfinished one. That job does not depend on
-/// them, so a failure is ignored.
+/// The collection and the time in the name of the archive at `path`. Later times sort last.
+fn collection_and_time(path: &Path) -> Option<(&str, &str)> {
+    let (collection, rest) = split_collection_from_archive_name(path.file_name()?.to_str()?)?;
+    Some((collection, rest.split('.').next()?))
+}
+
+/// True if the `earlier` job keeps an archive that is older than the one at `path`. It does not keep a damaged one.
+fn keeps_older_archive(earlier: &EarlierRestore, path: &Path) -> bool {
+    let Some((collection, time)) = collection_and_time(path) else {
+        return false;
+    };
+    earlier
+        .archives_with_damage_state()
+        .filter(|(_, _, is_damaged)| !is_damaged)
+        .filter_map(|(kept, _, _)| collection_and_time(kept))
+        .any(|(kept_collection, kept_time)| kept_collection == collection && kept_time < time)
+}
+
+/// Names the newer archives that a new job would take in the place of those of the unfinished one. That job does not
+/// depend on them, so a failure is ignored.
 async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) {
     let today = choose_silently(run, args, earlier)
         .await
         .unwrap_or_default();
-    for name in today.iter().filter_map(|it| it.file_name()) {
-        if earlier
-            .archives_with_damage_state()
-            .all(|it| it.0.file_name() != Some(name))
+    for path in &today {
+        if keeps_older_archive(earlier, path)
+            && let Some(name) = path.file_name()
         {
             let note = format!(
                 "job {} keeps the archives that it began with; the newer `{}` is not used",

@@ -57,6 +57,13 @@ impl Shrinkage {
         }
         Shrinkage::from_loss(holdings, loss)
     }
+
+    /// The name by which the collection was backed up.
+    fn name(&self) -> &str {
+        self.later
+            .alias_used_for_backup()
+            .unwrap_or(&self.later.collection)
+    }
 }
 
 impl fmt::Display for Shrinkage {
@@ -69,7 +76,7 @@ impl fmt::Display for Shrinkage {
         write!(
             f,
             "`{}` has shrunk: `{}` holds {}, and the earlier `{}` holds {}",
-            later.alias_used_for_backup().unwrap_or(&later.collection),
+            self.name(),
             later.file,
             counted(halving.after, halving.noun),
             earlier.file,
@@ -88,9 +95,22 @@ pub(super) fn warn_of_unaccepted_losses(
     for loss in holdings.losses.main_losses_until(taken) {
         let shrinkage = Shrinkage::from_loss_up_to_archive(holdings, loss, taken);
         let flag = Flag::use_archive(&storage.path(&shrinkage.earlier.file));
-        session.warn(&format!(
-            "{shrinkage}; to restore that one, give `col restore` the flag{flag}"
-        ));
+        let advice = format!("to restore that one, give `col restore` the flag{flag}");
+        let chosen = &holdings.entry_of_archive(taken).file;
+        let size = holdings.point_size(taken);
+        let warning = if *chosen == shrinkage.later.file {
+            format!("{shrinkage}; {advice}")
+        } else if size.at_least < holdings.point_size(loss.before).at_most {
+            format!("{shrinkage}; {advice}; the chosen `{chosen}` holds {size}")
+        } else {
+            format!(
+                "`{}` had shrunk, and has its size again in the chosen archive: {size}; if the lost \
+                 objects are not among these, they are in `{}`",
+                shrinkage.name(),
+                shrinkage.earlier.file
+            )
+        };
+        session.warn(&warning);
     }
 }
 

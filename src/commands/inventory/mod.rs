@@ -60,7 +60,7 @@ pub use listing::{Listing, list_archives};
 pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losses};
 pub use named_archives::{find_archives, find_exactly, show_archive};
 pub(crate) use newer_archives::OlderCopy;
-pub(super) use older_archives::{next_older_archive, warn_if_shrunk_or_unencrypted};
+pub(super) use older_archives::{OlderArchive, next_older_archive, warn_if_shrunk_or_unencrypted};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
 pub(crate) use prune::{plan_deleted_collections_prune, plan_single_archive_removal};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, Entry, HistoryKey, PointSize, SUMMARY, Verification, is_half_or_more_lost,
+    self, Entry, Halving, HistoryKey, PointSize, SUMMARY, Verification, is_half_or_more_lost,
     split_collection_from_archive_name,
 };
 use crate::commands::inventory::archived::{
@@ -204,19 +204,28 @@ fn object_counts_to_compare(earlier: &Description, later: &Description) -> Optio
         .then_some(own))
 }
 
-/// The entry and the path of the next older good archive that can replace the one at `path`.
+/// A good archive that can replace a damaged one.
+pub(in crate::commands) struct OlderArchive {
+    pub entry: Entry,
+    pub path: PathBuf,
+    /// The drop from the size of the damaged archive, if this one is known to have at most half of it.
+    pub halving: Option<Halving>,
+}
+
+/// The next older good archive that can replace the one at `path`.
 pub(in crate::commands) fn next_older_archive(
     session: &Session,
     path: &Path,
-) -> Option<(Entry, PathBuf)> {
+) -> Option<OlderArchive> {
     let folder = ArchiveFolder::read(session, parent_folder(path)).ok()?;
     let name = path.file_name()?.to_str()?;
-    let older = match folder.read_description(name) {
+    let (entry, sizes) = match folder.read_description(name) {
         Some(later) => {
-            folder
+            let older = folder
                 .earlier_archives_of_group(&later.entry, usize::MAX)
-                .next()?
-                .entry
+                .next()?;
+            let sizes = object_counts_to_compare(&older, &later);
+            (older.entry, sizes)
         }
         // The archive cannot be opened. Only its name tells what it has held, and perhaps its header where that came
         // from.
@@ -230,7 +239,7 @@ pub(in crate::commands) fn next_older_archive(
             let earlier = earlier.map(|it| it.entry);
             let mut earlier =
                 earlier.filter(|it| it.has_objects() && it.selection_by_user().is_empty());
-            match Archive::cluster_of_damaged(&folder.storage, name) {
+            let older = match Archive::cluster_of_damaged(&folder.storage, name) {
                 Some(cluster) => earlier.find(|it| it.cluster == cluster)?,
                 None => {
                     let last = earlier.next()?;
@@ -240,9 +249,18 @@ pub(in crate::commands) fn next_older_archive(
                         .all(|it| it.cluster == last.cluster);
                     (is_alone && !has_label).then_some(last)?
                 }
-            }
+            };
+            let catalogue = catalog::cached(&*folder.storage).unwrap_or_default();
+            let sizes = catalogue
+                .iter()
+                .find(|it| it.file == name && it.has_same_selection(&older))
+                .map(|later| [older.object_count, later.object_count].map(PointSize::exactly));
+            (older, sizes)
         }
     };
-    let path = folder.storage.path(&older.file);
-    Some((older, path))
+    Some(OlderArchive {
+        path: folder.storage.path(&entry.file),
+        halving: sizes.and_then(|[older, damaged]| damaged.halving(&older)),
+        entry,
+    })
 }

@@ -6,21 +6,21 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::catalog::Entry;
 use crate::commands::driver::Driver;
 use crate::commands::inventory::{
-    format_to_minute, next_older_archive, read_marks, record, substitute_user_chosen_archives,
+    OlderArchive, format_to_minute, next_older_archive, read_marks, record,
+    substitute_user_chosen_archives,
 };
 use crate::commands::request::{Request, RestoreOptions, Work};
 use crate::commands::restore::RestoreOperation;
 use crate::commands::restore::facts::DAMAGED;
 use crate::commands::restore::group::Group;
 use crate::commands::session::{Session, Unfinished};
-use crate::count::counted;
+use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Identity, JobId, Member};
 use crate::journal::{JobFolder, State, StateDir};
-use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 
 /// The separator between the hashes of two archives in the identity of a job.
 const SEPARATOR: &str = ", ";
@@ -163,7 +163,8 @@ impl RestoreOperation<'_> {
         let failed = error.member().or((!identity.is_group()).then_some(0));
         let failed = failed.filter(|_| error.can_be_salvaged());
         let is_found = |member| failed == Some(member) || self.damaged.contains(&member);
-        let (mut described, mut flags, mut is_written) = (Vec::new(), Vec::new(), false);
+        let mut offered = Vec::new();
+        let mut is_written = false;
         for (member, part) in (0..)
             .zip(&self.group.parts)
             .filter(|(member, _)| is_found(*member))
@@ -179,23 +180,22 @@ impl RestoreOperation<'_> {
                     path.display()
                 ));
             }
-            if let Some((older, path)) = next_older_archive(session, &path) {
-                described.push(describe_archive(&older));
-                flags.push(Flag::use_archive(&path));
+            if let Some(older) = next_older_archive(session, &path) {
+                offered.push(older);
                 is_written |= job
                     .as_ref()
                     .is_some_and(|job| !has_damaged_archive(job, member));
             }
         }
-        if failed.is_none() || flags.is_empty() || self.is_retrying_rejects() {
+        if failed.is_none() || offered.is_empty() || self.is_retrying_rejects() {
             return error;
         }
-        let described = described.join("; ");
         let replaces = self.requests.iter().any(|it| it.replace);
         let command = match &job {
             // A restart would refuse the collections that belong to the user by now.
             Some(_) if is_written && self.has_complete => {
-                return error.with_further_hint(&format!("there is an older archive: {described}"));
+                let offer = format!("there is an older archive: {}", describe_archives(&offered));
+                return error.with_further_hint(&with_size_caution(&offered, offer));
             }
             Some(job) if is_written => {
                 PrintedCommand::of(Verb::ResumeJob, &job.job).with([Flag::Restart])
@@ -207,11 +207,7 @@ impl RestoreOperation<'_> {
             _ if any_job_awaits_other_archive(&session.state) => PrintedCommand::same().resuming(),
             _ => PrintedCommand::same(),
         };
-        error.with_hint(older_archive_hint(
-            &described,
-            &command.with(flags),
-            replaces,
-        ))
+        error.with_hint(older_archive_hint(&offered, command, replaces))
     }
 }
 
@@ -222,32 +218,68 @@ pub(super) fn unreadable_archive_hint(
     path: &Path,
     replaces: bool,
 ) -> Option<String> {
+    // Only the catalogue still knows the size of the damaged archive.
+    let older = next_older_archive(session, path);
     if !session.is_dry_run {
         record::remove_from_catalogue(path);
     }
-    let (older, path) = next_older_archive(session, path)?;
-    let command = PrintedCommand::same().with([Flag::use_archive(&path)]);
     Some(older_archive_hint(
-        &describe_archive(&older),
-        &command,
+        &[older?],
+        PrintedCommand::same(),
         replaces,
     ))
 }
 
-fn describe_archive(older: &Entry) -> String {
-    let count = counted(older.object_count, "object");
-    format!(
-        "`{}` of {}, {count}",
-        older.file,
-        format_to_minute(older.timestamp)
-    )
+fn describe_archives(offered: &[OlderArchive]) -> String {
+    let describe = |OlderArchive { entry, .. }: &OlderArchive| {
+        let count = counted(entry.object_count, "object");
+        format!(
+            "`{}` of {}, {count}",
+            entry.file,
+            format_to_minute(entry.timestamp)
+        )
+    };
+    offered.iter().map(describe).collect::<Vec<_>>().join("; ")
 }
 
-fn older_archive_hint(older: &str, command: &PrintedCommand, replaces: bool) -> String {
+/// Adds to the `offer` of older archives which of them are much smaller than the damaged ones, and how to find others.
+fn with_size_caution(offered: &[OlderArchive], offer: String) -> String {
+    let mut caution = String::new();
+    let mut folder = None;
+    for older in offered {
+        if let Some(halving) = older.halving {
+            caution += &format!(
+                "the next older archive of `{}` holds only {}, and the damaged one held {}; ",
+                older.entry.collection,
+                counted(halving.after, halving.noun),
+                grouped(halving.before)
+            );
+            folder = older.path.parent();
+        }
+    }
+    let Some(folder) = folder else {
+        return offer;
+    };
+    let folder = if folder.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        folder
+    };
+    let from = Flag::From(printed::absolute(folder));
+    let list = printed::backups_ls().with([from]);
+    format!("{caution}to find a larger one for --use-archive, run `{list}`; {offer}")
+}
+
+fn older_archive_hint(offered: &[OlderArchive], command: PrintedCommand, replaces: bool) -> String {
+    let older = describe_archives(offered);
+    let command = command.with(offered.iter().map(|it| Flag::use_archive(&it.path)));
     let loss = if replaces {
         "--replace from an older archive deletes all later changes, and the server may have their only copy; "
     } else {
         ""
     };
-    format!("{loss}to finish the restore from the next older archive ({older}), run `{command}`")
+    let offer = format!(
+        "{loss}to finish the restore from the next older archive ({older}), run `{command}`"
+    );
+    with_size_caution(offered, offer)
 }
