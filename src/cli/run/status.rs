@@ -1,6 +1,6 @@
 //! `status`, and how findings are printed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::json;
 
@@ -112,7 +112,7 @@ impl Run {
     pub(super) fn print_findings(&self, all: &[Finding]) -> Result<()> {
         let shows_all = self.line.output.json || self.line.output.verbose > 0;
         let (mut shown, mut hidden) = (BTreeMap::new(), BTreeMap::new());
-        let mut job_commands = BTreeSet::new();
+        let mut above = Vec::new();
         for mut finding in all.iter().cloned() {
             let count = shown
                 .entry((finding.topic, finding.is_problem))
@@ -127,9 +127,9 @@ impl Run {
                 .map(|it| self.screen.names.in_text(&it).into_owned());
             // Each JSON line is read alone, so it keeps its command.
             let data = json!(finding);
-            if finding.ends_job && !job_commands.insert(finding.remedy.clone()) {
-                finding.remedy = Some("the command for this job above also undoes this".to_owned());
-            }
+            let reference = reference_to_same_fix(&finding, &above);
+            above.push(finding.clone());
+            finding.remedy = reference.or(finding.remedy);
             self.screen.data_of("finding", || lines(&finding), data)?;
         }
         if hidden.is_empty() {
@@ -145,6 +145,19 @@ impl Run {
     }
 }
 
+/// The words that stand for the remedy of `finding`, if one of the findings `above` it has shown the same.
+fn reference_to_same_fix(finding: &Finding, above: &[Finding]) -> Option<String> {
+    let has_same_fix = |it: &Finding| it.remedy.is_some() && it.remedy == finding.remedy;
+    let first = above.iter().find(|it| has_same_fix(it))?;
+    Some(if finding.ends_job {
+        "the command for this job above also undoes this".to_owned()
+    } else if above.last().is_some_and(has_same_fix) {
+        "the same as above".to_owned()
+    } else {
+        format!("the same as above, for \"{}\"", first.message)
+    })
+}
+
 fn lines(finding: &Finding) -> String {
     let mark = match (finding.is_problem, finding.is_note) {
         (true, _) => "PROBLEM",
@@ -156,7 +169,11 @@ fn lines(finding: &Finding) -> String {
         finding.topic,
         clean(&finding.message)
     );
-    let label = if mark == "ok" { "" } else { "fix: " };
+    let label = if mark == "ok" || finding.is_remedy_for_later {
+        ""
+    } else {
+        "fix: "
+    };
     if let Some(remedy) = &finding.remedy {
         let steps = one_step_per_line(&clean(remedy), 22 + label.len());
         text += &format!("\n{:22}{label}{steps}", "");

@@ -11,7 +11,7 @@ use super::StatusRequest;
 use super::context::StatusContext;
 use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
 use super::losses::keep_only_last_backup_advice;
-use crate::catalog::{DrillMark, Entry};
+use crate::catalog::{CollectionChoice, DrillMark, Entry, Obstacle};
 use crate::commands::inventory::{CheckedCollection, Status};
 use crate::count::counted;
 use crate::printed::{Flag, PrintedCommand, Verb};
@@ -203,9 +203,40 @@ impl StatusContext<'_> {
         all
     }
 
+    /// The end of the summary, which names the collections that a recovery would stop for: the `held` ones, and those
+    /// with an obstacle and no chosen archive. It is empty if there are none.
+    fn describe_omissions(&self, held: &[&CollectionChoice<'_>]) -> String {
+        let mut lost = Vec::new();
+        let mut blocked = Vec::new();
+        for chosen in self.collections_to_check_for_restore() {
+            let name = chosen.collection;
+            match self.choice.obstacle_to_restore(chosen) {
+                Some(Obstacle::Shrunk { .. } | Obstacle::Deleted(_)) => lost.push(name),
+                None if held.iter().all(|it| it.collection != name) => {}
+                _ => blocked.push(name),
+            }
+        }
+        let mut parts = Vec::new();
+        if !lost.is_empty() {
+            parts.push(format!(
+                "{}, until the loss is accepted",
+                join_first_few_names(&lost)
+            ));
+        }
+        if !blocked.is_empty() {
+            parts.push(join_first_few_names(&blocked));
+        }
+        if parts.is_empty() {
+            return String::new();
+        }
+        format!("; but not {}", parts.join(", and not "))
+    }
+
     /// Sums up what the destination can restore: the collections, their number of objects, their age, and the restore
-    /// command. Collections that the restore would stop for are not counted, such as those in `cold`, whose archives
-    /// are in cold storage. Notes follow about the archives of other servers, and about files that cannot be opened.
+    /// command. Collections that the restore would stop for are named and not counted, such as those in `cold`, whose
+    /// archives are in cold storage.
+    ///
+    /// Notes follow about the archives of other servers, and about files that cannot be opened.
     fn restorable_collections_findings(&self, cold: &[String]) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let archived = self
@@ -254,16 +285,20 @@ impl StatusContext<'_> {
                     objects += " and an unknown number in inactive tenants";
                 }
                 let age = format_rough_duration(time_since(oldest));
+                let omissions = self.describe_omissions(&held);
                 let message = format!(
-                    "`{place}` can restore {}: {objects}, at most {age} old",
+                    "`{place}` can restore {}: {objects}, at most {age} old{omissions}",
                     join_first_few_names(&names)
                 );
-                Finding::good_news("destination", message)
-                    .with_collections(&names)
-                    .with_remedy(format!(
-                        "after a disaster, run {}",
-                        self.recovery.suggested_restore_all_command()
-                    ))
+                let summary = Finding {
+                    is_note: !omissions.is_empty(),
+                    is_remedy_for_later: true,
+                    ..Finding::good_news("destination", message)
+                };
+                summary.with_collections(&names).with_remedy(format!(
+                    "after a disaster, run {}",
+                    self.recovery.suggested_restore_all_command()
+                ))
             }
             None if self.overview.is_none() => {
                 Finding::neutral_note("destination", format!("`{place}` does not exist"))

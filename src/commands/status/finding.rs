@@ -32,6 +32,9 @@ pub(crate) struct Finding {
     /// True if the remedy ends a job, and so fails if it is run again. The screen shows such a remedy only once.
     #[serde(skip)]
     pub ends_job: bool,
+    /// True if the remedy is for a later occasion, and so is no fix for this finding.
+    #[serde(skip)]
+    pub is_remedy_for_later: bool,
     pub message: String,
     /// The names of the collections or aliases that the finding is about.
     pub collections: Vec<String>,
@@ -53,6 +56,7 @@ impl Finding {
             is_note: false,
             is_always_shown: false,
             ends_job: false,
+            is_remedy_for_later: false,
             message: message.into(),
             collections: Vec::new(),
             remedy: None,
