@@ -96,7 +96,13 @@ pub(super) async fn check_reference_targets(
                 )),
                 Err(error) if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) => return Err(error),
                 // Other errors are ignored, because the API key need not be allowed to see other collections.
-                _ => forgotten.extend(is_forgotten(command, &name, target).then(|| format!("`{target}`"))),
+                _ => {
+                    if is_forgotten(command, &name, target)
+                        && !is_named_by_alias(session, client, command, target).await?
+                    {
+                        forgotten.insert(format!("`{target}`"));
+                    }
+                }
             }
         }
     }
@@ -108,6 +114,35 @@ pub(super) async fn check_reference_targets(
         ));
     }
     Ok(())
+}
+
+/// True if the `command` selects or excludes the reference `target` by one of its aliases.
+async fn is_named_by_alias(
+    session: &Session,
+    client: &Client,
+    command: &Request,
+    target: &CollectionName,
+) -> Result<bool> {
+    let Some(selector) = &command.selector else {
+        return Ok(false);
+    };
+    let words: Vec<&String> = selector
+        .names
+        .iter()
+        .chain(&selector.exclude)
+        .filter(|it| !is_pattern(it))
+        .collect();
+    // A single word names the collection that has the reference.
+    if words.len() < 2 {
+        return Ok(false);
+    }
+    let (aliases, _) = session
+        .server_handle(client)
+        .visible_aliases(target)
+        .await?;
+    Ok(aliases
+        .iter()
+        .any(|alias| words.iter().any(|word| is_meant(word, alias))))
 }
 
 /// True if the user has typed `name` in the `command`, and has neither selected nor excluded its reference `target`.
