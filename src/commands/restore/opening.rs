@@ -336,6 +336,7 @@ impl OpenedArchives {
         }
         let operation = RestoreOperation::open_archives(session, server, self.requests.clone())?;
         let mut places = BTreeSet::new();
+        let mut names = Vec::new();
         for place in operation.collections_needing_no_write().await? {
             let archived = archived_collection_name(&self.requests[place]);
             if let Some(name) = archived.filter(|it| {
@@ -343,10 +344,17 @@ impl OpenedArchives {
                     .iter()
                     .any(|word| typed_name_matches_collection(word, it))
             }) {
-                let note = format!("`{name}` has no tenants, and stays as it is");
-                session.emit_note(&note);
+                names.push(name.to_string());
                 places.insert(place);
             }
+        }
+        match names.as_slice() {
+            [] => {}
+            [name] => session.emit_note(&format!("`{name}` has no tenants, and stays as it is")),
+            _ => session.emit_note(&format!(
+                "{} have no tenants, and stay as they are",
+                some_of(names.iter())
+            )),
         }
         self.remove_requests_at(&places);
         Ok(())

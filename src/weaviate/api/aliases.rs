@@ -104,6 +104,11 @@ impl Client {
         {
             return Ok(true);
         }
+        self.create_alias(alias, name).await
+    }
+
+    /// Creates an alias that the collection does not have yet. False if the name is taken.
+    pub(crate) async fn create_alias(&self, alias: &str, name: &CollectionName) -> Result<bool> {
         let body = json!({"alias": alias, "class": name.as_str()});
         let reply = self.post("aliases", &body).await;
         match reply.and_then(|reply| self.expect_json("create an alias", &reply)) {

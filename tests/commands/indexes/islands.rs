@@ -57,7 +57,9 @@ fn assert_counts_rewrites(world: &World, ended: &Ended) {
     let patches = requests.iter().filter(|it| it.method == "PATCH");
     let count = BTreeSet::from_iter(patches.map(|it| &it.path)).len();
     assert!(count > 5, "{count}");
-    ended.assert_has(&format!("a new update time: {count} objects"));
+    ended.assert_has(&format!(
+        "{count} objects were written again, so their update times have changed"
+    ));
 }
 
 #[test]
@@ -67,10 +69,10 @@ fn a_disturbed_restore_repairs_an_island_that_hides_objects_of_earlier_batches()
     disturb(&world, &ids, 20..25, false);
     let ended = world.run(&format!("{restore} --batch-size 10")).with(0);
     assert_has_no_island(&world, "Copy", &ids);
-    ended.assert_has("; searches had missed 5\n");
+    ended.assert_has("the server's index lacked 5 objects;");
     let repeated = ["indexed again", "written again", "of the search"];
     let counts = repeated.map(|it| ended.stderr.matches(it).count());
-    assert_eq!(counts, [1, 0, 0], "{ended:#?}");
+    assert_eq!(counts, [0, 1, 0], "{ended:#?}");
     assert_counts_rewrites(&world, &ended);
     assert!(!ended.has(UNCHECKED), "{ended:#?}");
     world.assert_equal("Article", "Copy");

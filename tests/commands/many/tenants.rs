@@ -148,7 +148,7 @@ fn the_checks_that_share_an_activation_each_find_their_fault() {
     };
     let (victim, id) = (tenant(20), object(&tenant(20)).id);
     for (fault, code, words) in [
-        ("unindexed", 0, "indexed again"),
+        ("unindexed", 0, "index lacked 1 object;"),
         ("deleted", 3, "another program has deleted them: 1 object"),
         ("changed", 13, "t0020"),
     ] {

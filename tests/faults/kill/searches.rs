@@ -136,7 +136,7 @@ fn verify_mends_only_the_holes_of_each_type_of_index() {
                 .run(&format!("{restore} --verify --transport {transport}"))
                 .with(0);
             assert!(
-                ended.stderr.contains("searches had missed 3\n"),
+                ended.stderr.contains("index lacked 3 objects;"),
                 "{ended:#?}"
             );
             assert_usable(&world);

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::commands::listing::versions::{Version, Versions};
-use crate::count::{counted, grouped};
+use crate::count::counted;
 use crate::error::Result;
 use crate::job::Member;
 use crate::journal::{JobFolder, Note, StateDir};
@@ -55,13 +55,20 @@ impl RewrittenObjects {
     pub fn note(&self, missed: u64) -> Result<Option<String>> {
         // Jobs of earlier releases have counted only the missed objects.
         let count = Some(self.count()?).filter(|it| *it > 0).unwrap_or(missed);
-        let cause = (missed > 0).then(|| format!("; searches had missed {}", grouped(missed)));
-        Ok((count > 0).then(|| {
-            format!(
-                "indexed again, with a new update time: {}{}",
-                counted(count, "object"),
-                cause.unwrap_or_default()
-            )
-        }))
+        let rewritten = match count {
+            0 => return Ok(None),
+            1 => "1 object was written again, so its update time has changed".to_owned(),
+            _ => format!(
+                "{} were written again, so their update times have changed",
+                counted(count, "object")
+            ),
+        };
+        if missed == 0 {
+            return Ok(Some(format!("to repair the server's index, {rewritten}")));
+        }
+        let missed = counted(missed, "object");
+        Ok(Some(format!(
+            "the server's index lacked {missed}; {rewritten}"
+        )))
     }
 }

@@ -74,7 +74,8 @@ impl SkippedAliases {
 }
 
 impl Target<'_> {
-    /// Creates those of these aliases for the target that do not exist yet. Returns the aliases that cannot be created.
+    /// Creates those of these aliases for the target that do not exist yet, and tells the user. Returns the aliases
+    /// that cannot be created.
     pub async fn create_missing_aliases(&self, aliases: &[String]) -> Result<SkippedAliases> {
         let mut left = SkippedAliases::default();
         if !version_supports_aliases(&self.version) {
@@ -83,7 +84,13 @@ impl Target<'_> {
         }
         for alias in aliases {
             self.record_expected_alias(alias)?;
-            if !self.client.make_alias(alias, &self.name).await? {
+            if self.client.aliases(&self.name).await?.contains(alias) {
+                continue;
+            }
+            if self.client.create_alias(alias, &self.name).await? {
+                self.session
+                    .emit_note(&format!("created alias `{alias}` for `{}`", self.name));
+            } else {
                 refuse_collection_named_like_alias(
                     self.session,
                     &self.client,

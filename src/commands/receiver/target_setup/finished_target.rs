@@ -23,6 +23,8 @@ use crate::journal::State;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::Collection;
 
+const MERGE_AGAIN: &str = "to merge again, leave out --resume";
+
 impl Target<'_> {
     /// Counts the objects in each active tenant of the target after all were written. Returns the counts, and records
     /// them so that a repeated command can tell whether the target has changed.
@@ -155,9 +157,21 @@ impl TargetPlan {
         same.await.map(Some)
     }
 
-    /// Builds the error that refuses to repeat a finished job, because its target or its server is no longer the same.
-    /// `why` says what has changed.
+    /// Builds the error that refuses to repeat a finished job, because its target is no longer the same. `why` says what
+    /// has changed.
     pub fn changed_since_job_error(&self, state: &State, why: &str) -> Error {
+        if !self.rules.merge {
+            return self.already_written_error(state, why);
+        }
+        let message = format!("this merge has already finished (job {})", state.job);
+        Error::new(Kind::Mismatch, message)
+            .with_kept("nothing was changed")
+            .with_hint(MERGE_AGAIN)
+            .with_cause(format!("`{}`: {why}", self.name))
+    }
+
+    /// Builds the error which says that a finished job has written the target, and `why` that does not count.
+    fn already_written_error(&self, state: &State, why: &str) -> Error {
         let job = &state.job;
         let name = &self.name;
         let words = self.rules.words;
@@ -166,7 +180,7 @@ impl TargetPlan {
             words.origin
         );
         let hint = if self.rules.merge {
-            "to merge again, run the command without --resume".to_owned()
+            MERGE_AGAIN.to_owned()
         } else {
             words.hint_for_existing_target()
         };
@@ -219,7 +233,7 @@ pub(in crate::commands) async fn are_finished_targets_unchanged(
                 "at {home}, and this command connects to {}",
                 target.client.address()
             );
-            return Err(target.changed_since_job_error(state, &why));
+            return Err(target.already_written_error(state, &why));
         }
         let switch = AliasSwitch::from_job_state(state, target.member)?;
         let why = match switch.filter(|_| state.exit_code == Some(0)) {
