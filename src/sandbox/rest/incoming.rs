@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::sandbox::schema::autoschema;
 use crate::sandbox::schema::property::small;
-use crate::sandbox::server::call::{Call, Shape, strict_id};
+use crate::sandbox::server::call::{Call, Shape};
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::write;
 use crate::sandbox::store::indexes::Unindexed;
@@ -114,7 +114,7 @@ fn check_floats(shape: &Shape, value: Option<&Json<'_>>, field: &str) -> Result<
 /// The framework's check of an id in a body.
 pub(in crate::sandbox) fn check_id(object: &Json<'_>, place: &str) -> Result<(), Reply> {
     match object.text_of("id") {
-        text if text.is_empty() || strict_id(text).is_some() => Ok(()),
+        text if text.is_empty() || Uuid::try_parse(text).is_ok() => Ok(()),
         text => Err(Reply::framework(
             601,
             format!("{place}id in body must be of type uuid: \"{text}\""),
@@ -126,9 +126,9 @@ impl<'v, 'a> Incoming<'v, 'a> {
     /// Reads an object that passed the framework's checks. A missing id is generated.
     pub(in crate::sandbox) fn read(source: &'v Json<'a>, data: &Data) -> Incoming<'v, 'a> {
         let sent = source.text_of("id");
-        let (id, id_text) = match strict_id(sent) {
-            Some(id) => (id, sent.to_owned()),
-            None => {
+        let (id, id_text) = match Uuid::try_parse(sent) {
+            Ok(id) => (id, sent.to_owned()),
+            Err(_) => {
                 let id = Uuid::new_v4();
                 (id, id.to_string())
             }

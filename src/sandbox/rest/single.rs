@@ -25,7 +25,9 @@ fn body<'a>(call: &Call<'a>) -> Result<Json<'a>, Reply> {
 pub(in crate::sandbox) fn create(call: &Call<'_>) -> Answer {
     let body = body(call)?;
     let mut data = call.store.write();
-    let incoming = readable(&body, &data)?;
+    let mut incoming = readable(&body, &data)?;
+    // Unlike a batch, this request indexes the id in lower case.
+    incoming.id_text.make_ascii_lowercase();
     let prepared = incoming
         .prepare(&mut data, call)
         .map_err(|text| invalid(&text))?;
