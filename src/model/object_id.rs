@@ -38,6 +38,20 @@ impl ObjectId {
         text
     }
 
+    /// The texts for which a filter asks in order to find an application's object: either case, with and without hyphens.
+    ///
+    /// The server's index holds an id as its writer spelled it, although every reply has the usual spelling (1.39).
+    /// These texts miss only the rare ids in braces, with `urn:uuid:` or in mixed case.
+    pub(crate) fn spellings(self) -> [String; 4] {
+        let uuid = uuid::Uuid::from_bytes(self.0);
+        [
+            format!("{:x}", uuid.hyphenated()),
+            format!("{:X}", uuid.hyphenated()),
+            format!("{:x}", uuid.simple()),
+            format!("{:X}", uuid.simple()),
+        ]
+    }
+
     /// The id as a number, for calculating ranges.
     pub fn to_u128(self) -> u128 {
         u128::from_be_bytes(self.0)

@@ -29,7 +29,7 @@ pub struct CollectionEraser {
     client: Arc<Client>,
     name: CollectionName,
     identity: Arc<dyn Recognise>,
-    /// The maximum request size learned from time-outs, for all lanes.
+    /// The maximum request size learned from time-outs and from the limits of gateways, for all lanes.
     portion: Mutex<Portion>,
     /// Objects that were updated later are kept. Unix milliseconds on the server's clock.
     updated_until: Option<i64>,
@@ -164,6 +164,9 @@ impl CollectionEraser {
                     batch.time_outs.clear();
                     batch.done += count;
                 }
+                Err(error) if error.reaction() == Reaction::TooLarge && count > 1 => {
+                    self.portion().halve(count, began.elapsed());
+                }
                 Err(error) => {
                     if error.is_time_out() && batch.time_outs.count() {
                         self.portion().halve(count, began.elapsed());
@@ -188,9 +191,14 @@ impl CollectionEraser {
         Ok(())
     }
 
-    /// False if the filter has not matched all of them.
+    /// Deletes these objects with one filter. Returns false if the filter matched fewer than were asked for.
     async fn delete(&self, tenant: &Tenant, keys: &[Key], time: Option<i64>) -> Result<bool> {
-        let ids: Vec<String> = keys.iter().map(|key| key.id.to_string()).collect();
+        // Replicas store the usual spelling, and `date_deletion` has checked the age of no other.
+        let ids: Vec<String> = if self.client.replication(&self.name).is_some() {
+            keys.iter().map(|key| key.id.to_string()).collect()
+        } else {
+            keys.iter().flat_map(|key| key.id.spellings()).collect()
+        };
         let mut body = json!({
             "match": {"class": self.name.as_str(), "where": {"path": ["id"], "operator": "ContainsAny", "valueTextArray": ids}},
             "output": "minimal",

@@ -16,9 +16,9 @@ async fn by_id() -> ClearFixture {
     ClearFixture::plain().await.by(ClearMethod::ById)
 }
 
-/// Adds an object whose id is upper case in the index.
-async fn add_in_upper_case(fixture: &ClearFixture) {
-    let id = sample_id(NAME, 5, 0).to_string().to_uppercase();
+/// Adds an object whose id is in braces in the index, where no filter looks for it.
+async fn add_in_braces(fixture: &ClearFixture) {
+    let id = sample_id(NAME, 5, 0).braced().to_string();
     let object = json!({"class": NAME, "id": id, "properties": {"title": "x"}});
     let (address, body) = (
         fixture.sandbox.addr(),
@@ -166,11 +166,11 @@ async fn a_clear_after_a_backup_keeps_what_the_archive_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_object_with_an_upper_case_id_is_deleted_on_its_own() {
+async fn an_object_with_an_id_in_braces_is_deleted_on_its_own() {
     for transport in [Transport::Rest, Transport::Grpc] {
         let mut fixture = by_id().await;
         fixture.request.connection.transport = transport;
-        add_in_upper_case(&fixture).await;
+        add_in_braces(&fixture).await;
         assert_eq!(fixture.store().count(NAME), OBJECTS + 1);
         assert_eq!(fixture.clear().await.unwrap().exit_code, 0);
         assert_eq!(fixture.store().count(NAME), 0);
@@ -181,7 +181,7 @@ async fn an_object_with_an_upper_case_id_is_deleted_on_its_own() {
 #[tokio::test(flavor = "multi_thread")]
 async fn undeletable_objects_are_counted() {
     let fixture = by_id().await;
-    add_in_upper_case(&fixture).await;
+    add_in_braces(&fixture).await;
     fixture.fault(ONE, When::Always, status(500));
     let outcome = fixture.clear().await.unwrap();
     assert_eq!((outcome.exit_code, fixture.store().count(NAME)), (3, 1));

@@ -53,10 +53,15 @@ impl IndexCheck<'_> {
     ) -> Result<Vec<Key>> {
         let mut is_first = true;
         while let Some(key) = keys.first() {
-            let among = &id_strings_for_filter(&keys, !is_first);
+            // Most ids have the usual spelling, so only the missed ones are asked for in all.
+            let among: Vec<String> = if is_first {
+                keys.iter().map(|key| key.id.to_string()).collect()
+            } else {
+                keys.iter().flat_map(|key| key.id.spellings()).collect()
+            };
             let limit = keys.len() as u32;
             let query = Query {
-                among,
+                among: &among,
                 limit,
                 ..self.build_unfiltered_search_query(key, by)
             };
@@ -103,7 +108,7 @@ impl IndexCheck<'_> {
         };
         let mut own = 0.0;
         if is_vector {
-            let among = &id_strings_for_filter(std::slice::from_ref(key), true);
+            let among = &key.id.spellings();
             match self
                 .send_search_to_node(
                     node,
@@ -188,17 +193,6 @@ impl IndexCheck<'_> {
 /// query. Every other result is nearer than that, which must not pass for a crowd of near-duplicates.
 fn has_no_indexed_vector(hit: &Hit) -> bool {
     hit.distance >= f32::MAX
-}
-
-/// The ids of `keys` as text for a search filter: in lower case, and with `with_upper_case` in upper case too. The
-/// server's index of ids keeps the spelling of an object's first write, which may be in upper case.
-fn id_strings_for_filter(keys: &[Key], with_upper_case: bool) -> Vec<String> {
-    let lower = keys.iter().map(|key| key.id.to_string());
-    let upper = lower
-        .clone()
-        .take_while(|_| with_upper_case)
-        .map(|it| it.to_uppercase());
-    lower.chain(upper).collect()
 }
 
 #[cfg(test)]
