@@ -7,6 +7,7 @@
 //! the first and last key of each run. The file is synced only on request: an object without a version is compared by its contents.
 //! Callers may add and look up keys of any range in each batch; `index` keeps that cheap.
 
+mod id_filter;
 mod index;
 mod reader;
 mod runs;

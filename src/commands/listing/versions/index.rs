@@ -2,13 +2,14 @@
 //!
 //! If keys come in random order, each run spans nearly all keys, and each lookup would read the whole file. So the runs
 //! are then merged into *layers*, as in a log-structured merge tree. A layer is a scratch file of short runs that do not
-//! overlap, so a key costs one short read in each layer. Keys that come in order need no layer.
+//! overlap, so a key costs one short read in each layer that has it. Keys that come in order need no layer.
 //!
 //! Layers are derived from the file and end with the process. They never change, so a reader keeps what it began with.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::id_filter::IdFilter;
 use super::reader::VersionReader;
 use super::runs::SortedRun;
 use crate::error::{IoContext, Result};
@@ -56,18 +57,46 @@ impl Wanted<'_> {
         }
     }
 
-    /// Adds the wanted runs of a `layer` to `found`, by bisection.
-    fn search(self, layer: &[SortedRun], found: &mut Vec<SortedRun>) {
-        match layer {
-            [run] if self.overlaps(&run.first, &run.last) => found.push(run.clone()),
-            [first, .., last] if self.overlaps(&first.first, &last.last) => {
-                let (left, right) = layer.split_at(layer.len() / 2);
-                self.search(left, found);
-                self.search(right, found);
-            }
-            _ => {}
+    /// Leaves out the wanted keys that do not lie from `first` to `last`.
+    fn narrowed_to(self, first: &Key, last: &Key) -> Self {
+        let Wanted::Keys(keys) = self else {
+            return self;
+        };
+        let keys = &keys[keys.partition_point(|it| it < first)..];
+        Wanted::Keys(&keys[..keys.partition_point(|it| it <= last)])
+    }
+
+    /// True if a wanted key may have one of these `ids`.
+    fn may_be_among(self, ids: &IdFilter) -> bool {
+        match self {
+            Wanted::Keys(keys) => keys.iter().any(|key| ids.may_contain(key.id)),
+            Wanted::Range { .. } => true,
         }
     }
+
+    /// Adds the wanted runs of a `layer` to `found`, by bisection.
+    fn search(self, layer: &[ShortRun], found: &mut Vec<SortedRun>) {
+        let Some((first, last)) = layer.first().zip(layer.last()) else {
+            return;
+        };
+        if !self.overlaps(&first.run.first, &last.run.last) {
+            return;
+        }
+        let wanted = self.narrowed_to(&first.run.first, &last.run.last);
+        if layer.len() > 1 {
+            let (left, right) = layer.split_at(layer.len() / 2);
+            wanted.search(left, found);
+            wanted.search(right, found);
+        } else if wanted.may_be_among(&first.ids) {
+            found.push(first.run.clone());
+        }
+    }
+}
+
+/// A run of a layer.
+struct ShortRun {
+    run: SortedRun,
+    ids: IdFilter,
 }
 
 /// Knows where the keys of a file of versions are.
@@ -75,7 +104,7 @@ pub(super) struct Index {
     /// The folder for scratch files.
     folder: PathBuf,
     /// The older part of the file, oldest layer first.
-    layers: Vec<Vec<SortedRun>>,
+    layers: Vec<Vec<ShortRun>>,
     /// The runs of the file that are in no layer, oldest first.
     recent: Vec<SortedRun>,
     /// How many bytes of the file readers have needed because of the order of keys, since sorting last failed.
@@ -150,9 +179,13 @@ impl Index {
                 .recent
                 .partition_point(|it| it.offset - start < MAX_OPEN_BYTES);
             let (mut runs, mut kept) = (self.recent[..count].to_vec(), self.layers.len());
-            while kept > 0 && size_bytes(&self.layers[kept - 1]) < LAYER_RATIO * size_bytes(&runs) {
+            for layer in self.layers.iter().rev() {
+                let older = layer.iter().map(|it| &it.run);
+                if size_bytes(older.clone()) >= LAYER_RATIO * size_bytes(&runs) {
+                    break;
+                }
                 kept -= 1;
-                runs.extend_from_slice(&self.layers[kept]);
+                runs.extend(older.cloned());
             }
             let layer = self.write_layer(runs, start)?;
             self.layers.splice(kept.., [layer]);
@@ -162,29 +195,32 @@ impl Index {
     }
 
     /// Merges `runs` into a new layer with this `rank`. Deletions stay, because they hide versions in older layers.
-    fn write_layer(&self, runs: Vec<SortedRun>, rank: u64) -> Result<Vec<SortedRun>> {
+    fn write_layer(&self, runs: Vec<SortedRun>, rank: u64) -> Result<Vec<ShortRun>> {
         let failure = || format!("cannot write a file in `{}`", self.folder.display());
         let file = Arc::new(crate::disk::unnamed_file(&self.folder).doing(failure)?);
         let mut reader = VersionReader::new(&self.folder, runs, None, None);
         let mut entries = std::iter::from_fn(|| reader.next_entry().transpose());
-        let mut layer: Vec<SortedRun> = Vec::new();
+        let mut layer: Vec<ShortRun> = Vec::new();
         loop {
             let some = entries
                 .by_ref()
                 .take(SHORT_RUN)
                 .collect::<Result<Vec<_>>>()?;
-            let offset = layer.last().map_or(0, |it| it.end);
+            let offset = layer.last().map_or(0, |it| it.run.end);
             let Some(run) = SortedRun::write(&some, &file, offset, failure)? else {
                 layer.shrink_to_fit();
                 return Ok(layer);
             };
-            layer.push(SortedRun { rank, ..run });
+            layer.push(ShortRun {
+                run: SortedRun { rank, ..run },
+                ids: IdFilter::of(some.iter().map(|(key, _)| key.id)),
+            });
         }
     }
 }
 
-fn size_bytes(runs: &[SortedRun]) -> u64 {
-    runs.iter().map(SortedRun::size_bytes).sum()
+fn size_bytes<'r>(runs: impl IntoIterator<Item = &'r SortedRun>) -> u64 {
+    runs.into_iter().map(SortedRun::size_bytes).sum()
 }
 
 /// The greatest total size of runs that span the same key, which a reader holds in memory together.

@@ -150,6 +150,16 @@ fn a_sorted_file_gets_an_index_only_for_scattered_lookups() {
 }
 
 #[test]
+fn a_lookup_of_absent_keys_reads_few_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let versions = unsorted(folder.path(), 100, 100);
+    let absent: Vec<Key> = (1..100).map(|at| key("", u128::MAX / 101 * at)).collect();
+    let runs = || versions.index.lock().runs_for(Wanted::Keys(&absent)).len();
+    // The first lookups sort the file.
+    assert!((0..10).any(|_| runs() < 15));
+}
+
+#[test]
 fn a_damaged_end_is_dropped() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("versions");
