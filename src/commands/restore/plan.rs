@@ -8,7 +8,11 @@ use crate::event::Plan;
 
 /// Builds the plan for one archive, which the user sees before the restore and with each request for confirmation.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {
-    build_plan_with_counts(planned, describe_conflicts(planned), None)
+    let mut plan = build_plan_with_counts(planned, describe_conflicts(planned), None);
+    if !planned.request.replace && planned.request.restores_objects(&planned.archive) {
+        planned.target.advise_counting_conflicts(&mut plan);
+    }
+    plan
 }
 
 /// The text for the plan about possible conflicts with existing objects, as far as they are known without a comparison.

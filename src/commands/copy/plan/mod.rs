@@ -15,7 +15,10 @@ use crate::event::Plan;
 /// Builds the plan of one collection's copy as the user sees it, without counting its conflicts or its selected
 /// objects.
 pub(in crate::commands::copy) fn build_displayed_plan(planned: &CollectionPlan) -> Plan {
-    build_displayed_plan_with_counts(planned, planned.target.describe_possible_conflicts(), None)
+    let conflicts = planned.target.describe_possible_conflicts();
+    let mut plan = build_displayed_plan_with_counts(planned, conflicts, None);
+    planned.target.advise_counting_conflicts(&mut plan);
+    plan
 }
 
 /// Builds the plan of one collection's copy as the user sees it. `conflicts` is the text about existing objects, and

@@ -89,14 +89,31 @@ impl TargetPlan {
             Collection::Found(_) if self.rules.retried_since.is_some() => {
                 "objects that were changed since are kept"
             }
-            Collection::Found(_)
-                if !self.filled.is_empty() && self.missing_tenants.len() == self.filled.len() =>
-            {
+            Collection::Found(_) if self.fills_only_missing_tenants() => {
                 "none: only missing tenants get objects"
             }
             Collection::Found(_) => describe_conflict_policy(self.rules.on_conflict),
             Collection::Missing => "none: the collection is new",
         }
+    }
+
+    /// Adds to the plan's line about conflicts that a dry run counts them, if the job is a merge that may have any.
+    /// The JSON value of the line stays as it is.
+    pub fn advise_counting_conflicts(&self, plan: &mut Plan) {
+        if self.schema_to_merge_into().is_some()
+            && self.rules.retried_since.is_none()
+            && !self.fills_only_missing_tenants()
+            && let Some((_, text)) = plan.fields.iter_mut().find(|(name, _)| name == "conflicts")
+        {
+            text.push_str(match self.rules.on_conflict {
+                ConflictPolicy::Fail => "; --dry-run counts such objects",
+                _ => "; --dry-run counts them",
+            });
+        }
+    }
+
+    fn fills_only_missing_tenants(&self) -> bool {
+        !self.filled.is_empty() && self.missing_tenants.len() == self.filled.len()
     }
 }
 
