@@ -39,6 +39,12 @@ impl<'a> CollectionCopy<'a> {
             &facts.result_of_create_stage()?.definition,
         )?;
         let sink = sinks.first_pass_sink(job, self.source_object_count(), is_recorded)?;
+        if !target.rules.is_selection {
+            let counts = self.seen.counts.iter();
+            sink.expect_objects(
+                counts.map(|(tenant, count)| (self.request.tenant_in_target(tenant), *count)),
+            );
+        }
         if !is_recorded {
             return Ok(sink);
         }

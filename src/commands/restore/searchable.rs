@@ -70,11 +70,13 @@ impl CollectionRestore<'_> {
     ) -> Result<impl Sink + use<>> {
         let sinks = self.sink_factory(facts)?;
         let totals = facts.expected_counts_by_tenant()?;
-        let sink = sinks.first_pass_sink(
-            job,
-            Some(facts.selected_archive_part()?.expected),
-            self.has_references(),
-        )?;
+        let part = facts.selected_archive_part()?;
+        let sink = sinks.first_pass_sink(job, Some(part.expected), self.has_references())?;
+        if part.tenants.is_empty() {
+            sink.expect_objects([(Tenant::NONE, part.expected)]);
+        } else {
+            sink.expect_objects(part.tenants.iter().cloned());
+        }
         let sink = sink.recording_accepted_keys_in(self.open_written_keys_file()?);
         let source = self.archived_compression_training()?;
         let source = Box::new(move || Ok(source.clone()));

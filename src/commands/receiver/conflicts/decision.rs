@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 
+use super::id_listing::IdListing;
 use super::last_writes::{OwnWrite, WriteRecorder};
 use super::original_times::OriginalUpdateTimes;
 use crate::commands::listing::versions::{Version, Versions};
@@ -26,7 +27,7 @@ use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::session::notes::{self, RECORDS_WRITES};
 use crate::error::Result;
 use crate::job::ConflictPolicy;
-use crate::model::Key;
+use crate::model::{Key, Tenant};
 use crate::pipe::Page;
 use crate::sync::Mutex;
 use crate::weaviate::Lookout;
@@ -79,7 +80,7 @@ pub(in crate::commands::receiver) struct ConflictResolver {
     seen: Option<Arc<Versions>>,
     /// The objects that the job was about to write, each with the update time that it had then; a new one has none. A
     /// repeated batch finds them equal, and still counts them as written.
-    planned: Versions,
+    planned: Arc<Versions>,
     /// False if `planned` did not exist before this pass, as on another machine.
     has_earlier_plans: bool,
     /// True once the merge has noticed that another program writes to the target. Write requests are then smaller.
@@ -136,7 +137,7 @@ impl ConflictResolver {
     /// existing objects. If `updated_until` is set, objects that were updated after that time are kept.
     pub fn new(
         target: &Target<'_>,
-        existing: TargetObjectReader,
+        mut existing: TargetObjectReader,
         updated_until: Option<i64>,
         scope: PassScope,
         recorder: Option<WriteRecorder>,
@@ -151,6 +152,11 @@ impl ConflictResolver {
         let seen = spares.then(seen).transpose()?.map(Arc::new);
         let compared = super::compared_update_times_path(&target.folder, target.member)?;
         let planned = compared.with_extension("planned");
+        let has_earlier_plans = planned.exists();
+        let planned = Arc::new(Versions::open(&planned)?);
+        if scope != PassScope::Existing {
+            existing = existing.with_listing(IdListing::new(target.session, Some(planned.clone())));
+        }
         let state = target.folder.state()?;
         Ok(ConflictResolver {
             tenants: target.inactive.clone(),
@@ -171,8 +177,8 @@ impl ConflictResolver {
             updated_until,
             failed_since: rules.retried_since.filter(|_| target.has_replicas()),
             seen,
-            has_earlier_plans: planned.exists(),
-            planned: Versions::open(&planned)?,
+            has_earlier_plans,
+            planned,
             is_contended: AtomicBool::new(false),
         })
     }
@@ -181,6 +187,16 @@ impl ConflictResolver {
     /// that their contents need not be read.
     pub fn with_known_equal_objects(self, equal: Option<Versions>) -> Self {
         ConflictResolver { equal, ..self }
+    }
+
+    /// Announces how many objects the source has for these tenants.
+    pub(super) fn expect_objects(&self, counts: impl IntoIterator<Item = (Tenant, u64)>) {
+        // After a comparison, only the differing objects are looked up by their ids, and they may be few.
+        if self.equal.is_none()
+            && let Some(listing) = &self.existing.listing
+        {
+            listing.expect_ids(counts);
+        }
     }
 
     /// Returns the keys of the batch's objects that an earlier comparison has found equal to the source, and whose
@@ -612,6 +628,7 @@ impl Lookout for BatchDecisions {
                     let request = state.requests.entry(key.clone());
                     request.and_modify(|it| *it = None).or_insert(number);
                 }
+                self.resolver.existing.remember_keys(&keys)?;
                 state.sent.extend(keys);
             }
             Ok(spared)

@@ -3,6 +3,7 @@
 //! The objects are read as a range of ids where that is cheap, and by their ids where the target has many other objects
 //! in the range. The results are hashed contents or update times. A deleted tenant counts as empty, and an object that
 //! cannot be read as different. What happens to the objects is decided in `decision`.
+//! With an `id_listing`, a new id needs no requests of its own.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -13,13 +14,15 @@ use crate::commands::live::tenants::presence::none_if_tenant_deleted;
 use crate::commands::receiver::conflicts::content_hashes::{
     ContentHasher, ContentMatch, Contents, HashedContent,
 };
+use crate::commands::receiver::conflicts::crowded_ranges::CrowdedRanges;
+use crate::commands::receiver::conflicts::id_listing::IdListing;
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Budget, Page, Source};
-use crate::sync::Mutex;
-use crate::weaviate::{CollectionSource, Mender};
+use crate::sync::{Mutex, erased};
+use crate::weaviate::{CollectionSource, Mender, ReadPlan};
 
 /// The maximum number of objects and bytes in one page of existing objects that is read from the target.
 const MAX_PAGE: Budget = Budget::of(2_000, 16 << 20);
@@ -60,6 +63,9 @@ pub(in crate::commands) struct TargetObjectReader {
     /// If set, the file that records each requested key which a reply of the target contains. A key is recorded at
     /// once, so also if a later request of the same lookup fails.
     seen: Option<Arc<Versions>>,
+    crowded: CrowdedRanges,
+    /// Without it, each scattered id that is new needs requests of its own.
+    pub(super) listing: Option<IdListing>,
 }
 
 impl TargetObjectReader {
@@ -82,6 +88,8 @@ impl TargetObjectReader {
             },
             deleted: Mutex::default(),
             seen: None,
+            crowded: CrowdedRanges::default(),
+            listing: None,
             live,
             mender,
             ours,
@@ -105,6 +113,25 @@ impl TargetObjectReader {
     /// Makes every lookup add the requested keys that it finds in the target to the file `seen`.
     pub(super) fn recording_found_keys_in(self, seen: Option<Arc<Versions>>) -> Self {
         TargetObjectReader { seen, ..self }
+    }
+
+    /// Lets lookups of scattered ids list the ids of the target, where that saves requests.
+    pub(in crate::commands::receiver) fn with_listing(self, listing: IdListing) -> Self {
+        let listing = Some(listing);
+        TargetObjectReader { listing, ..self }
+    }
+
+    /// Tells the listing, if there is one, that the job has seen these objects or sends them now.
+    pub(super) fn remember_keys<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> Result<()> {
+        self.listing.as_ref().map_or(Ok(()), |it| it.remember(keys))
+    }
+
+    /// True if a filter can answer for many ids at once. It needs gRPC, hides expired objects, and asks only one replica.
+    fn can_filter_ids(&self) -> Result<bool> {
+        Ok(
+            self.live.choose_read_plan(Fields::Keys) == ReadPlan::KeysOverGrpc
+                && self.live.definition.replicas()? <= 1,
+        )
     }
 
     /// Adds the `wanted` keys that the page contains to the file of seen objects, if there is one. Returns the page
@@ -171,7 +198,7 @@ impl TargetObjectReader {
         let mut stored = BTreeMap::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             let read = if others > keys.len() * MAX_DENSITY {
-                self.fetch_by_ids(of_tenant).await
+                self.fetch_by_ids(self.fields, of_tenant).await
             } else {
                 self.fetch_by_range_or_ids(of_tenant).await
             };
@@ -221,14 +248,8 @@ impl TargetObjectReader {
                 .new_object_source(Fields::Keys, [of_tenant[0].tenant.clone()]);
             let most = (of_tenant.len() * MAX_DENSITY).max(MAX_PAGE.objects as usize);
             let read = async {
-                let expected = of_tenant.len() + of_tenant.len() / 16;
-                let Some(mut pages) = self
-                    .fetch_range_within_limit(&ids, of_tenant, expected, most)
-                    .await?
-                else {
-                    return Ok(vec![
-                        self.record_found_keys(of_tenant, ids.these(of_tenant).await?)?,
-                    ]);
+                let Some(mut pages) = self.list_unless_crowded(&ids, of_tenant, most).await? else {
+                    return self.fetch_by_ids(Fields::Keys, of_tenant).await;
                 };
                 pages.extend(self.fetch_unlisted_by_id(&ids, of_tenant, &pages).await?);
                 Ok(pages)
@@ -248,15 +269,45 @@ impl TargetObjectReader {
         Ok(times)
     }
 
-    /// Requests the target's objects with these keys by their ids. The keys must be sorted and of one tenant.
-    async fn fetch_by_ids(&self, keys: &[Key]) -> Result<Vec<Page>> {
+    /// Requests `fields` of the target's objects with these keys by their ids. The keys must be sorted and of one tenant.
+    async fn fetch_by_ids(&self, fields: Fields, keys: &[Key]) -> Result<Vec<Page>> {
         let tenant = keys.first().map(|it| it.tenant.clone());
-        let page = self
-            .live
-            .new_object_source(self.fields, tenant)
-            .these(keys)
+        let source = self.live.new_object_source(fields, tenant);
+        let unknown = match &self.listing {
+            Some(listing) if self.can_filter_ids()? => {
+                erased(listing.unknown_keys(&self.live, keys)).await?
+            }
+            _ => Vec::new(),
+        };
+        let mut known = keys.to_vec();
+        known.retain(|key| unknown.binary_search(key).is_err());
+        let mut pages = vec![self.record_found_keys(keys, source.these(&known).await?)?];
+        // The filter comes last, so that its answer is fresh when the new objects are written.
+        let created = erased(source.without_unindexed(&unknown)).await?;
+        self.remember_keys(&created)?;
+        pages.push(self.record_found_keys(keys, source.these(&created).await?)?);
+        Ok(pages)
+    }
+
+    /// Lists the `ids` of the target from the first to the last of `keys`; `None` if there are more than about `most`.
+    async fn list_unless_crowded(
+        &self,
+        ids: &CollectionSource,
+        keys: &[Key],
+        most: usize,
+    ) -> Result<Option<Vec<Page>>> {
+        if self.crowded.is_crowded(keys, most) && self.can_filter_ids()? {
+            // One small page is still read, because requests for single objects do not show that a tenant is deleted.
+            return self.fetch_range_within_limit(ids, keys, 0, 0).await;
+        }
+        let expected = keys.len() + keys.len() / 16;
+        let pages = self
+            .fetch_range_within_limit(ids, keys, expected, most)
             .await?;
-        Ok(vec![self.record_found_keys(keys, page)?])
+        if pages.is_none() {
+            self.crowded.note(keys, most + 1);
+        }
+        Ok(pages)
     }
 
     /// Fetches the target's objects with these keys, as an id range or by their ids, whichever is cheaper. The keys
@@ -272,11 +323,8 @@ impl TargetObjectReader {
         let ids = self
             .live
             .new_object_source(Fields::Keys, [first.tenant.clone()]);
-        let Some(listed) = self
-            .fetch_range_within_limit(&ids, keys, keys.len() + keys.len() / 16, most)
-            .await?
-        else {
-            return self.fetch_by_ids(keys).await;
+        let Some(listed) = self.list_unless_crowded(&ids, keys, most).await? else {
+            return self.fetch_by_ids(self.fields, keys).await;
         };
         let there: HashSet<&Key> = listed.iter().flat_map(|page| &page.keys).collect();
         let both: Vec<Key> = keys
@@ -348,6 +396,7 @@ impl TargetObjectReader {
                     .fetch(&lane, &lane.cursor, next_page_budget(expected, count))
                     .await?,
             )?;
+            self.remember_keys(page.keys.iter().filter(|it| keys.binary_search(it).is_ok()))?;
             count += page.keys.len();
             let is_last = page.is_last;
             if let Cursor::After(_) = &page.end {

@@ -8,7 +8,9 @@
 
 mod between_passes;
 pub(super) mod content_hashes;
+mod crowded_ranges;
 pub(super) mod decision;
+pub(super) mod id_listing;
 pub(super) mod last_writes;
 pub(super) mod lookup;
 mod original_times;
@@ -33,11 +35,10 @@ use crate::weaviate::CollectionSink;
 use decision::{BatchDecisions, ConflictResolver};
 
 /// The label and the text of the line in a merge's plan about concurrent writes: what other programs change is kept,
-/// except during the request that writes the same object.
+/// except between the last lookup of an object and its write.
 pub(in crate::commands) const OTHER_WRITERS_PLAN_LINE: (&str, &str) = (
     "other writers",
-    "what they change during the job is kept, except during the one request that writes the same \
-     object",
+    "what they change during the job is kept, except between the check of an object and its write",
 );
 
 /// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
@@ -90,6 +91,14 @@ impl ConflictSink {
             resolver,
             stored: None,
             on_unwritten: None,
+        }
+    }
+
+    /// Announces how many objects the source has for these tenants. A merge then knows from its first batch on whether
+    /// it is worth listing their ids.
+    pub fn expect_objects(&self, counts: impl IntoIterator<Item = (Tenant, u64)>) {
+        if let Some(resolver) = &self.resolver {
+            resolver.expect_objects(counts);
         }
     }
 

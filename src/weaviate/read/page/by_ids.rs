@@ -11,7 +11,7 @@ use crate::weaviate::grpc::{Grpc, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
-use crate::weaviate::read::search_page::{Parts, SearchPage, with_ids};
+use crate::weaviate::read::search_page::{Parts, SearchPage, add_ids, with_ids};
 
 /// The number of objects that are requested one by one at the same time.
 const AT_ONCE: usize = 8;
@@ -57,7 +57,7 @@ impl Client {
             }
             _ => ReadPage::empty(),
         };
-        // The server's filter misses objects whose ids were first written in upper case (1.40), and some after a crash.
+        // The server's filter misses objects whose ids were written in another spelling, and some after a crash.
         // So only a request for the object itself proves that it is missing.
         let found: HashSet<&Key> = page.keys().collect();
         let others = keys.iter().filter(|key| !found.contains(key));
@@ -75,6 +75,26 @@ impl Client {
         }
         page.objects.sort_by(|one, two| one.0.cmp(&two.0));
         Ok(page.without_too_deep())
+    }
+
+    /// The keys that one filter finds for all spellings of these ids, which must be of this active tenant.
+    pub(in crate::weaviate) async fn find_spellings(
+        &self,
+        grpc: &Grpc,
+        collection: &CollectionName,
+        tenant: &Tenant,
+        keys: &[Key],
+    ) -> Result<HashSet<Key>> {
+        let request = PageRequest {
+            collection,
+            tenant,
+            after: None,
+            limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
+        };
+        let mut search = request.search(Parts::Keys).to_vec();
+        add_ids(&mut search, keys.iter().flat_map(|key| key.id.spellings()));
+        let reply = self.call(grpc, Method::Search, search.into()).await?;
+        Ok(SearchPage::parse(reply, tenant)?.keys().cloned().collect())
     }
 
     async fn find_these(

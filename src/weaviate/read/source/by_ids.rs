@@ -30,10 +30,51 @@ impl CollectionSource {
         Ok(self.shown(self.selection.of(page)?))
     }
 
+    /// Leaves out those `keys` for which the server's filter has answered that it finds no object, in any common
+    /// spelling. That alone does not prove an object missing. The keys must be of one active tenant; the result is sorted.
+    pub(crate) async fn without_unindexed(&self, keys: &[Key]) -> Result<Vec<Key>> {
+        let mut unanswered = keys.to_vec();
+        let mut found = Vec::new();
+        let mut at_once = MAX_IDS;
+        while let Some(grpc) = self.client.grpc_for(&self.name)
+            && let Some(Key { tenant, .. }) = unanswered.first()
+        {
+            let count = unanswered.len().min(at_once);
+            let asked = &unanswered[..count];
+            let hits = match self
+                .client
+                .find_spellings(grpc, &self.name, tenant, asked)
+                .await
+            {
+                Err(error) if error.reaction() == Reaction::TooLarge && count > 1 => {
+                    at_once = count / 2;
+                    continue;
+                }
+                hits => hits?,
+            };
+            // A reply may be cut short, so only an empty one answers for the ids that it lacks.
+            if hits.is_empty() {
+                unanswered.drain(..count);
+            } else if asked.iter().any(|key| hits.contains(key)) {
+                found.extend(unanswered.extract_if(.., |key| hits.contains(key)));
+            } else {
+                break;
+            }
+        }
+        found.append(&mut unanswered);
+        found.sort();
+        Ok(found)
+    }
+
+    /// True if reading all of this many `objects` is faster than requesting this many `ids` among them.
+    pub(crate) fn is_worth_reading_all(ids: u64, objects: u64) -> bool {
+        ids > objects / WORTH_READING_ALL
+    }
+
     /// The ids to read, if it is faster to request each of them than to read the whole collection.
     pub(super) fn few_ids(&self) -> Option<&IdSet> {
         let is_alone = self.tenants == [Tenant::NONE];
-        let is_faster = |ids: &&IdSet| ids.len() as u64 <= self.total / WORTH_READING_ALL;
+        let is_faster = |ids: &&IdSet| !Self::is_worth_reading_all(ids.len() as u64, self.total);
         let ids = self.selection.ids.as_ref().filter(|_| is_alone);
         ids.filter(is_faster)
     }
