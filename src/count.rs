@@ -50,6 +50,11 @@ pub(crate) fn join_names_for_display(names: &[&str]) -> String {
     }
 }
 
+/// True if [`join_names_for_display`] has left names out of this text.
+pub(crate) fn omits_names(joined: &str) -> bool {
+    joined.contains('…')
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -174,7 +174,7 @@ pub fn render_summary(
 ) -> String {
     render_result(
         &kind.to_string(),
-        subject,
+        &format!("`{subject}`"),
         objects_of_result(summary.tally.accepted, kept),
         size_of_result(kind, summary.tally.bytes),
         summary,
@@ -198,7 +198,8 @@ pub(crate) fn objects_of_result(objects: u64, kept: &Tally) -> String {
     }
 }
 
-/// Like [`render_summary`], with any words for the kind of the job and its objects, and with remarks after the time.
+/// Like [`render_summary`], with any words for the kind of the job, its subject and its objects, and with remarks after
+/// the time.
 pub(crate) fn render_result(
     kind: &str,
     subject: &str,
@@ -223,7 +224,7 @@ pub(crate) fn render_result(
     parts.push(numbers::duration(took));
     parts.extend_from_slice(remarks);
     let mut lines = vec![format!(
-        "{word} {kind} of `{}`: {}",
+        "{word} {kind} of {}: {}",
         clean(subject),
         parts.join(", ")
     )];

@@ -92,7 +92,7 @@ impl Lines {
         (state.last_status, state.unannounced) = (now, None);
         Some(format!(
             "{}: {}",
-            state.run.heading(),
+            state.run.step(),
             self.detail.progress(&state.run, now)
         ))
     }
@@ -243,7 +243,7 @@ mod tests {
         }
         assert_eq!(
             captured.text(),
-            "2026-02-01T10:30:10Z comparing objects: 10%  10,000/100,000  1,000/s  about 1m 30s left\n"
+            "2026-02-01T10:30:10Z comparing objects: 10%  10,000/100,000  1,000/s  about 1m 30s left in this step\n"
         );
     }
 
@@ -260,7 +260,7 @@ mod tests {
                 lines.event(&Event::Compared { objects, total });
             }
         }
-        let expected = "searching: 10,000 objects  1,000/s\n2026-02-01T10:30:20Z comparing: 10%  10,000/100,000  1,000/s  about 1m 30s left\n";
+        let expected = "searching: 10,000 objects  1,000/s\n2026-02-01T10:30:20Z comparing: 10%  10,000/100,000  1,000/s  about 1m 30s left in this step\n";
         assert!(captured.text().ends_with(expected), "{}", captured.text());
     }
 
@@ -286,8 +286,8 @@ mod tests {
             .unwrap();
         assert_eq!(
             captured.text(),
-            "2026-02-01T10:30:10Z backup of `Article`: 41%  50,000/120,000  5,000/s  about 14s left\n\
-             2026-02-01T10:30:20Z backup of `Article`: 83%  100,000/120,000  5,000/s  about 4s left\n\
+            "2026-02-01T10:30:10Z backup of `Article`: 41%  50,000/120,000  5,000/s  about 14s left in this step\n\
+             2026-02-01T10:30:20Z backup of `Article`: 83%  100,000/120,000  5,000/s  about 4s left in this step\n\
              2026-02-01T10:30:24Z outage: refused; retrying until 2026-02-01 10:45:00 UTC\n\
              warning: gRPC is not reachable at localhost:50051; REST is used\n\
              note: 2 objects were added meanwhile\n\
@@ -415,7 +415,7 @@ mod tests {
         }
         assert_eq!(
             captured.text(),
-            "2026-02-01T10:30:10Z repairing: 25%  20/80  2.0/s  about 30s left\n"
+            "2026-02-01T10:30:10Z repairing: 25%  20/80  2.0/s  about 30s left in this step\n"
         );
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::cli::listeners::activity::activity;
 use crate::cli::report::News;
+use crate::count::counted;
 use crate::event::{Event, Load, Notice};
 use crate::job::{Identity, JobId, JobKind, Summary, Tally};
 use crate::retry::NOTABLE_SILENCE;
@@ -125,6 +126,10 @@ pub struct RunState {
     pub(super) uncounted_tenants: u64,
     /// The number of objects that a differential backup has left in its base.
     pub(super) unchanged: u64,
+    /// The number of collections, if the subject does not name them all.
+    group_size: Option<u64>,
+    /// The same for the job that is about to start.
+    next_group_size: Option<u64>,
     /// Set by the plan of a drill or a repair.
     own_noun: Option<&'static str>,
     /// The rejected objects that were printed, in the words of the summary.
@@ -167,6 +172,7 @@ impl RunState {
                     is_resumed: *is_resumed,
                     deletes_collection: self.deletes_collection,
                     own_noun: self.own_noun,
+                    group_size: self.next_group_size,
                     began: now,
                     ..RunState::default()
                 };
@@ -249,6 +255,7 @@ impl RunState {
         match news {
             News::Outage { .. } => self.set_waiting(true, now),
             News::Recovery { .. } => self.set_waiting(false, now),
+            News::LargeGroup { collections } => self.next_group_size = Some(*collections),
             News::Done { millis, remarks } => {
                 self.account = Some((
                     Duration::from_millis(millis.unsigned_abs()),
@@ -332,7 +339,7 @@ impl RunState {
         self.speed.per_second(now)
     }
 
-    /// The remaining time. `None` if unknown or more than a year.
+    /// The remaining time of the current step. `None` if unknown or more than a year.
     pub fn left(&self, now: Duration) -> Option<Duration> {
         const A_YEAR: f64 = 365.0 * 86400.0;
         let rest = self
@@ -359,8 +366,27 @@ impl RunState {
     pub fn heading(&self) -> String {
         match (&self.doing, self.kind) {
             (Some(doing), _) => activity(&crate::cli::render::clean(doing)),
-            (None, Some(kind)) => format!("{} of `{}`", self.job_noun(kind), self.subject),
+            (None, Some(kind)) => format!("{} of {}", self.job_noun(kind), self.shown_subject()),
             (None, None) => String::new(),
+        }
+    }
+
+    /// The name of the step that the progress is about. Writing the objects is only the first long step of a restore or
+    /// a copy, so it does not get the name of the whole job.
+    pub(crate) fn step(&self) -> String {
+        let writes = matches!(self.kind, Some(JobKind::Restore | JobKind::Copy));
+        if writes && self.doing.is_none() {
+            format!("writing objects of {}", self.shown_subject())
+        } else {
+            self.heading()
+        }
+    }
+
+    /// The collections of the job for people: their names in backticks, or their number.
+    pub(super) fn shown_subject(&self) -> String {
+        match self.group_size {
+            Some(count) => counted(count, "collection"),
+            None => format!("`{}`", self.subject),
         }
     }
 

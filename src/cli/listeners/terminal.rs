@@ -20,6 +20,9 @@ const SPINNER_INTERVAL: Duration = Duration::from_millis(100);
 /// The columns of the spinner and the shortest bar, with their spaces.
 const SPINNER_AND_BAR_COLUMNS: usize = 8;
 
+/// The name of a step gets up to this many columns before the rate and the counts get theirs.
+const STEP_COLUMNS: usize = 28;
+
 /// A listener that draws a progress bar.
 pub struct Terminal {
     screen: MultiProgress,
@@ -135,17 +138,11 @@ impl Terminal {
             true => format!("{{spinner}} {{heading}} {drawn_bar} {{standing}}"),
             false => "{spinner} {heading}  {standing}".to_owned(),
         };
-        let (headed, stood, clock) = (self.run.clone(), self.run.clone(), self.clock.clone());
-        let (width, time) = (self.out.width().unwrap_or(usize::MAX), clock.clone());
-        let heading = move || {
-            let run = headed.lock();
-            first_words_that_fit(
-                &run.heading(),
-                width.saturating_sub(
-                    SPINNER_AND_BAR_COLUMNS + detail.progress(&run, time.elapsed()).len(),
-                ),
-            )
-        };
+        let run = self.run.clone();
+        let clock = self.clock.clone();
+        let width = self.out.width().unwrap_or(usize::MAX);
+        let labels = move || BarLabels::fitted(width, detail, &run.lock(), clock.elapsed());
+        let same_labels = labels.clone();
         ProgressStyle::with_template(&template)
             .unwrap_or_else(|_| ProgressStyle::default_bar())
             .progress_chars(bar)
@@ -153,15 +150,35 @@ impl Terminal {
             .with_key(
                 "heading",
                 move |_: &ProgressState, text: &mut dyn std::fmt::Write| {
-                    let _ = text.write_str(&paint.description(&heading()));
+                    let _ = text.write_str(&paint.description(&labels().step));
                 },
             )
             .with_key(
                 "standing",
                 move |_: &ProgressState, text: &mut dyn std::fmt::Write| {
-                    let _ = text.write_str(&detail.progress(&stood.lock(), clock.elapsed()));
+                    let _ = text.write_str(&same_labels().progress);
                 },
             )
+    }
+}
+
+/// The texts before and after the bar.
+struct BarLabels {
+    step: String,
+    progress: String,
+}
+
+impl BarLabels {
+    /// Shortens both texts for a terminal of `width` columns.
+    fn fitted(width: usize, detail: Detail, run: &RunState, now: Duration) -> Self {
+        let room = width.saturating_sub(SPINNER_AND_BAR_COLUMNS);
+        let step = run.step();
+        let reserved = step.chars().count().min(STEP_COLUMNS);
+        let progress = detail.progress_within(room.saturating_sub(reserved), run, now);
+        BarLabels {
+            step: first_words_that_fit(&step, room.saturating_sub(progress.len())),
+            progress,
+        }
     }
 }
 
@@ -267,12 +284,9 @@ mod tests {
         hands.forward(Duration::from_secs(10));
         commit(&terminal, 60_000);
         let line = drawn(&terminal, &screen);
+        assert!(line.contains("backup of `Article` [=========>"), "{line}");
         assert!(
-            line.contains("backup of `Article` [===============>"),
-            "{line}"
-        );
-        assert!(
-            line.ends_with("] 50%  60,000/120,000  6,000/s  about 10s left"),
+            line.ends_with("] 50%  60,000/120,000  6,000/s  about 10s left in this step"),
             "{line}"
         );
         assert_eq!(line.chars().count(), 100);
@@ -314,12 +328,12 @@ mod tests {
         after(1, 0);
         commit(&terminal, 100);
         // The count stands still for longer than the link.
-        assert!(after(20, 9).ends_with(" left"));
+        assert!(after(20, 9).ends_with(" left in this step"));
         assert!(after(1, 10).ends_with("100/1,000  waiting for 10s"));
         outage(&terminal);
         assert!(after(5, 15).ends_with("100/1,000  waiting for 15s"));
         commit(&terminal, 200);
-        assert!(after(0, 15).ends_with(" left"));
+        assert!(after(0, 15).ends_with(" left in this step"));
     }
 
     #[test]
@@ -361,6 +375,22 @@ mod tests {
             "done: backup of `Article`: 100 objects, 1.0 MB, 3s\n\
              error: cannot reach Weaviate\n  hint: start the server"
         );
+    }
+
+    #[test]
+    fn the_step_and_its_estimate_fit_into_80_columns_at_any_size() {
+        for total in [4_000, 400_000, 4_000_000_000] {
+            let mut run = RunState::default();
+            let now = Duration::from_secs(600);
+            run.notice(Notice::Activity("write the references"), Duration::ZERO);
+            run.notice(Notice::Counted(0, Some(total)), Duration::ZERO);
+            run.notice(Notice::Counted(total / 4, Some(total)), now);
+            let BarLabels { step, progress } = BarLabels::fitted(80, Detail::default(), &run, now);
+            assert_eq!(step, "writing the references");
+            assert!(progress.starts_with("25%"), "{progress}");
+            assert!(progress.ends_with(" left in this step"), "{progress}");
+            assert!(SPINNER_AND_BAR_COLUMNS + step.len() + progress.len() <= 80);
+        }
     }
 
     #[test]

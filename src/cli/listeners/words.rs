@@ -91,7 +91,7 @@ impl Detail {
                 account::span(*millis),
                 count::retries(*retries)
             )),
-            News::Done { .. } => None,
+            News::LargeGroup { .. } | News::Done { .. } => None,
         }
     }
 
@@ -102,6 +102,18 @@ impl Detail {
             Some(_) if self.verbosity > 0 => format!("{progress}  {}", load_of(run)),
             _ => progress,
         }
+    }
+
+    /// The progress in at most `room` columns, as far as it can do without the load, the rate and the counts.
+    pub(super) fn progress_within(self, room: usize, run: &RunState, now: Duration) -> String {
+        let shorter: [&[Figure]; 4] = [&Figure::ALL, &[Figure::Counts], &[Figure::Rate], &[]];
+        let mut text = self.progress(run, now);
+        for figures in shorter {
+            if text.len() > room {
+                text = progress_with(figures, run, now);
+            }
+        }
+        text
     }
 
     fn batch(self, event: &Event<'_>) -> Option<String> {
@@ -149,7 +161,7 @@ impl Detail {
             }
             lines.push(render_result(
                 &run.job_noun(kind),
-                &run.subject,
+                &run.shown_subject(),
                 objects,
                 size_of_result(kind, summary.tally.bytes),
                 summary,
@@ -212,16 +224,33 @@ pub fn load_of(run: &RunState) -> String {
     parts.join("  ")
 }
 
-/// The progress: `34%  41,300/120,000  8,123/s  about 10s left`.
+/// A part of the progress for which a narrow terminal may have no room.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Figure {
+    Counts,
+    Rate,
+}
+
+impl Figure {
+    const ALL: [Figure; 2] = [Figure::Counts, Figure::Rate];
+}
+
+/// The progress of the current step: `34%  41,300/120,000  8,123/s  about 10s left in this step`.
 pub fn progress_of(run: &RunState, now: Duration) -> String {
+    progress_with(&Figure::ALL, run, now)
+}
+
+fn progress_with(figures: &[Figure], run: &RunState, now: Duration) -> String {
     let mut parts = Vec::new();
     let shown = run.state_for_heading();
     if !run.is_uncounted() {
         parts.extend(shown.percent().map(|percent| format!("{percent}%")));
-        parts.push(match shown.total {
-            Some(total) => format!("{}/{}", grouped(shown.done()), grouped(total)),
-            None => counted(shown.done(), "object"),
-        });
+        if parts.is_empty() || figures.contains(&Figure::Counts) {
+            parts.push(match shown.total {
+                Some(total) => format!("{}/{}", grouped(shown.done()), grouped(total)),
+                None => counted(shown.done(), "object"),
+            });
+        }
     }
     if let Some(waited) = run.outage_wait_time(now) {
         parts.push(format!("waiting for {}", numbers::duration(waited)));
@@ -231,11 +260,13 @@ pub fn progress_of(run: &RunState, now: Duration) -> String {
             numbers::duration(now.saturating_sub(run.stage_began))
         ));
     } else {
-        parts.extend(shown.rate(now).map(numbers::rate));
+        if figures.contains(&Figure::Rate) {
+            parts.extend(shown.rate(now).map(numbers::rate));
+        }
         parts.extend(
             shown
                 .left(now)
-                .map(|left| format!("about {} left", numbers::duration(left))),
+                .map(|left| format!("about {} left in this step", numbers::duration(left))),
         );
     }
     if run.is_stopping {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::cli::listeners::Slots;
 use crate::cli::output::Clock;
 use crate::cli::report::account;
+use crate::count::omits_names;
 use crate::engine::Memory;
 use crate::error::{Error, Kind, Remedy};
 use crate::event::{Event, Notice};
@@ -33,6 +34,8 @@ pub enum News {
     },
     /// They succeed again.
     Recovery { millis: i64, retries: u64 },
+    /// The job that starts next has this many collections, which are too many for its subject to name.
+    LargeGroup { collections: u64 },
     /// The job is done, after this running time in all of its attempts.
     Done { millis: i64, remarks: Vec<String> },
 }
@@ -225,8 +228,19 @@ impl Recorder {
                 ShownPlan::append_unless_full(&mut slot.plans, &plan.title, &plan.fields)
             }
             Event::Started {
-                job, kind, kept, ..
+                job,
+                kind,
+                kept,
+                subject,
+                ..
             } => {
+                if omits_names(subject)
+                    && let Some(listed) = jobs.and_then(|it| it.job(job))
+                    && let Ok(state) = listed.state
+                {
+                    let collections = state.spec.identity.collections.len() as u64;
+                    self.news.push(News::LargeGroup { collections });
+                }
                 let plans = std::mem::take(&mut slot.plans);
                 let attempt = slot.switch_to_job(jobs, job, now);
                 attempt.kind = Some(*kind);

@@ -102,3 +102,17 @@ fn only_labels_are_called_clusters() {
         }
     }
 }
+
+#[test]
+fn the_result_of_many_collections_has_their_number_and_json_keeps_its_subject() {
+    let world = World::with(0);
+    for name in ["B", "C", "D"] {
+        world.store().fill(name, 2, 4, 1);
+    }
+    world.run("col backup --all").with(0);
+    let ended = world
+        .run("col restore --all --name-suffix 2 --json")
+        .with(0);
+    ended.assert_says("done: restore of 4 collections: 6 objects");
+    assert!(ended.stdout.contains("Article2`, … `D2"), "{ended:#?}");
+}

@@ -272,7 +272,7 @@ impl<'a> View<'a> {
             _ => progress_of(state, self.began.elapsed()),
         };
         let mut lines = vec![
-            format!("{}:  {progress}", state.heading()),
+            format!("{}:  {progress}", state.step()),
             format!(
                 "{}  {}",
                 load_of(state),
