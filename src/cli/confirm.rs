@@ -113,7 +113,7 @@ impl Confirmer {
         } else if !self.input.is_terminal {
             "standard input is not a terminal"
         } else {
-            self.out.text(&format!("{question}: "));
+            self.out.text(&self.out.fitted(&format!("{question}: ")));
             return Ok(());
         };
         self.out.line(&format!("no terminal to ask: {question}"));

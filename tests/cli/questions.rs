@@ -143,6 +143,10 @@ fn a_signal_at_the_question_changes_nothing() {
         running.signal(signal);
         let ended = running.wait().with(15);
         assert!(
+            ended.has("): \nerror: ") && !ended.has("stopping"),
+            "{ended:#?}"
+        );
+        assert!(
             ended
                 .stderr
                 .contains("not confirmed: interrupted while waiting for the answer\n  kept: nothing was changed\n"),

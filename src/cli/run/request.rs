@@ -252,15 +252,21 @@ impl Asker {
             Input::stdin(),
             self.screen.stderr().clone(),
         );
+        self.screen.set_asking(waits);
         let asked = tokio::task::spawn_blocking(move || question(confirmer));
         tokio::select! {
             () = self.stop.asked(), if waits => {
+                // The cursor is still behind the question.
+                self.screen.stderr().line("");
                 Err(Error::new(Kind::Declined, "not confirmed: interrupted while waiting for the answer")
                     .with_kept("nothing was changed"))
             }
-            answer = asked => answer.map_err(|cause| {
-                Error::new(Kind::Failed, "cannot ask for confirmation").with_cause(cause)
-            })?,
+            answer = asked => {
+                self.screen.set_asking(false);
+                answer.map_err(|cause| {
+                    Error::new(Kind::Failed, "cannot ask for confirmation").with_cause(cause)
+                })?
+            }
         }
     }
 }

@@ -10,6 +10,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -38,7 +39,7 @@ pub use streams::{Settings, Streams};
 /// The time between two writes of a history.
 const HISTORY_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// The types of data that are sentences, which a terminal shows broken between words.
-const PROSE_DATA_TYPES: [&str; 4] = ["finding", "job", "run", "backup"];
+const PROSE_DATA_TYPES: [&str; 5] = ["finding", "job", "run", "backup", "index_check"];
 
 /// All listeners of a run.
 pub struct Screen {
@@ -62,6 +63,8 @@ pub struct Screen {
     failures: Mutex<Failures>,
     /// The plans of a dry run that were not printed yet.
     plans: Mutex<Vec<Plan>>,
+    /// True while a question has no answer.
+    is_asking: AtomicBool,
     recorder: Mutex<Recorder>,
     /// Where the jobs are that get a page; set by `--report`.
     reported: OnceLock<StateDir>,
@@ -108,6 +111,7 @@ impl Screen {
             warnings: Mutex::default(),
             failures: Mutex::default(),
             plans: Mutex::default(),
+            is_asking: AtomicBool::new(false),
             recorder: Mutex::new(Recorder::new(clock)),
             reported: OnceLock::new(),
             names: Names::default(),
@@ -245,6 +249,11 @@ impl Screen {
             plan.fields.retain(bears_on_answer);
         }
         plan
+    }
+
+    /// Records whether a question waits for its answer. A signal then has no requests to wait for.
+    pub(crate) fn set_asking(&self, is_asking: bool) {
+        self.is_asking.store(is_asking, Ordering::SeqCst);
     }
 
     /// A job that is not finished, if any.
@@ -510,6 +519,7 @@ impl Reporter for Screen {
                 };
                 self.tell(&Event::Finished { job, summary });
             }
+            Event::Stopping if self.is_asking.load(Ordering::SeqCst) => self.tell_machines(event),
             event => self.tell(event),
         }
     }
