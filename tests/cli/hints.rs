@@ -118,6 +118,7 @@ fn the_short_help_has_what_the_first_pages_use_and_an_unknown_command_lists_the_
     let world = World::with(0);
     let short = world.run("col restore -h").with(0).stdout;
     assert_has(&short, &["--at 3d", "--on-conflict", "--with-access"]);
+    assert_has(&short, &["--at <TIME>", "--on-conflict <POLICY>"]);
     assert_has(&world.run("--help").with(0).stdout, &["config init"]);
     for (words, listed) in [
         ("backups info", "drill"),

@@ -13,16 +13,23 @@ const SHORT_HELP_FLAGS: &str = "dry-run force verify resume from latest run at a
     replace delete-schema activate-tenants target-url schema-only compress skip-data batch-size retry-for";
 
 /// What their `-h` says of flags whose whole description would take several lines.
-const SUMMARIES: [(&str, &str); 9] = [
+const SUMMARIES: [(&str, &str); 13] = [
+    (
+        "files",
+        "Archives, or `-` for a pipe; with --latest or --at: collections",
+    ),
+    (
+        "from",
+        "Folder or bucket of the archives [default: ./backups]",
+    ),
+    ("at", "Use the backups from before this time, such as 3d"),
+    ("on-conflict", "For objects that differ"),
     ("force", "Do not ask for confirmation"),
     (
         "resume",
         "Continue the unfinished job, or start one if there is none",
     ),
-    (
-        "replace",
-        "Make a collection equal to the archive; deletes objects",
-    ),
+    ("replace", "Make it equal to the archive; deletes objects"),
     ("name", "Give the new collection another name"),
     (
         "keep-last",
@@ -40,8 +47,11 @@ const SUMMARIES: [(&str, &str); 9] = [
     ("retry-for", "Retry this long without progress"),
 ];
 
-/// Those of them for which the `-h` of a restore has no room.
-const RARE_IN_RESTORE: [&str; 4] = ["backup-to", "run", "at", "activate-tenants"];
+/// The usual flags for which the `-h` of a restore has no room.
+const RARE_IN_RESTORE: [&str; 3] = ["backup-to", "run", "activate-tenants"];
+
+/// The flags that only the `-h` of a restore shows.
+const USUAL_IN_RESTORE: [&str; 1] = ["on-conflict"];
 
 /// Applies the layout to a command and to all commands below it.
 pub(super) fn apply_help_layout(command: Command) -> Command {
@@ -52,6 +62,9 @@ pub(super) fn apply_help_layout(command: Command) -> Command {
     let is_restore = command.get_name() == "restore";
     command.mut_args(|flag| {
         let is_rare = |long: &str| {
+            if USUAL_IN_RESTORE.contains(&long) {
+                return !is_restore;
+            }
             !SHORT_HELP_FLAGS.split(' ').any(|name| name == long)
                 || is_restore && RARE_IN_RESTORE.contains(&long)
         };
@@ -62,7 +75,8 @@ pub(super) fn apply_help_layout(command: Command) -> Command {
 
 /// Gives a flag its text from [`SUMMARIES`] in `-h`; `--help` keeps the whole description.
 fn with_summary(flag: Arg) -> Arg {
-    let summary = SUMMARIES.iter().find(|it| flag.get_long() == Some(it.0));
+    let name = flag.get_long().unwrap_or(flag.get_id().as_str());
+    let summary = SUMMARIES.iter().find(|(known, _)| *known == name);
     match summary.zip(flag.get_long_help().or(flag.get_help()).cloned()) {
         Some(((_, summary), whole)) => flag.help(*summary).long_help(whole),
         None => flag,
