@@ -1,14 +1,16 @@
 //! Breaks lines between words, where a terminal would break them inside a word.
 
+mod commands;
+
 /// A narrower terminal is left to break lines by itself.
 const MIN_WRAP_COLUMNS: usize = 40;
 
 /// `text` in lines of at most `width` columns. A longer word stays whole.
 ///
-/// Text in backticks stays on one line, so that it can be copied. A command of this program that is too long for that
-/// is continued with `\`, as in a shell.
+/// Text in backticks stays on one line, so that it can be copied. A command gets lines of its own. A log file has no
+/// limit for its `width`, and keeps each message on one line.
 pub(super) fn wrapped(text: &str, width: usize) -> String {
-    if width < MIN_WRAP_COLUMNS {
+    if width < MIN_WRAP_COLUMNS || width == usize::MAX {
         return text.to_owned();
     }
     let lines: Vec<String> = text.split('\n').map(|it| wrap_line(it, width)).collect();
@@ -70,43 +72,47 @@ pub(super) fn fold_table_to_width(table: &str, width: usize) -> String {
 }
 
 fn wrap_line(line: &str, width: usize) -> String {
-    if visible_width(line) <= width {
-        return line.to_owned();
+    let indent = continuation_indent(line, width);
+    let mut lines = Vec::new();
+    let mut rest = line.to_owned();
+    while let Some(found) = commands::first_command(&rest) {
+        lines.push(wrap_words(found.before.trim_end(), indent, width));
+        lines.push(commands::lay_out(found.command, indent + 2, width));
+        // The end of the line takes the place of the punctuation.
+        let after = found.after.trim_start_matches([',', ';', ':', '.', '?']);
+        rest = format!("{:indent$}{}", "", after.trim_start());
     }
-    let indent = " ".repeat(continuation_indent(line, width));
-    let (mut text, mut used) = (String::new(), 0);
+    lines.push(wrap_words(&rest, indent, width));
+    lines.retain(|it| !it.trim().is_empty());
+    lines.join("\n")
+}
+
+/// Breaks a line between words, and indents the further lines by `indent` columns.
+fn wrap_words(line: &str, indent: usize, width: usize) -> String {
+    let mut text = String::new();
+    let mut used = 0;
     let mut separator = "";
-    for word in split_outside_quotes(line, '`') {
-        let is_long_command =
-            word.starts_with("`elysiactl ") && indent.len() + visible_width(word) > width;
-        let parts = match is_long_command {
-            true => split_outside_quotes(word, '\''),
-            false => vec![word],
-        };
-        for (at, part) in parts.iter().enumerate() {
-            let reserved = if at + 1 < parts.len() { " \\".len() } else { 0 };
-            let is_start = is_long_command && at == 0;
-            let fits = used + separator.len() + visible_width(part) + reserved <= width;
-            if used > indent.len() && !part.is_empty() && (is_start || !fits) {
-                text.truncate(text.trim_end_matches(' ').len());
-                text += if at > 0 { " \\\n" } else { "\n" };
-                text += &indent;
-                (used, separator) = (indent.len(), "");
-            }
-            text += separator;
-            text += part;
-            used += separator.len() + visible_width(part);
-            separator = " ";
+    for word in split_outside_backticks(line) {
+        let fits = used + separator.len() + visible_width(word) <= width;
+        if used > indent && !word.is_empty() && !fits {
+            text.truncate(text.trim_end_matches(' ').len());
+            text += &format!("\n{:indent$}", "");
+            used = indent;
+            separator = "";
         }
+        text += separator;
+        text += word;
+        used += separator.len() + visible_width(word);
+        separator = " ";
     }
     text
 }
 
-/// Splits at the spaces that are not between two `quote`s.
-fn split_outside_quotes(text: &str, quote: char) -> Vec<&str> {
+/// Splits at the spaces that are not between two backticks.
+fn split_outside_backticks(text: &str) -> Vec<&str> {
     let mut is_quoted = false;
     let is_gap = |letter| {
-        is_quoted ^= letter == quote;
+        is_quoted ^= letter == '`';
         letter == ' ' && !is_quoted
     };
     text.split(is_gap).collect()
@@ -162,13 +168,39 @@ mod tests {
 
     #[test]
     fn a_long_command_can_be_pasted_into_a_shell() {
-        let command = "elysiactl col clear Article --where 'title = \"a b c d e f\"' --backup-to backups --force";
-        let text = wrapped(&format!("  hint: run `{command}` again"), 40);
-        assert!(text.lines().all(|it| visible_width(it) <= 40), "{text}");
-        assert!(text.starts_with("  hint: run\n    `elysiactl "), "{text}");
-        // A shell removes a backslash together with the end of its line.
-        let shown = text.split('`').nth(1).unwrap().replace("\\\n", "");
-        assert_eq!(shlex::split(&shown), shlex::split(command));
+        for filter in ["title = \"a b c d e f\"", "t = \"it's a b\"", "`in` = 3"] {
+            let filter = crate::printed::quoted(filter);
+            let command =
+                format!("elysiactl col clear Article --where {filter} --backup-to backups --force");
+            for width in 40..100 {
+                let text = wrapped(&format!("  hint: run `{command}`."), width);
+                assert!(text.lines().all(|it| visible_width(it) <= width), "{text}");
+                let shown = text.strip_prefix("  hint: run\n").unwrap();
+                // A shell removes a backslash together with the end of its line.
+                let shown = shown.replace("\\\n", "");
+                assert_eq!(shlex::split(&shown), shlex::split(&command));
+            }
+        }
+    }
+
+    #[test]
+    fn each_command_has_a_line_of_its_own_except_in_a_log() {
+        let text = "note: run `elysiactl col backup`, or `elysiactl jobs cancel 7f` to give up";
+        assert_eq!(
+            wrapped(text, 80),
+            "note: run\n    elysiactl col backup\n  or\n    elysiactl jobs cancel 7f\n  to give up"
+        );
+        assert_eq!(wrapped(text, usize::MAX), text);
+    }
+
+    #[test]
+    fn the_name_of_a_command_stays_in_its_sentence() {
+        for text in [
+            "--keep-daily is a flag of `elysiactl backups prune`",
+            "run `elysiactl col copy` again with --restart",
+        ] {
+            assert_eq!(wrapped(text, 80), text);
+        }
     }
 
     #[test]

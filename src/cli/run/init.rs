@@ -162,13 +162,13 @@ fn print_saved_profile(run: &Run, name: &str, path: &Path, written: ProfileSetti
         .filter_map(|key| Some(format!(", {key} = {}", table.text(key)?)));
     let (rules, file) = (rules.collect::<String>(), path.display().to_string());
     let text = || {
-        format!(
+        let sentences = run.screen.fitted(&format!(
             "\nWrote profile `{name}` to `{file}`{rules}.\n\
              For a check every morning and a backup every night, add these lines with \
-             `crontab -e`:\n\
-             {status}\n\
-             {backup}"
-        )
+             `crontab -e`:"
+        ));
+        // A line of a crontab cannot be continued.
+        format!("{sentences}\n{status}\n{backup}")
     };
     run.screen.data_of(
         "profile",
