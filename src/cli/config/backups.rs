@@ -129,7 +129,7 @@ impl BackupTable {
         } else if self.0.get("collections").is_some_and(Vec::is_empty) {
             (
                 "has an empty list of `collections`",
-                "leave the key out for all collections",
+                "name the collections in it",
             )
         } else if self.text("keep_tags").is_some() && !self.has_retention() {
             (

@@ -12,7 +12,7 @@ use super::copy::CopyArgs;
 use super::keys::DecryptFlags;
 use super::restore::{RestoreArgs, default_to_usual_folder};
 use super::values;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::storage::Destination;
 
 /// Commands for collections.
@@ -121,7 +121,7 @@ pub struct RmArgs {
 fn expand_names(names: &mut Vec<String>) -> Result<()> {
     *names = values::expand_list(names)?;
     match names.is_empty() {
-        true => Err(Error::new(Kind::Usage, "the list of collections is empty")),
+        true => Err(values::empty_list_error("collections")),
         false => Ok(()),
     }
 }

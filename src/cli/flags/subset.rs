@@ -85,8 +85,7 @@ impl ObjectArgs {
             }
         }
         if ids.is_empty() {
-            return Err(refused("the list of --ids is empty")
-                .with_hint("leave --ids out to select all objects"));
+            return Err(values::empty_list_error("--ids").with_kept("nothing was changed"));
         }
         self.id_set = Some(IdSet::of(ids));
         Ok(())
@@ -108,8 +107,7 @@ impl SubsetArgs {
         let is_given = !self.properties.is_empty();
         self.properties = values::expand_list(&self.properties)?;
         if is_given && self.properties.is_empty() {
-            return Err(refused("the list of --property is empty")
-                .with_hint("leave --property out to select all properties"));
+            return Err(values::empty_list_error("--property").with_kept("nothing was changed"));
         }
         self.objects.expand(collections)
     }

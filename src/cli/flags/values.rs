@@ -29,10 +29,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 /// A duration above zero.
 pub fn positive_duration(text: &str) -> Result<Duration, String> {
     match duration(text)? {
-        Duration::ZERO => Err(
-            "the duration must be above 0; hint: give a longer one, or leave the flag out"
-                .to_owned(),
-        ),
+        Duration::ZERO => Err("the duration must be above 0; hint: give a longer one".to_owned()),
         time => Ok(time),
     }
 }
@@ -133,9 +130,8 @@ pub fn batch_size(text: &str) -> Result<NonZeroU32, String> {
 
 /// A number, at least one.
 pub fn at_least_one(text: &str) -> Result<NonZeroU32, String> {
-    text.parse::<NonZeroU32>().map_err(|_| {
-        "not a number of at least 1; hint: leave the flag out for the default".to_owned()
-    })
+    text.parse::<NonZeroU32>()
+        .map_err(|_| "not a number of at least 1; hint: give a whole number, such as 3".to_owned())
 }
 
 /// How long to wait for a server that does not answer.
@@ -211,23 +207,22 @@ pub fn expand_list(values: &[String]) -> Result<Vec<String>> {
 /// Like [`expand_list`]. A list that turns out to be empty is refused: without names everything is selected.
 pub fn expand_some(values: &[String], what: &str) -> Result<Vec<String>> {
     let list = expand_list(values)?;
-    match list.is_empty() && !values.is_empty() {
-        true => Err(Error::new(
-            Kind::Usage,
-            format!("the list of {what} is empty"),
-        )),
-        false => Ok(list),
+    if list.is_empty() && !values.is_empty() {
+        return Err(empty_list_error(what));
     }
+    Ok(list)
+}
+
+/// The error for a list without entries. Its hint must not advise leaving the list out, because a command that deletes
+/// would then delete everything.
+pub(super) fn empty_list_error(what: &str) -> Error {
+    Error::new(Kind::Usage, format!("the list of {what} is empty"))
+        .with_hint("check the command or the variable that wrote the list")
 }
 
 /// Like [`expand_list`], for tenants. An empty list is refused, because without names all tenants are selected.
 pub fn expand_tenants(values: &[String]) -> Result<Vec<String>> {
-    let tenants = expand_list(values)?;
-    match tenants.is_empty() && !values.is_empty() {
-        true => Err(Error::new(Kind::Usage, "the list of --tenant is empty")
-            .with_hint("leave --tenant out to select all tenants")),
-        false => Ok(tenants),
-    }
+    expand_some(values, "--tenant")
 }
 
 /// Expands the names of archives: reads `@FILE`, and matches `*` and `?` in the last part of a path that does not

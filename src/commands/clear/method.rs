@@ -13,7 +13,7 @@ pub(super) fn choose_method(
     if is_part && request.delete_schema {
         return Err(usage_error(
             "--delete-schema deletes the whole collection and not a part of it",
-            "leave --delete-schema out, or --tenant, --where and --ids",
+            "to delete only the selected objects, leave --delete-schema out",
         ));
     }
     let (method, why) = method_for_flags(request, inactive)?;

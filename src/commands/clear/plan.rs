@@ -502,7 +502,11 @@ fn check_inactive_and_offloaded_tenants(
         {
             return Err(usage_error(
                 "inactive tenants cannot be kept when the collection is re-created",
-                "leave --skip-inactive out, or pass --method by-id",
+                if request.delete_schema {
+                    "to keep them, leave --delete-schema out, and pass --method by-id"
+                } else {
+                    "to keep them, pass --method by-id"
+                },
             ));
         }
         _ => {}

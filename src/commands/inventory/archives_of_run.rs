@@ -84,8 +84,8 @@ impl<'a> Chooser<'a> {
             path.display()
         );
         Error::new(Kind::NotFound, message).with_hint(format!(
-            "pass --all for everything, --latest for the last archive of each collection, or \
-                 choose a run from `{}`",
+            "{}pass --latest for the last archive of each collection, or choose a run from `{}`",
+            offer_of_all(&self.selector.names),
             printed::backups_ls().with([Flag::Runs])
         ))
     }
@@ -140,7 +140,8 @@ impl<'a> Chooser<'a> {
         };
         let chosen = last.iter().find(has_most);
         let chosen = chosen.or_else(|| last.iter().find(|it| it.selector.all));
-        let chosen = *chosen.ok_or_else(|| several_selections_error(&last))?;
+        let chosen =
+            *chosen.ok_or_else(|| several_selections_error(&last, &self.selector.names))?;
         if newest.id != chosen.id {
             self.emit_note(&format!(
                 "the later {} has only `{}`",
@@ -347,7 +348,17 @@ fn several_clusters_error(last: &str, other: &str) -> Error {
     Error::new(Kind::Usage, message).with_hint(cluster_choice_hint(last, other))
 }
 
-fn several_selections_error(runs: &[&RunRecord]) -> Error {
+/// The start of a hint that offers `--all`. It is empty if the user has named collections, because a restore with
+/// `--replace` would then delete objects of others.
+fn offer_of_all(names: &[String]) -> &'static str {
+    if names.is_empty() {
+        "pass --all for everything, "
+    } else {
+        ""
+    }
+}
+
+fn several_selections_error(runs: &[&RunRecord], names: &[String]) -> Error {
     let each = runs
         .iter()
         .map(|run| format!("{} (`{}`)", describe_run_briefly(run), run.selector));
@@ -357,6 +368,8 @@ fn several_selections_error(runs: &[&RunRecord]) -> Error {
         "the last runs have different collections: {}",
         some_of(&each)
     );
-    Error::new(Kind::Usage, message)
-        .with_hint("pass --run with an id, name the collections, or pass --all for all of them")
+    Error::new(Kind::Usage, message).with_hint(format!(
+        "{}pass --run with an id, or name the collections of one run",
+        offer_of_all(names)
+    ))
 }

@@ -33,12 +33,7 @@ impl OpenedArchives {
             if let Some(found) = target.schema_to_merge_into() {
                 referred.extend(found.referred_collections()?);
                 if !target.rules.force_schema {
-                    let hint = format!(
-                        "pass --force-schema to add missing properties and keep the other \
-                         settings; or, to get the archived schema, delete the collection with \
-                         `{}` and run this command again",
-                        PrintedCommand::of(Verb::Remove, &target.name)
-                    );
+                    let hint = differing_schema_hint(planned);
                     checked =
                         checked.and(target.check_schema_allows_merge(session, found).map_err(
                             |it| match it.remedy() {
@@ -145,4 +140,18 @@ async fn warn_of_items_beyond_backup(
         }
     }
     Ok(())
+}
+
+/// The hint for a collection whose schema differs from the archived one. A restore of some tenants is not told to delete
+/// the collection, because it would not bring the other tenants back.
+fn differing_schema_hint(planned: &ArchivePlan) -> String {
+    let force = "pass --force-schema to add missing properties and keep the other settings";
+    if !planned.request.tenants.is_empty() {
+        return force.to_owned();
+    }
+    format!(
+        "{force}; or, to get the archived schema, delete the collection with `{}` and run this \
+         command again",
+        PrintedCommand::of(Verb::Remove, &planned.target.name)
+    )
 }
