@@ -16,6 +16,11 @@ pub(crate) enum Remedy {
     UseOptions(Vec<AdvisedOption>),
     /// Pass flags that say how a restore reads the file of another program, or which collection it takes from there.
     DescribeFile,
+    /// Correct the name of a collection that has no archive. The `similar` one has archives.
+    CorrectName {
+        typed: String,
+        similar: Option<String>,
+    },
     /// End the operational mode in which the server refuses writes.
     EndReadOnlyMode,
     /// Start a node that holds a replica, or continue without that node.

@@ -198,7 +198,7 @@ impl File<'_> {
                     shape.expected(),
                     self.line_of(&path, key)
                 );
-                self.invalid_file_error(what, "correct the value, or leave the key out")
+                self.invalid_file_error(what, "correct the value")
             })?;
             let absolute = |word: String| match shape {
                 Shape::Place if !word.contains(":/") => self.absolute(&word).display().to_string(),
@@ -222,10 +222,17 @@ impl File<'_> {
         let Some(key) = table.keys().find(|key| !known.contains(&key.as_str())) else {
             return Ok(());
         };
+        let profile = path.get(1).unwrap_or(&"NAME");
         let hint = match suggestions::nearest(key, known.iter().copied()) {
             _ if key == "api_key" => "write the key into a file and set `api_key_file`".to_owned(),
             _ if path.len() != 2 && KEYS.contains(&key.as_str()) => {
                 "write it directly below `[profile.NAME]`".to_owned()
+            }
+            _ if backups::KEYS.iter().any(|(name, _)| *name == key.as_str()) => {
+                format!("write it below `[profile.{profile}.backup]`")
+            }
+            _ if HOOK_KEYS.contains(&key.as_str()) => {
+                format!("if it is meant for hooks, write it below `[profile.{profile}.hooks]`")
             }
             Some(meant) => format!("did you mean `{meant}`?"),
             None if path.is_empty() => "write settings below `[profile.NAME]`".to_owned(),

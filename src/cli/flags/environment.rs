@@ -15,6 +15,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::elysia;
+use super::requirements::unmet_requirement;
 use super::{Refusal, context, refusal};
 use crate::cli::usage::refused;
 use crate::error::{Error, Kind};
@@ -232,7 +233,10 @@ pub(super) fn parse(
     let mut built = command.clone();
     let typed = built
         .try_get_matches_from_mut(&words)
-        .map_err(|error| refusal(&negative_value_error(command, &words).unwrap_or(error)))?;
+        .map_err(|error| match unmet_requirement(command, &words) {
+            Some(error) => Refusal::Usage(error),
+            None => refusal(&negative_value_error(command, &words).unwrap_or(error)),
+        })?;
     environment.check().map_err(Refusal::Usage)?;
     let mut added = flags_from_variables(&built, &typed, environment).map_err(Refusal::Usage)?;
     if added.is_empty() {

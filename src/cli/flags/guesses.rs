@@ -57,6 +57,15 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
         "--all" if command.ends_with(" copy") => {
             "write '*' in its place, which selects all collections"
         }
+        "-o" | "--output" if command.ends_with(" restore") => {
+            "--from names the folder or the bucket with the archives"
+        }
+        "-o" | "--output" if has("--from") => {
+            "--from names the folder or the bucket with the archives; for output as JSON, pass --json"
+        }
+        "--tenant" | "--where" | "--ids" if command.ends_with(" col rm") => {
+            "this command deletes whole collections; `elysiactl col clear` deletes selected objects"
+        }
         "-o" | "--output" => "for output as JSON, pass --json",
         "--host" | "--port" => "pass the whole address, such as --url http://localhost:8080",
         "--as" | "--rename" if command.ends_with(" restore") => {

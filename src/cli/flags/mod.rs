@@ -26,6 +26,7 @@ pub mod keys;
 pub mod machines;
 pub mod pages;
 pub mod receiver;
+mod requirements;
 pub mod restore;
 pub(crate) mod retention_time;
 pub mod servers;
@@ -182,11 +183,16 @@ fn message_and_hint(error: &clap::Error) -> (String, Option<String>) {
 
 /// The line of usage is the hint, unless it hides why the argument is needed or what can take its place.
 fn missing_argument(error: &clap::Error) -> (String, Option<String>) {
-    let (command, missing) = (
-        asked_command(error),
-        context(error, ContextKind::InvalidArg),
-    );
-    let advice = match (command.trim_start_matches("elysiactl "), missing.as_str()) {
+    let missing = context(error, ContextKind::InvalidArg);
+    let hint = advice_for_missing(error).map_or_else(|| usage_line(error), str::to_owned);
+    (format!("missing argument: {missing}"), Some(hint))
+}
+
+/// The hint for a missing argument that has one of its own.
+fn advice_for_missing(error: &clap::Error) -> Option<&'static str> {
+    let command = asked_command(error);
+    let missing = context(error, ContextKind::InvalidArg);
+    match (command.trim_start_matches("elysiactl "), missing.as_str()) {
         ("col backup", "<NAME>...") => Some("name the collections to back up, or pass --all"),
         ("col backup", "--verify") => {
             Some("add --verify: --keep-last deletes archives only after the new one was verified")
@@ -197,9 +203,7 @@ fn missing_argument(error: &clap::Error) -> (String, Option<String>) {
         ("backups prune", "<COLLECTION>...") => Some("name the collections that are to be retired"),
         (_, "--from <DEST>") => Some("add --from with the folder or the address of the archives"),
         _ => None,
-    };
-    let hint = advice.map_or_else(|| usage_line(error), str::to_owned);
-    (format!("missing argument: {missing}"), Some(hint))
+    }
 }
 
 fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {

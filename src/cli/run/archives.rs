@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::Run;
 use crate::api::RestoreOptions;
-use crate::catalog::REJECTS;
+use crate::catalog::{Entry, REJECTS};
 use crate::cli::flags::Command;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
@@ -14,10 +14,10 @@ use crate::cli::flags::values::expand_list;
 use crate::commands::{
     self, ArchiveChoice, ChosenArchives, Scope, Session, WantedState, run_on_blocking_thread,
 };
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::StateDir;
-use crate::model::CollectionName;
+use crate::model::{CollectionName, is_meant};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::Destination;
 
@@ -26,6 +26,20 @@ pub(super) fn hint_for_latest(word: &str, from: Option<&str>) -> Option<&'static
     let is_latest = is_latest(word) && !Path::new(word).exists();
     (is_latest && from.is_none())
         .then_some("`latest` needs --from with the folder or the address of the archives")
+}
+
+/// True if a word among archives is none, but would be accepted by `--name`. With `from`, hexadecimal digits are an id.
+fn may_be_collection(word: &str, from: Option<&str>) -> bool {
+    let is_id = from.is_some() && word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
+    !is_id
+        && !looks_like_archive(word)
+        && !Path::new(word).exists()
+        && CollectionName::parse(word).is_ok()
+}
+
+/// True for a path, the name of an archive or of another file, `latest` and `latest:COLLECTION`.
+pub(super) fn looks_like_archive(word: &str) -> bool {
+    is_latest(word) || word.contains(['/', '.']) || Entry::from_archive_name(word).is_some()
 }
 
 impl Run {
@@ -62,7 +76,7 @@ impl Run {
             run_on_blocking_thread(move || commands::find_archives(&session, &from, &ids)).await;
         let found = found.map_err(|error| match hint {
             Some((_, hint)) if error.kind() == Kind::NotFound => error.with_hint(hint),
-            _ => error,
+            _ => self.suggest_name(error),
         })?;
         let mut found = found.iter().map(|path| path.display().to_string());
         let path = |word: &String| match is_path(word) {
@@ -94,8 +108,9 @@ impl Run {
         let hint = match &self.line.command {
             Command::Col(ColCommand::Restore(args)) if args.files == words => {
                 // The word may be meant as the target, so the archives must not be written to their own collections.
-                if !has_only_names && args.names.is_empty() {
-                    let name = words.iter().find(|it| is_collection(it))?;
+                let is_name = |word: &String| may_be_collection(word, from);
+                if !words.iter().all(is_name) && args.names.is_empty() {
+                    let name = words.iter().find(|it| is_name(it))?;
                     let hint = format!("to restore into that collection, write --name {name}");
                     return Some((name, hint));
                 }
@@ -110,6 +125,37 @@ impl Run {
             _ => return None,
         };
         has_only_names.then_some((first, hint))
+    }
+
+    /// Begins the hint of an error about a collection without archives with what the user may have meant.
+    fn suggest_name(&self, error: Error) -> Error {
+        let Some(Remedy::CorrectName { typed, similar }) = error.remedy() else {
+            return error;
+        };
+        let mut similar = similar.as_deref();
+        let mut advice = String::new();
+        if let Command::Col(ColCommand::Restore(args)) = &self.line.command {
+            let is_named = |name: &str| args.files.iter().any(|it| is_meant(it, name));
+            // A command that deletes must not be led to another collection.
+            if args.replace || similar.is_some_and(is_named) {
+                similar = None;
+            }
+            if let [first, second] = &args.files[..]
+                && second == typed
+                && args.names.is_empty()
+                && !args.replace
+                && CollectionName::parse(typed).is_ok()
+            {
+                advice = format!(
+                    "to restore `{first}` under that name, write --name {typed}; otherwise, "
+                );
+            }
+        }
+        if let Some(similar) = similar {
+            advice = format!("did you mean `{similar}`? If not, ");
+        }
+        advice += error.hint().unwrap_or_default();
+        error.with_hint(advice)
     }
 
     /// What the flags ask for at `from`.
@@ -153,7 +199,7 @@ impl Run {
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
                 .await;
-        let chosen = chosen?;
+        let chosen = chosen.map_err(|error| self.suggest_name(error))?;
         for warning in &chosen.warnings {
             self.screen.event(&Event::Warning(warning));
         }

@@ -7,6 +7,7 @@ use crate::cli::config::Purpose;
 use crate::cli::flags::check::CheckArgs;
 use crate::cli::flags::job::ResumeArgs;
 use crate::cli::render::clean;
+use crate::cli::run::archives::looks_like_archive;
 use crate::cli::run::backup::inactive;
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
@@ -19,17 +20,38 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::job::Verdict;
 use crate::model::Selector;
-use crate::printed::{Flag, PrintedCommand};
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::Index;
 
 pub(super) async fn run(run: &Run, args: &CheckArgs) -> Result<Done> {
     let mut limits =
         Limits::default().retry_for((!args.retry_for.is_zero()).then_some(args.retry_for));
     replace_nodes(&mut limits.replicas.node_urls, &args.node_url)?;
-    if args.repair {
+    let result = if args.repair {
         repair(run, args, limits).await
     } else {
         check(run, args, limits).await
+    };
+    let explain = |error| with_hint_for_archive(error, &args.names);
+    let mut done = result.map_err(explain)?;
+    done.error = done.error.map(explain);
+    Ok(done)
+}
+
+/// Points to `col verify` if a name was refused, and one of the `names` looks like an archive. Such a name is not refused
+/// in advance, because `latest` may also be a collection or a namespace.
+fn with_hint_for_archive(error: Error, names: &[String]) -> Error {
+    let Some(archive) = names.iter().find(|it| looks_like_archive(it)) else {
+        return error;
+    };
+    let hint = format!(
+        "this command checks a collection on the server; to check an archive, run `{}`",
+        PrintedCommand::of(Verb::Verify, archive)
+    );
+    match error.kind() {
+        Kind::Usage | Kind::NotFound => error.with_hint(hint),
+        Kind::SourceRefused | Kind::TargetRefused => error.with_further_hint(&hint),
+        _ => error,
     }
 }
 

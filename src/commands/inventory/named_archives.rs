@@ -13,15 +13,18 @@ use crate::commands::inventory::listing::unknown_collection_error;
 use crate::commands::inventory::newer_archives::skipped_newer_archive_warnings;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
-use crate::error::{Kind, Result};
-use crate::model::{Selector, is_meant};
+use crate::error::{Error, Kind, Remedy, Result};
+use crate::model::{Selector, closest, is_meant};
 
 impl DestinationContents {
     /// Finds the archive that a user names by id, by file name or as `latest`. Warns if `latest` passes over a newer
     /// archive.
     pub(super) fn find_named_archive(&self, session: &Session, wanted: &str) -> Result<&Archived> {
         let place =
-            catalog::find_archive_named_by_user(&self.holdings, wanted).map_err(|error| {
+            catalog::find_archive_named_by_user(&self.holdings, wanted).map_err(|mut error| {
+                if let Some(name) = wanted.strip_prefix("latest:") {
+                    error = self.with_similar_name(error, name);
+                }
                 let refusal = self
                     .listing
                     .refusal_among(|file| may_be_named(file, wanted));
@@ -70,7 +73,30 @@ impl DestinationContents {
         let unknown = names
             .iter()
             .find(|name| !choices.iter().any(|it| has_archives(it, name)));
-        unknown.map_or(Ok(()), |name| Err(unknown_collection_error(name)))
+        unknown.map_or(Ok(()), |name| {
+            Err(self.with_similar_name(unknown_collection_error(name), name))
+        })
+    }
+
+    /// Records in the `error` about a collection without archives which one the user may have meant. The command
+    /// decides whether to suggest it.
+    fn with_similar_name(&self, error: Error, typed: &str) -> Error {
+        let files = self.listing.names.keys().filter(|it| !it.starts_with('.'));
+        let collections = files
+            .filter_map(|it| split_collection_from_archive_name(it))
+            .map(|(collection, _)| collection);
+        let similar = closest(typed, collections);
+        if error.kind() != Kind::NotFound || similar.is_some_and(|it| is_meant(typed, it)) {
+            return error;
+        }
+        let remedy = Remedy::CorrectName {
+            typed: typed.to_owned(),
+            similar: similar.map(str::to_owned),
+        };
+        match error.hint().map(str::to_owned) {
+            Some(hint) => error.with_remedy(remedy, hint),
+            None => error,
+        }
     }
 }
 

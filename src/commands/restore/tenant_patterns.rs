@@ -20,7 +20,7 @@ use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::model::{matches_glob, selected_by};
+use crate::model::{closest, matches_glob, selected_by};
 use crate::printed::{self, Flag};
 
 /// The difference in start times beyond which an archive counts as much older than another. It then cannot show which
@@ -336,6 +336,14 @@ fn unmatched_pattern_error(word: &str, misfits: &[UnmatchedPatterns]) -> Error {
             some_of(&names)
         ),
     };
-    Error::new(Kind::NotFound, message)
-        .with_hint("check the name; if the tenant was deleted before this backup, choose an earlier one with --from and --at")
+    // A command that deletes must not be led to another tenant.
+    let harmless = misfits.iter().filter(|it| !it.request.replace);
+    let tenants = harmless.flat_map(|it| it.archive.tenants());
+    let start = match closest(word, tenants.map(|it| it.name.as_str())) {
+        Some(meant) => format!("did you mean `{meant}`? If"),
+        None => "check the name; if".to_owned(),
+    };
+    Error::new(Kind::NotFound, message).with_hint(format!(
+        "{start} the tenant was deleted before this backup, choose an earlier one with --from and --at"
+    ))
 }

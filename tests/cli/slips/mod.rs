@@ -14,6 +14,7 @@ mod retention;
 mod same_collection;
 mod stopped_restores;
 mod upgrades;
+mod wrong_words;
 
 use std::path::Path;
 

@@ -1,0 +1,175 @@
+//! A wrong word in a command gets a hint that leads to what was meant, and never to a larger deletion.
+
+use serde_json::json;
+use support::program::World;
+
+use super::{create_with_tenants, filled, send, use_profile};
+
+/// The hint of a command that ends with this exit code.
+#[track_caller]
+fn hint(world: &World, words: &str, code: i32) -> String {
+    let said = world.run(words).with(code).stderr;
+    let (_, hint) = said.split_once("hint: ").expect(&said);
+    hint.to_owned()
+}
+
+#[test]
+fn a_target_after_an_archive_is_refused_in_any_spelling_before_a_write() {
+    let world = filled(&["Article"]);
+    let archive = world.run("col backup Article").with(0).path();
+    let merge = format!("col restore --merge --force {}", archive.display());
+    for name in ["staging", "Staging", "cafe", "my_full_copy"] {
+        let hint = hint(&world, &format!("{merge} {name}"), 10);
+        assert!(hint.contains(&format!("--name {name}")), "{hint}");
+        assert_eq!(world.writes(), [""; 0]);
+    }
+    assert!(!hint(&world, &format!("{merge} cafe --from backups"), 10).contains("--name"));
+    let others = world.run(&format!("{merge} gone.json")).with(10);
+    others.assert_says("done: restore of `Article`");
+}
+
+#[test]
+fn an_empty_list_is_not_answered_with_the_advice_to_select_everything() {
+    let world = filled(&["Article"]);
+    std::fs::write(world.at("none"), "").unwrap();
+    for words in [
+        "col clear Article --ids",
+        "col clear Article --tenant",
+        "col restore --latest Article --replace --tenant",
+        "col restore --latest Article --merge --property",
+        "col rm",
+        "backups prune",
+    ] {
+        assert_eq!(
+            hint(&world, &format!("{words} @none --force"), 2),
+            "check the command or the variable that wrote the list\n"
+        );
+    }
+}
+
+#[test]
+fn no_hint_drops_a_flag_that_limits_a_deletion() {
+    let world = filled(&[]);
+    create_with_tenants(&world, "Shop", &["north", "south"]);
+    let cold = elysiactl::sandbox::Activity::Cold;
+    world.store().set_activity("Shop", "south", cold);
+    for (words, harmful) in [
+        ("col clear Shop --tenant north --delete-schema", "--tenant"),
+        ("col clear Shop --skip-inactive --delete-schema", "--skip"),
+        ("col clear Shop --skip-inactive --method recreate", "--skip"),
+        ("col rm Shop --tenant north", "col rm"),
+        ("backups prune --keep-last 1O", "leave"),
+        ("backups prune --keep-within 0d", "leave"),
+    ] {
+        let hint = hint(&world, words, 2);
+        assert!(!hint.contains(harmful), "{words}: {hint}");
+    }
+}
+
+#[test]
+fn a_replacement_of_one_tenant_is_not_told_to_delete_the_collection() {
+    let world = filled(&[]);
+    create_with_tenants(&world, "Shop", &["north", "south"]);
+    world.run("col backup --all").with(0);
+    world.run("col rm Shop --force").with(0);
+    let schema = json!({"class": "Shop", "multiTenancyConfig": {"enabled": true}});
+    send(&world, "POST", "schema", &schema);
+    let replace = "col restore --all --replace --force";
+    assert!(hint(&world, replace, 14).contains("col rm Shop"));
+    let hint = hint(&world, &format!("{replace} --tenant north"), 14);
+    assert!(!hint.contains("col rm"), "{hint}");
+}
+
+#[test]
+fn a_replacement_of_named_collections_is_not_told_to_take_all() {
+    let world = filled(&["Article", "Author"]);
+    world.run("col backup Article").with(0);
+    world.run("col backup Author").with(0);
+    let ended = world.run("col restore --run latest Article Author --replace");
+    assert!(ended.has("hint: ") && !ended.has("--all"), "{ended:#?}");
+}
+
+#[test]
+fn a_key_in_the_wrong_table_is_sent_to_its_own() {
+    let world = World::with(0);
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    for (key, table) in [("cluster_label", "backup"), ("on_failure", "hooks")] {
+        let text = format!("[profile.default]\n{key} = 'x'\n");
+        std::fs::write(world.at("config/elysiactl/config.toml"), text).unwrap();
+        let hint = hint(&world, "col ls", 2);
+        assert!(
+            hint.contains(&format!("`[profile.default.{table}]`")),
+            "{hint}"
+        );
+    }
+}
+
+#[test]
+fn the_output_flag_of_a_backup_leads_a_restore_to_from() {
+    let hint = hint(&World::with(0), "col restore --latest Author -o vault", 2);
+    assert!(hint.starts_with("--from "), "{hint}");
+}
+
+#[test]
+fn a_flag_that_needs_another_is_named_without_those_of_the_profile() {
+    let world = filled(&[]);
+    use_profile(&world, "keep_last = 1\ncluster_label = 'prod'");
+    for (words, expected) in [
+        (
+            "restore --latest A --on-conflict skip --verify",
+            "--on-conflict needs --merge",
+        ),
+        ("copy --on-conflict=skip A B", "--on-conflict needs --merge"),
+        (
+            "clear A --force --block-writes",
+            "--block-writes needs --backup-to",
+        ),
+    ] {
+        let ended = world.run(&format!("col {words}")).with(2);
+        assert!(ended.has(expected) && !ended.has("--from"), "{ended:#?}");
+    }
+}
+
+#[test]
+fn a_collection_without_archives_gets_a_suggestion_unless_the_command_deletes() {
+    let world = filled(&["Article", "Author"]);
+    world.run("col backup --all").with(0);
+    for (words, expected) in [
+        ("--latest Articel", "did you mean `Article`?"),
+        ("latest:Articel", "did you mean `Article`?"),
+        ("--latest Author Articel", "did you mean `Article`?"),
+        (
+            "--latest Author Author2",
+            "to restore `Author` under that name, write --name Author2",
+        ),
+        ("--latest Articel --replace", "run `elysiactl backups ls"),
+    ] {
+        let hint = hint(&world, &format!("col restore {words}"), 10);
+        assert!(hint.starts_with(expected), "{words}: {hint}");
+    }
+}
+
+#[test]
+fn a_misspelt_tenant_gets_a_suggestion_unless_the_command_deletes() {
+    let world = filled(&[]);
+    create_with_tenants(&world, "Shop", &["north", "south"]);
+    world.run("col backup Shop").with(0);
+    for (flag, is_suggested) in [("--name S2", true), ("--replace", false)] {
+        let hint = hint(
+            &world,
+            &format!("col restore --latest Shop --tenant North {flag}"),
+            10,
+        );
+        assert_eq!(hint.contains("`north`"), is_suggested, "{hint}");
+    }
+}
+
+#[test]
+fn a_check_of_an_archive_is_sent_to_verify() {
+    let world = filled(&["Author", "Latest"]);
+    for archive in ["latest:Author", "backups/a.json"] {
+        let ended = world.run(&format!("col check {archive}"));
+        ended.assert_says(&format!("`elysiactl col verify {archive}"));
+    }
+    world.run("col check latest").with(0);
+}
