@@ -22,10 +22,20 @@ struct Step {
     shown: Option<Vec<String>>,
 }
 
+fn indent_of(line: &str) -> &str {
+    &line[..line.len() - line.trim_start().len()]
+}
+
 fn steps(text: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     let mut block = "";
+    let mut indent = "";
     for (at, line) in text.lines().enumerate() {
+        // A block in a numbered step is indented.
+        if block.is_empty() {
+            indent = indent_of(line);
+        }
+        let line = line.strip_prefix(indent).unwrap_or(line);
         if let Some(info) = line.strip_prefix("```") {
             block = if block.is_empty() { info } else { "" };
             if block == "sh" {
@@ -158,7 +168,10 @@ fn as_shown(output: &str, is_log: bool) -> Vec<String> {
         .trim_end()
         .lines()
         .filter(|line| !line.contains("%  ") && !is_stage(undated(line)));
-    lasting.map(line).collect()
+    let mut lines: Vec<String> = lasting.map(line).collect();
+    // An outage is announced again if REST answers a moment before gRPC does.
+    lines.dedup_by(|next, last| next.starts_with("outage:") && last.starts_with("outage:"));
+    lines
 }
 
 /// A line without the time in front of it.
@@ -190,7 +203,9 @@ fn check(page: &Path) {
         };
         let output = as_shown(output, step.command.ends_with(".log"));
         if std::env::var_os("UPDATE_DOCS").is_some() {
-            written.splice(step.line..step.line + shown.len(), output);
+            let indent = indent_of(&written[step.line - 1]).to_owned();
+            let indented = output.iter().map(|line| format!("{indent}{line}"));
+            written.splice(step.line..step.line + shown.len(), indented);
             // A command names the archive that was printed last.
             let printed = outputs[..at]
                 .iter()
@@ -266,6 +281,13 @@ fn a_block_that_is_not_run_has_its_reason() {
         }
     }
     assert!(ignored <= MOST_IGNORED, "{ignored} blocks are not run");
+}
+
+#[test]
+fn a_block_in_a_numbered_step_is_read_without_its_indent() {
+    let found = steps("1. Run:\n\n   ```console\n   $ run\n   error\n     hint\n   ```\n");
+    assert_eq!(found[0].command, "run");
+    assert_eq!(found[0].shown.as_deref().unwrap(), ["error", "  hint"]);
 }
 
 #[test]
