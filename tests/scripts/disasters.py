@@ -23,6 +23,9 @@ from cluster import Cluster, call, must, wait_until
 from server import Server
 
 PAGE = Path(__file__).parents[2] / "docs/howto/runbook.md"
+NIGHT = "elysiactl col backup --all -o s3://my-bucket/weaviate --activate-tenants --with-access --resume --verify --keep-last 7"
+# The flags that the page adds to a restore if the server had roles.
+WITH_ROLES = " --with-access --new-keys-to keys.json"
 KEY = secrets.token_hex(16)
 RBAC = {
     "AUTHENTICATION_ANONYMOUS_ACCESS_ENABLED": "false",
@@ -44,7 +47,7 @@ USERS = {"site": ["reader"], "shop": ["reader", "writer"]}
 def commands(heading):
     """The commands in the section whose heading has these words."""
     section = next(text for text in PAGE.read_text().split("\n## ") if heading in text.splitlines()[0])
-    lines = [line.removeprefix("$ ").split("  # ")[0] for line in section.splitlines()]
+    lines = [line.lstrip().removeprefix("$ ").split("  # ")[0] for line in section.splitlines()]
     return [line for line in lines if line.startswith("elysiactl ")]
 
 
@@ -108,7 +111,7 @@ class Site:
         return ended.stderr
 
     def night(self):
-        return self.run(commands("Runbook")[0])
+        return self.run(NIGHT)
 
     def set_tenant(self, name, tenant, status):
         self.must("PUT", f"schema/{name}/tenants", [{"name": tenant, "activityStatus": status}])
@@ -183,7 +186,7 @@ def emptied(site):
 def gone(site):
     site.night()
     site.replace_everything()
-    (restore,) = commands("are gone")
+    restore = commands("are gone")[0] + WITH_ROLES
     site.run(restore)
 
 
@@ -197,7 +200,7 @@ def damaged(site):
     copy.write_bytes(stored)
     site.mc("cp", copy, part)
     site.replace_everything()
-    (restore,) = commands("is damaged")
+    restore = commands("is damaged")[0] + WITH_ROLES
     (printed,) = re.findall("`(elysiactl [^`]*)`", site.run(restore, 13).rsplit("hint: ", 1)[1])
     site.run(printed)
 
@@ -210,7 +213,7 @@ def undeleted(site):
         if line.get("isDeleteMarker"):
             site.mc("rm", "--version-id", line["versionId"], f"store/my-bucket/{line['key']}")
     site.replace_everything()
-    (restore,) = commands("undeleted")
+    restore = commands("undeleted")[0] + WITH_ROLES
     site.run(restore)
 
 

@@ -8,6 +8,9 @@ use support::program::{Ended, World, start};
 use crate::recovery::shop::{contents, flip, follow_hint_with, shop};
 use support::object_store::{BUCKET, ObjectStore};
 
+/// The flags that the page adds to a restore if the server had roles.
+const WITH_ROLES: &str = "--with-access --new-keys-to keys.json";
+
 /// A server with a role and a user, and the bucket of its backups.
 struct Site {
     server: World,
@@ -19,7 +22,10 @@ fn commands(heading: &str) -> Vec<String> {
     let page = include_str!("../../../docs/howto/runbook.md");
     let mut sections = page.split("\n## ");
     let section = sections.find(|it| it.lines().next().unwrap().contains(heading));
-    let lines = section.unwrap().lines();
+    let lines = section
+        .unwrap()
+        .lines()
+        .map(|line| line.split("  # ").next().unwrap().trim_start());
     let commands =
         lines.filter_map(|line| line.trim_start_matches("$ ").strip_prefix("elysiactl "));
     commands.map(|it| it.replace("my-bucket", BUCKET)).collect()
@@ -61,7 +67,10 @@ impl Site {
     }
 
     fn night(&self) -> Ended {
-        self.run(&self.server, &commands("Runbook")[0]).with(0)
+        let backup = format!(
+            "col backup --all -o s3://{BUCKET}/weaviate --activate-tenants --with-access --resume --verify --keep-last 7"
+        );
+        self.run(&self.server, &backup).with(0)
     }
 
     fn run(&self, machine: &World, line: &str) -> Ended {
@@ -72,11 +81,10 @@ impl Site {
         start(command).wait()
     }
 
-    /// Runs the only command of a section on a new machine with an empty server.
+    /// Runs the first command of a section on a new machine with an empty server.
     fn restore(&self, heading: &str) -> (World, Ended) {
-        let (new, commands) = (empty_server(), commands(heading));
-        assert_eq!(commands.len(), 1);
-        let ended = self.run(&new, &commands[0]);
+        let new = empty_server();
+        let ended = self.run(&new, &format!("{} {WITH_ROLES}", commands(heading)[0]));
         (new, ended)
     }
 

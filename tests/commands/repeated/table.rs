@@ -1,4 +1,4 @@
-//! Runs every cell of the table in `docs/resuming.md`, and compares what happens with the cell's words.
+//! Runs every cell of the table in `docs/reference/exit-codes.md`, and compares what happens with the cell's words.
 
 use super::*;
 
@@ -54,7 +54,7 @@ fn observe(world: &World, command: &str) -> String {
     format!("exits {}", ended.code.unwrap())
 }
 
-/// What the command does if its job is unfinished, finished, followed by an edit, and followed by a new object.
+/// What the command does if its job is unfinished, finished, and followed by an edit, a new object and a deletion.
 fn observe_row(command: &str, target: &str) -> Vec<String> {
     let world = scene(None);
     if command.contains("--all") {
@@ -79,13 +79,17 @@ fn observe_row(command: &str, target: &str) -> Vec<String> {
     write(&world, target, "", 1, "source");
     write(&world, target, "", 7, "later");
     cells.push(observe(&world, &command));
+    for id in [2, 7] {
+        world.store().put(target, "", Uuid::from_u128(id), None);
+    }
+    cells.push(observe(&world, &command));
     cells
 }
 
 #[test]
 #[ignore = "thorough"]
 fn every_cell_of_the_manual_is_what_the_command_does() {
-    let page = include_str!("../../../docs/resuming.md");
+    let page = include_str!("../../../docs/reference/exit-codes.md");
     let lines = page
         .lines()
         .skip_while(|it| !it.starts_with("| job | unfinished |"));

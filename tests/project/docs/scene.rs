@@ -7,14 +7,16 @@ use elysiactl::sandbox::{Settings, sample_id};
 use support::object_store::{BUCKET, ObjectStore};
 use support::program::World;
 
-use crate::docs::{link, pages};
+use crate::docs::link::Link;
+use crate::docs::pages;
 
 pub struct Scene {
     main: World,
     /// An empty server.
     spare: World,
     bucket: ObjectStore,
-    /// The gRPC address of `main`, or of a link to it.
+    /// The addresses of `main`, or of a link to it.
+    url: String,
     grpc_url: String,
 }
 
@@ -29,14 +31,15 @@ impl Scene {
         let (store, spare) = (main.store(), World::new(Settings::default()));
         let is_large = matches!(name, "install" | "resuming" | "flaky-network");
         store.fill("Article", if is_large { 2_000 } else { 300 }, 64, 1);
+        let mut url = main.sandbox.url();
         let mut grpc_url = main.sandbox.grpc_url();
         match name {
             "go-back" | "moving-servers" => store.add_alias("Live", "Article"),
             "searches" => store.unindex("Article", "", &[sample_id("Article", 1, 0)], None),
-            "flaky-network" => grpc_url = link::slow_and_cut_once(main.sandbox.grpc_addr()),
-            "runbook" => {
-                store.enable_roles();
-                spare.store().enable_roles();
+            "flaky-network" => {
+                let link = Link::default();
+                url = link.url_of(main.sandbox.addr());
+                grpc_url = link.url_of(main.sandbox.grpc_addr());
             }
             _ => {}
         }
@@ -49,6 +52,7 @@ impl Scene {
             main,
             spare,
             bucket: ObjectStore::start(),
+            url,
             grpc_url,
         }
     }
@@ -56,7 +60,7 @@ impl Scene {
     /// Each address as the pages write it, and as it is here.
     fn addresses(&self) -> Vec<(&'static str, String)> {
         let mut all = vec![
-            ("http://localhost:8080", self.main.sandbox.url()),
+            ("http://localhost:8080", self.url.clone()),
             ("http://localhost:50051", self.grpc_url.clone()),
             ("http://spare:8080", self.spare.sandbox.url()),
             ("http://spare:50051", self.spare.sandbox.grpc_url()),
@@ -90,6 +94,7 @@ impl Scene {
             .envs(self.bucket.environment())
             .env("BUCKET_FOLDER", self.bucket.file(""))
             .env("TEST_DATA", pages::root().join("tests/data"))
+            .env("WEAVIATE_URL", &self.url)
             .env("WEAVIATE_GRPC_URL", &self.grpc_url)
             .env("PATH", format!("{}:{path}", bin.display()))
             .stdin(Stdio::null())

@@ -24,13 +24,48 @@ one_night() {
   elysiactl col backup
 }
 
+another_night() {
+  elysiactl col backup
+}
+
 # The job stays out of `jobs ls`, which has no fixed order for jobs of the same second.
 one_backup() {
   elysiactl col backup Article --state-dir elsewhere
 }
 
+new_object() {
+  write new Article
+}
+
 python_backups() {
   cp -R "$TEST_DATA/python-folder" old
+}
+
+table_of_notes() {
+  echo '{"class": "Note", "vectorizer": "none", "properties": [{"name": "text", "dataType": ["text"]}]}' > notes.schema.json
+  cat > notes.csv << 'END'
+id,text,vector
+00000000-0000-4000-8000-000000000017,Sow in March.,"[0.5, 1]"
+00000000-0000-4000-8000-000000000018,Water daily.,"[1, 0.25]"
+END
+}
+
+duplicates() {
+  table_of_notes
+  echo '00000000-0000-4000-8000-000000000019,Water daily.,"[1, 0.25]"' >> notes.csv
+  import_as_application notes.csv --schema notes.schema.json
+}
+
+llamaindex_storage() {
+  local id=00000000-0000-4000-8000-000000000001
+  elysiactl col rm Note --force
+  mkdir storage
+  cat > storage/default__vector_store.json << END
+{"embedding_dict": {"$id": [0.5, 1]}}
+END
+  cat > storage/docstore.json << END
+{"docstore/data": {"$id": {"__data__": {"id_": "$id", "embedding": null, "text": "Sow in March."}, "__type__": "1"}}}
+END
 }
 
 key_file() {
@@ -115,7 +150,6 @@ stand_in() {
 
 identity_provider() {
   stand_in curl "echo '{\"access_token\": \"token\"}'"
-  command -v jq || stand_in jq "cut -d '\"' -f 4"
   unset WEAVIATE_URL WEAVIATE_GRPC_URL
   cat > "$config" << 'END'
 [profile.default]
@@ -137,7 +171,7 @@ second_site() {
 
 lost_server() {
   for _ in 1 2; do
-    elysiactl col backup --all -o s3://my-bucket/weaviate --with-access --verify
+    elysiactl col backup --all -o s3://my-bucket/weaviate --verify
   done
   rm -r ~/.local/state
   export WEAVIATE_URL=http://spare:8080 WEAVIATE_GRPC_URL=http://spare:50051
@@ -145,7 +179,7 @@ lost_server() {
 
 damaged_archive() {
   elysiactl col rm Article --force
-  rm -rf ~/.local/state keys.json
+  rm -rf ~/.local/state
   local archives=("$BUCKET_FOLDER"/weaviate/Article_*)
   local parts=("${archives[-1]}"/objects/*)
   printf damage | dd of="${parts[0]}" bs=1 seek=100 conv=notrunc

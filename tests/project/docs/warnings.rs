@@ -82,17 +82,23 @@ fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str
         assert_only(expected, &(ended.stdout + &ended.stderr), words);
     };
     let runbook = read("docs/howto/runbook.md");
-    let line = |verb: &str| format!("{verb}{}", after(&runbook, &format!("elysiactl {verb}")));
+    let restore = after(&runbook, "$ elysiactl ");
 
     run(&main, "config init --output s3://my-bucket/weaviate");
-    run(&main, &line("col backup"));
+    run(
+        &main,
+        "col backup --all -o s3://my-bucket/weaviate --activate-tenants --with-access --resume --verify --keep-last 7",
+    );
     main.store().fill("Article", 5, 4, 2);
     run(&main, "col backup");
     let prune = "backups prune --from s3://my-bucket/weaviate --keep-last 1 --force";
     run(&main, prune);
     run(&spare, "backups drill --from s3://my-bucket/weaviate");
     run(&main, "status --max-drill-age 8d");
-    run(&spare, &line("col restore"));
+    run(
+        &spare,
+        &format!("{restore} --with-access --new-keys-to keys.json"),
+    );
     for name in ["Article", "Shop"] {
         assert_eq!(spare.store().dump(name), main.store().dump(name));
     }
