@@ -60,6 +60,15 @@ fn the_readme_is_short_and_every_page_is_in_the_summary() {
     }
 }
 
+#[test]
+fn the_changelog_gives_each_release_at_most_six_lines() {
+    let changelog = std::fs::read_to_string(root().join("CHANGELOG.md")).unwrap();
+    for release in changelog.split("\n## ").skip(1) {
+        let lines = release.lines().skip(1).filter(|line| !line.is_empty());
+        assert!(lines.count() <= 6, "{release}");
+    }
+}
+
 /// The name by which a link finds a heading.
 fn anchor(line: &str) -> Option<String> {
     let heading = line.strip_prefix('#')?.trim_start_matches('#').trim();
