@@ -186,6 +186,11 @@ fn index_config(kind: &str, sent: &Value, settings: &Settings) -> Result<Value, 
         "hfresh" => hfresh(),
         _ => hnsw(),
     };
+    // The recorded versions lack centred RQ, so its settings appear only if they are asked for.
+    if kind == "hnsw" && sent["rq"]["centering"] == true {
+        config["rq"]["centering"] = true.into();
+        config["rq"]["trainingLimit"] = 10_000.into();
+    }
     merge(&mut config, sent);
     let distance = config["distance"].as_str().unwrap_or_default();
     if !DISTANCES.contains(&distance) {

@@ -185,7 +185,7 @@ impl Class {
             .count()
     }
 
-    /// Trains PQ and SQ in the active shards that have vectors, as an update of the definition does.
+    /// Trains PQ, SQ and centred RQ in the active shards that have vectors, as an update of the definition does.
     pub(in crate::sandbox) fn train(&mut self) {
         let needs_training = self
             .named_vectors()
@@ -193,7 +193,9 @@ impl Class {
             .chain([&self.definition])
             .any(|it| {
                 let config = &it["vectorIndexConfig"];
-                config["pq"]["enabled"] == true || config["sq"]["enabled"] == true
+                config["pq"]["enabled"] == true
+                    || config["sq"]["enabled"] == true
+                    || config["rq"]["enabled"] == true && config["rq"]["centering"] == true
             });
         if !needs_training {
             return;

@@ -18,6 +18,8 @@ const FLAT_SEARCH_CUTOFF: u64 = 40_000;
 const TRAINING_LIMIT: u64 = 100_000;
 const CENTROIDS: u64 = 256;
 const RESCORE_LIMIT: u64 = 350;
+/// The default of `trainingLimit` for RQ with `centering`.
+const RQ_TRAINING_LIMIT: u64 = 10_000;
 
 /// An index that may lack a stored object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -80,11 +82,15 @@ pub(super) struct TrainableQuantizer {
 impl TrainableQuantizer {
     fn of(settings: &Value) -> Option<Self> {
         let centroids = settings["pq"]["centroids"].as_u64().unwrap_or(CENTROIDS);
-        let mut all = [("pq", "PQ", centroids), ("sq", "SQ", 1)].into_iter();
-        let (key, name, least) = all.find(|it| settings[it.0]["enabled"] == true)?;
-        let limit = settings[key]["trainingLimit"].as_u64();
-        let limit = limit.unwrap_or(TRAINING_LIMIT);
-        Some(TrainableQuantizer { name, limit, least })
+        let if_enabled = |quantizer: &Value, name, default_limit, least| {
+            let limit = quantizer["trainingLimit"].as_u64().unwrap_or(default_limit);
+            (quantizer["enabled"] == true).then_some(TrainableQuantizer { name, limit, least })
+        };
+        // RQ learns only the centre of the vectors, so it needs no training without `centering`.
+        let centred_rq = settings.get("rq").filter(|it| it["centering"] == true);
+        if_enabled(&settings["pq"], "PQ", TRAINING_LIMIT, centroids)
+            .or_else(|| if_enabled(&settings["sq"], "SQ", TRAINING_LIMIT, 1))
+            .or_else(|| if_enabled(centred_rq?, "RQ", RQ_TRAINING_LIMIT, 1))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The quantizers that learn from the stored vectors: PQ and SQ in an HNSW index.
+//! The quantizers that learn from the stored vectors: PQ, SQ and centred RQ in an HNSW index.
 //!
 //! Without `ASYNC_INDEXING`, only an update of the definition trains them. Any update does, for good, in every loaded shard
 //! that has a vector. The shard is read-only meanwhile. With `ASYNC_INDEXING`, the server trains at `trainingLimit`.
@@ -113,6 +113,27 @@ mod tests {
         let vectors = Value::from_iter(named.map(|(at, it)| (format!("v{at}"), vector(it))));
         let definition = json!({"class": "A", "vectorConfig": vectors});
         Quantizers::of(&Definition::parse(definition.to_string()).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn rq_needs_training_only_with_centering() {
+        for (rq, limit) in [
+            (json!({"enabled": true, "centering": true}), Some(10_000)),
+            (
+                json!({"enabled": true, "centering": true, "trainingLimit": 500}),
+                Some(500),
+            ),
+            (
+                json!({"enabled": true, "centering": false, "trainingLimit": 500}),
+                None,
+            ),
+            (json!({"enabled": false, "centering": true}), None),
+        ] {
+            let definition = json!({"class": "A", "vectorIndexConfig": {"rq": rq}});
+            let definition = Definition::parse(definition.to_string()).unwrap();
+            let quantizers = Quantizers::of(&definition).unwrap();
+            assert_eq!(quantizers.map(|it| it.limit()), limit, "{rq}");
+        }
     }
 
     #[test]

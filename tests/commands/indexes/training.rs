@@ -1,4 +1,4 @@
-//! PQ and SQ are trained in the target where they were in the source.
+//! PQ, SQ and centred RQ are trained in the target where they were in the source.
 
 use std::sync::mpsc;
 
@@ -276,4 +276,21 @@ fn a_tenant_that_gets_another_name_keeps_its_state() {
             .with(0);
         assert_eq!(is_trained(&world), is_wanted, "{moved}");
     }
+}
+
+#[test]
+fn centred_rq_is_trained_by_a_restore_and_not_by_a_backup() {
+    let rq = json!({"enabled": true, "bits": 4, "centering": true, "trainingLimit": 20});
+    let world = world_with(&json!({
+        "vectorIndexConfig": {"rq": rq},
+        "multiTenancyConfig": {"enabled": true, "autoTenantCreation": true},
+    }));
+    world.store().add_tenant("Article", "a", Activity::Hot);
+    world.store().fill("Article", 30, 4, 1);
+    back_up(&world, "--block-writes");
+    assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
+
+    world.store().train("Article");
+    world.run(&back_up(&world, "")).with(0);
+    assert!(is_trained(&world));
 }
