@@ -322,7 +322,7 @@ impl Verb for Repair<'_> {
             });
         }
         report.mended = mended;
-        let summary = Some(repair_summary(&report, self.mending.rewritten.note(0)?));
+        let summary = Some(repair_summary(&report, &self.mending)?);
         // Changes may be left to undo, because a tenant may have been deactivated between the two writes of an object.
         undo_temporary_changes(self.session, &self.plan.client, &self.mending.folder).await?;
         Ok(RepairFacts { summary })
@@ -338,15 +338,21 @@ impl Verb for Repair<'_> {
     }
 }
 
-fn repair_summary(report: &CheckReport, rewritten: Option<String>) -> Summary {
+fn repair_summary(report: &CheckReport, mending: &Mending<'_>) -> Result<Summary> {
     let mut notes = vec![format!(
         "this attempt has repaired {}",
         counted(report.mended, "object")
     )];
-    notes.extend(rewritten);
+    notes.extend(mending.rewritten.note(0)?);
     if report.repairable > 0 {
+        let advice = if mending.mender.has_length_mismatch() {
+            "the vectors differ in length, and an index takes only one length; a backup and a \
+             restore under a new name keep the objects with the most common length"
+        } else {
+            "delete each by its id and write it again, or copy the collection to a new name"
+        };
         notes.push(format!(
-            "{} could not be repaired; delete each by its id and write it again, or copy the collection to a new name; `col check --json` lists all ids",
+            "{} could not be repaired; {advice}; `col check --json` lists all ids",
             counted(report.repairable, "object")
         ));
     }
@@ -358,12 +364,12 @@ fn repair_summary(report: &CheckReport, rewritten: Option<String>) -> Summary {
             .chain(report.describe_gaps_and_causes()),
     );
     notes.push(CheckReport::LIMIT.to_owned());
-    Summary {
+    Ok(Summary {
         verdict: report.verdict(),
         tally: Tally {
             accepted: report.objects,
             ..Tally::default()
         },
         notes,
-    }
+    })
 }

@@ -29,6 +29,7 @@ use crate::weaviate::index::kinds::{Index, Indexes};
 use crate::weaviate::index::outages::NodeObservation;
 use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points, Replaced};
 use crate::weaviate::read::list_page::ListedPage;
+use crate::weaviate::write::reasons::is_vector_length_mismatch;
 
 /// How often an object is requested without a pause.
 const READS_WITHOUT_PAUSE: usize = 4;
@@ -46,6 +47,7 @@ pub(crate) struct Mender {
     doubts: Mutex<Doubts>,
     save: SaveDoubts,
     has_stored: AtomicBool,
+    has_length_mismatch: AtomicBool,
 }
 
 impl Mender {
@@ -65,6 +67,7 @@ impl Mender {
             doubts: Mutex::new(doubts),
             save,
             has_stored: AtomicBool::new(false),
+            has_length_mismatch: AtomicBool::new(false),
         })
     }
 
@@ -91,6 +94,12 @@ impl Mender {
     /// True after [`Mender::note_stored`] in this run.
     pub fn has_stored(&self) -> bool {
         self.has_stored.load(Ordering::Relaxed)
+    }
+
+    /// True if the server has refused to index an object in this attempt, because its vector has another length than
+    /// those in the index. With `ASYNC_INDEXING`, the server stores such vectors while the index is still empty.
+    pub fn has_length_mismatch(&self) -> bool {
+        self.has_length_mismatch.load(Ordering::Relaxed)
     }
 
     fn record(&self, change: impl FnOnce(&mut Doubts)) -> Result<()> {
@@ -310,6 +319,11 @@ impl Mender {
         // Also after a failure, so that few objects wait with a nudge for the next attempt.
         self.put_one_back(&nudged.key).await?;
         match sent {
+            // This refusal has status 500, like an outage, but no retry changes it.
+            Err(error) if is_vector_length_mismatch(error.message()) => {
+                self.has_length_mismatch.store(true, Ordering::Relaxed);
+                Ok(false)
+            }
             Err(error) if error.kind() == self.client.role().refused() => Ok(false),
             sent => sent.map(|()| true),
         }

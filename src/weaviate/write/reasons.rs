@@ -53,6 +53,17 @@ const OF_DIMENSIONS: (&str, &str) = (
      --method recreate",
 );
 
+/// True if the server refuses a vector because its index holds vectors of another length. The texts are those of HNSW
+/// and HFresh, of multi-vectors, and of a flat index.
+pub(in crate::weaviate) fn is_vector_length_mismatch(words: &str) -> bool {
+    const SIGNS: [&str; 3] = [
+        "new node has a vector with length",
+        "new node has a multi vector with length",
+        "insert called with a vector of the wrong size",
+    ];
+    SIGNS.iter().any(|sign| words.contains(sign))
+}
+
 /// Determines the cause from the text for one object.
 pub fn reason_of(words: &str) -> Reason {
     if let Some((what, _)) = words.split_once(": ")

@@ -1,8 +1,9 @@
 //! Objects that come without vectors: either the server computes them, or the user learns that no search finds them.
 
 use std::sync::mpsc::channel;
+use std::time::Duration;
 
-use elysiactl::sandbox::Settings;
+use elysiactl::sandbox::{Fault, Rule, Settings, When, sample_id};
 use serde_json::{Value, json};
 use support::program::World;
 use uuid::Uuid;
@@ -92,4 +93,38 @@ fn a_short_restore_begins_with_a_small_write_if_the_server_computes_vectors() {
     assert_eq!(stored.try_recv(), Ok(100));
     assert_eq!(world.store().count("Herb"), 150);
     assert!(!ended.has(NO_VECTOR), "{ended:#?}");
+}
+
+#[test]
+fn a_repair_reports_a_vector_of_another_length_and_ends() {
+    for words in [
+        "new node has a vector with length 6. Existing nodes have vectors with length 4",
+        "new node has a multi vector with length 6 at position 0",
+        "insert called with a vector of the wrong size: 6. Saved length: 4",
+    ] {
+        let world = World::with(12);
+        let store = world.store();
+        let [too_long, repairable] = [0, 1].map(|at| sample_id("Article", 1, at));
+        store.unindex("Article", "", &[too_long, repairable], None);
+        store.advance_clock(Duration::from_mins(2));
+        let before = store.dump("Article");
+        let refusal = Fault::Status {
+            status: 500,
+            retry_after: None,
+            body: json!({"error": [{"message": words}]}).to_string(),
+        };
+        let path = format!("/v1/objects/Article/{too_long}");
+        world
+            .sandbox
+            .faults()
+            .add(Rule::new("PATCH", &path, When::Always, refusal));
+
+        let ended = world
+            .run("col check Article --repair --force --retry-for 2s")
+            .with(13);
+        ended.assert_has_words("1 object could not be repaired; the vectors differ in length");
+        assert_eq!(store.unfindable("Article"), [(String::new(), too_long)]);
+        assert_eq!(world.unfinished(), None);
+        assert!(store.dump("Article") == before);
+    }
 }
