@@ -105,6 +105,8 @@ pub struct ReferenceBatch {
     /// The total number of objects written by all lanes when an object of this batch last failed.
     pub(super) written_at_failure: Option<u64>,
     pub(super) lookout: Option<Arc<dyn Lookout>>,
+    /// The maximum number of objects in the next question to the lookout before an append.
+    pub(super) objects_per_look: usize,
 }
 
 impl ReferenceBatch {
@@ -119,6 +121,7 @@ impl ReferenceBatch {
             objects: Vec::new(),
             written_at_failure: None,
             lookout: None,
+            objects_per_look: usize::MAX,
         }
     }
 

@@ -2,9 +2,10 @@
 //!
 //! An object cannot be stored with references to objects that do not exist yet, so references are written in a second
 //! pass. Each property gets its complete list in one call. One call replaces the list and may be repeated. Another
-//! one appends references to many objects at a time; it is used only for new objects without references, and never
-//! repeated.
+//! one appends references to many objects at a time; it is used only for objects that the job has written
+//! without references, and never repeated.
 
+mod append;
 mod batch;
 mod calls;
 mod centroids;

@@ -10,12 +10,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
 use futures_util::future::{BoxFuture, join_all};
 
 use crate::count::counted;
-use crate::error::{Error, Kind, Reaction, Result};
+use crate::error::Result;
 use crate::job::Lane;
 use crate::model::{Centroids, CollectionName, Definition, Key, Renames};
 use crate::pipe::{Appetite, Applied, Page, Portion, Sink};
@@ -45,8 +44,6 @@ type Watch = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
 /// Gets the keys of a finished batch's objects that have got all their references.
 type OnWritten = Box<dyn Fn(Vec<Key>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
 
-/// The maximum number of references in one call that appends.
-const MAX_APPENDED: usize = 3_000;
 /// The maximum number of objects of a batch whose lists are replaced at the same time.
 const MAX_REPLACED: usize = 16;
 
@@ -65,9 +62,9 @@ pub struct ReferenceSink {
     /// True to keep references that were not written by an earlier job.
     pub(super) keeps_others: bool,
     /// The maximum size of appending calls learned from time-outs, for all lanes.
-    portion: Mutex<Portion>,
+    pub(super) portion: Mutex<Portion>,
     /// The number of objects whose references were written so far.
-    written: AtomicU64,
+    pub(super) written: AtomicU64,
     watch: Option<Watch>,
     on_written: Option<OnWritten>,
 }
@@ -131,7 +128,8 @@ impl ReferenceSink {
         }
     }
 
-    /// For objects that applications may write. Right before their lists are replaced, a lookout is asked.
+    /// For objects that applications may write. Right before each request, a lookout is asked. It also decides which
+    /// objects get their references by an append.
     pub(crate) fn watching(self, watch: Watch) -> Self {
         let watch = Some(watch);
         ReferenceSink { watch, ..self }
@@ -161,6 +159,8 @@ impl ReferenceSink {
                 self.read_back(&mut batch.objects).await?;
             }
             self.append_all(batch).await?;
+        } else if !batch.is_repeated {
+            Box::pin(self.append_where_lookout_allows(batch)).await?;
         }
         let is_open = |object: &Object| object.state != ReferenceWriteState::Settled;
         while batch.objects.iter().any(is_open) || self.mend(&mut batch.objects).await? {
@@ -211,69 +211,6 @@ impl ReferenceSink {
             "the server cannot compute its centroid vector: {why}"
         ));
         Ok(())
-    }
-
-    /// Appends references that were never sent. Lists that the server refuses are replaced later.
-    async fn append_all(&self, batch: &mut ReferenceBatch) -> Result<()> {
-        loop {
-            let chosen = self.next_to_append(&batch.objects);
-            if chosen.is_empty() {
-                return Ok(());
-            }
-            // Marked before the request, so that it is never sent again, whatever its outcome.
-            for index in &chosen {
-                batch.objects[*index].state = ReferenceWriteState::Replacing(0);
-            }
-            let links: Vec<&Links> = chosen
-                .iter()
-                .map(|index| &batch.objects[*index].links)
-                .collect();
-            let count = links.iter().map(|links| links.count()).sum();
-            let began = Instant::now();
-            let mut failures = match self.client.append_references(&self.name, &links).await {
-                Ok(failures) => failures.into_iter(),
-                Err(error) if is_refused(&error) => continue,
-                Err(error) => {
-                    chosen
-                        .iter()
-                        .for_each(|at| batch.objects[*at].is_doubted = true);
-                    if error.is_time_out() {
-                        self.portion.lock().halve(count, began.elapsed());
-                    }
-                    return Err(error);
-                }
-            };
-            self.portion.lock().went_well(count, began.elapsed());
-            for index in chosen {
-                let object = &mut batch.objects[index];
-                let mut of_object = failures.by_ref().take(object.links.count());
-                // `all` would stop at the first failure and not consume the remaining results of this object.
-                if of_object.by_ref().flatten().count() == 0 {
-                    object.state = ReferenceWriteState::Settled;
-                    self.written.fetch_add(1, Ordering::Relaxed);
-                }
-            }
-        }
-    }
-
-    /// The first objects that can be appended to, up to the size of one request.
-    fn next_to_append(&self, objects: &[Object]) -> Vec<usize> {
-        let most = self.portion.lock().most().min(MAX_APPENDED);
-        let can_append = |object: &Object| {
-            let mut lists = object.links.lists.iter();
-            object.state == ReferenceWriteState::New
-                && lists.all(|list| self.properties.can_append(list))
-        };
-        let mut count = 0;
-        let candidates = objects.iter().enumerate();
-        let chosen = candidates
-            .filter(|(_, object)| can_append(object))
-            .take_while(|(_, object)| {
-                let is_first = count == 0;
-                count += object.links.count();
-                is_first || count <= most
-            });
-        chosen.map(|(index, _)| index).collect()
     }
 
     /// Works on several objects at a time. It begins with one, so that a failing server or link gets few requests.
@@ -478,15 +415,6 @@ async fn skip_changed(batch: &mut ReferenceBatch, count: usize) -> Result<bool> 
         }
     }
     Ok(!skipped.is_empty())
-}
-
-/// True if the whole request was refused and nothing was changed, for a reason that may lie in one object.
-fn is_refused(error: &Error) -> bool {
-    let reaction = error.reaction();
-    matches!(
-        reaction,
-        Reaction::Permanent | Reaction::Split | Reaction::TooLarge
-    ) && error.kind() != Kind::Unauthorised
 }
 
 impl Sink for ReferenceSink {

@@ -16,4 +16,15 @@ pub(crate) trait Lookout: Send + Sync {
     fn max_objects(&self) -> usize {
         usize::MAX
     }
+
+    /// Those of these objects to which references may be appended: they exist, have none, and need not be skipped.
+    fn keys_to_append_to(&self, _keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Learns that the references of this object are about to be appended.
+    fn note_append_request(&self, _key: &Key) {}
+
+    /// Learns whether the server has accepted all references that were appended to this object.
+    fn note_append_reply(&self, _key: &Key, _is_accepted: bool) {}
 }

@@ -1,5 +1,6 @@
 //! Going back to an archive: `col restore --replace`, `--switch-alias`, and the nights that follow an alias.
 
+mod added_references;
 mod cancel;
 mod inactive;
 mod limits;

@@ -41,7 +41,7 @@ fn refers_to(world: &World, from: usize, to: usize) -> bool {
 }
 
 /// The start of a command that writes the current objects of `Article` back into it, from an archive or from a collection.
-fn kept_in(source: &str, world: &World) -> String {
+pub(super) fn kept_in(source: &str, world: &World) -> String {
     if source == "archive" {
         return back_up(world, "--workers 1");
     }
@@ -64,7 +64,7 @@ fn references_are_put_back_for_several_objects_at_a_time() {
         world.store().dump("Article"),
         back_up(&world, "--workers 1"),
     );
-    delete(&world, &all);
+    import(&world, "", &all, &json!({}));
 
     // The fifth request arrives while the fourth has no answer.
     let faults = world.sandbox.faults();
@@ -132,7 +132,12 @@ fn an_object_that_is_written_between_the_passes_gets_no_archived_references() {
         import(&world, "", &[2, 3, 4], &referring_to(0));
         let restore = kept_in(source, &world) + " --force --resume --workers 1 " + flags;
         delete(&world, &[2, 3, 4]);
-        world.run_killed(&restore, 1, ("PUT", "/v1/objects/"), Moment::Before);
+        world.run_killed(
+            &restore,
+            1,
+            ("POST", "/v1/batch/references"),
+            Moment::Before,
+        );
         import(&world, "", &[2], &json!({"title": "later"}));
         import(&world, "", &[3], &referring_to(1));
 

@@ -4,6 +4,8 @@
 //! The references belong to the contents that the object has in the source. So the objects are read from the target
 //! again before their references are written, and those that differ are skipped.
 
+mod appends;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -22,14 +24,18 @@ impl TargetObjectReader {
     pub fn make_sink_skip_changed_objects(self, sink: ReferenceSink) -> ReferenceSink {
         let existing = Arc::new(self);
         sink.watching(Box::new(move |page| {
-            let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));
-            let ours = existing.hash_source_objects(&[Page {
-                objects,
-                ..page.clone()
-            }])?;
+            let ours = existing.hash_source_without_vectors(page)?;
             let existing = existing.clone();
             Ok(Arc::new(ChangedObjectsLookout { existing, ours }))
         }))
+    }
+
+    fn hash_source_without_vectors(&self, page: &Page) -> Result<BTreeMap<Key, HashedContent>> {
+        let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));
+        self.hash_source_objects(&[Page {
+            objects,
+            ..page.clone()
+        }])
     }
 }
 

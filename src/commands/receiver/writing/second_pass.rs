@@ -83,8 +83,11 @@ pub(in crate::commands) async fn build_source_and_sink<S: Source>(
             ));
             has_vectorizer |= target.has_vectorizer();
         }
-        let references =
-            ActivatingSink::new(one.sinks.second_pass_reference_sink()?, own, referred);
+        let references = ActivatingSink::new(
+            one.sinks.reference_sink_for_written_objects()?,
+            own,
+            referred,
+        );
         let sink = SecondPassSink::<OverwriteSink>::new(references, existing, one.first_pass);
         sources.push((target.member, one.source));
         sinks.push((target.member, sink));

@@ -161,28 +161,64 @@ impl SinkFactory<'_> {
         ))
     }
 
-    /// Builds the sink with which the second pass adds references to the objects that the job has written without them.
+    /// Builds the sink with which the second pass adds references to the objects that the first pass has written.
+    pub(super) fn reference_sink_for_written_objects(&self) -> Result<ReferenceSink> {
+        let rules = self.target.rules;
+        let merge_appends = rules.merge
+            && rules.retried_since.is_none()
+            && !self.may_send_references_twice()
+            && !has_indexes_that_appends_miss(self.made)?;
+        if !merge_appends {
+            return self.second_pass_reference_sink();
+        }
+        let sink = self.reference_sink_of_attempt()?;
+        let existing = self.existing_objects_reader(false)?;
+        Ok(existing.make_sink_append_absent_lists(sink, self.can_recognise_changes()))
+    }
+
+    /// True if an object may get its references from two requests that know nothing of each other. A process that was
+    /// taken over at a checkpoint may still send its own.
+    fn may_send_references_twice(&self) -> bool {
+        self.has_repeated_ids || self.target.session.state.checkpoint().is_some()
+    }
+
+    /// True if a written object differs from that of the source only if an application has changed it.
+    fn can_recognise_changes(&self) -> bool {
+        self.is_stored_as_read && !self.target.rules.force_schema
+    }
+
+    /// Builds a sink for references that knows whether an earlier attempt has worked on the target.
+    fn reference_sink_of_attempt(&self) -> Result<ReferenceSink> {
+        let mut sink = self.reference_sink()?;
+        if self.target.is_resumed {
+            sink = sink.after_an_earlier_run();
+        }
+        Ok(sink)
+    }
+
+    /// Builds a sink with which the second pass adds references to objects that lack them. In a merge, it replaces
+    /// lists and does not append.
     pub(in crate::commands::receiver) fn second_pass_reference_sink(
         &self,
     ) -> Result<ReferenceSink> {
-        let target = self.target;
         let rules = self.target.rules;
-        let mut sink = self.reference_sink()?;
-        if target.is_resumed {
-            sink = sink.after_an_earlier_run();
-        }
-        // A process that was taken over at a checkpoint may send the same references again.
-        let may_have_some =
-            rules.merge || self.has_repeated_ids || target.session.state.checkpoint().is_some();
+        let sink = self.reference_sink_of_attempt()?;
         Ok(if rules.retried_since.is_some() {
             sink.keeping_others()
-        } else if rules.merge && self.is_stored_as_read && !rules.force_schema {
+        } else if rules.merge && self.can_recognise_changes() {
             self.existing_objects_reader(false)?
                 .make_sink_skip_changed_objects(sink)
-        } else if may_have_some {
+        } else if rules.merge || self.may_send_references_twice() {
             sink
         } else {
             sink.appending_to_new_objects()
         })
     }
+}
+
+/// True if the collection indexes null states or times. The server updates neither index when it appends references
+/// (1.39). Filters would then find the list null, and a time to live would count from an outdated time.
+fn has_indexes_that_appends_miss(definition: &Definition) -> Result<bool> {
+    let settings = &definition.value()?["invertedIndexConfig"];
+    Ok(settings["indexNullState"] == true || settings["indexTimestamps"] == true)
 }
