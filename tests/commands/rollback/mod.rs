@@ -6,6 +6,7 @@ mod inactive;
 mod limits;
 mod nights;
 mod references;
+mod refused_merges;
 mod replace;
 mod roles;
 mod settings;

@@ -22,7 +22,7 @@ use crate::commands::receiver::schema::merge_compatibility::refuse_schema_differ
 use crate::commands::receiver::target_setup::created_collection::has_only_active_tenants;
 use crate::commands::receiver::{MissingProperties, Target};
 use crate::commands::session;
-use crate::commands::session::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS, RESUME_COUNT};
+use crate::commands::session::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::ConflictPolicy;
@@ -332,7 +332,7 @@ impl Target<'_> {
         let folder = &self.folder;
         let client = &self.client;
         let state = self.folder.state()?;
-        if self.rules.merge && (self.indexing.mender.has_stored() || RESUME_COUNT.is_in(&state)) {
+        if self.rules.merge && self.indexing.mender.has_stored() {
             folder.update_state(|state| MAY_HAVE_STORED_OBJECTS.set(state))?;
         }
         self.delete_own_empty_collection(refused).await?;

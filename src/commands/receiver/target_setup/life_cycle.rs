@@ -28,7 +28,7 @@ use crate::commands::receiver::target_setup::created_collection::{
 use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
 use crate::commands::receiver::{LastWrites, Target, TargetPlan};
 use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
-use crate::commands::session::notes::RECORDS_WRITES;
+use crate::commands::session::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS, RECORDS_WRITES};
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::SHARES;
@@ -36,7 +36,7 @@ use crate::commands::session::{ClaimedJob, Session};
 use crate::count::some_of;
 use crate::error::Result;
 use crate::event::Plan;
-use crate::job::{Job, JobKind};
+use crate::job::{Job, JobKind, Phase};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Collection, Role};
@@ -212,6 +212,22 @@ pub(in crate::commands) async fn job_state_initializer<'a>(
     })
 }
 
+/// Notes in the state of a merge that an earlier attempt may have changed objects, unless the journal rules that out. A
+/// refusal then keeps the job. Each batch has an intent before it is sent, but the stages after the passes need none.
+fn note_possible_earlier_writes(claimed: &ClaimedJob) -> Result<()> {
+    let job = &claimed.opened.job;
+    let may_have_written = job.lanes.iter().any(|it| it.seq > 0 || it.intent.is_some())
+        || matches!(job.phase, Phase::Finishing | Phase::Done(_))
+        || claimed.opened.rollback.is_some()
+        || JOURNAL_LOST.is_in(&claimed.state);
+    if may_have_written && !MAY_HAVE_STORED_OBJECTS.is_in(&claimed.state) {
+        claimed
+            .folder
+            .update_state(|state| MAY_HAVE_STORED_OBJECTS.set(state))?;
+    }
+    Ok(())
+}
+
 impl<'a> Target<'a> {
     /// Opens the targets of a job that is about to run, one for each plan. Each multi-tenant target also gets the
     /// inactive tenants of the collections that it refers to.
@@ -220,6 +236,9 @@ impl<'a> Target<'a> {
         group: &[&TargetPlan],
         claimed: &ClaimedJob,
     ) -> Result<Vec<Self>> {
+        if group.iter().any(|it| it.rules.merge) {
+            note_possible_earlier_writes(claimed)?;
+        }
         let all = group.iter().map(|it| Target::open(session, it, claimed));
         let mut all = all.collect::<Result<Vec<_>>>()?;
         let mut known =
