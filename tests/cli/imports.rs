@@ -224,7 +224,9 @@ fn a_table_with_the_columns_of_an_archive_needs_no_flags() {
         [[1.0, 2.0].map(f32::to_bits)]
     );
     world
-        .run(&format!("col restore a.csv {MERGE} --column seen="))
+        .run(&format!(
+            "col restore a.csv {MERGE} --column seen= --force-schema"
+        ))
         .with(0);
     assert_eq!(stored(&world)[0], json!({"update_time": "dawn"}));
 }

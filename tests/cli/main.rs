@@ -1,6 +1,7 @@
 //! What a user types and sees: plans, questions, exit codes and exact texts, and that nothing is changed without
 //! consent.
 
+mod absent_columns;
 mod addresses;
 mod archives;
 mod basics;

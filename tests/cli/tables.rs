@@ -1089,7 +1089,7 @@ fn a_merge_says_what_a_table_with_fewer_columns_erases() {
     write(&world, "b.csv", format!("id,n\n{ID},2"));
     let merge = |words: &str| world.run(&format!("col restore {words} --name T --merge"));
     for flag in ["--dry-run", "--no-input", "--force"] {
-        let ended = merge(&format!("./b.csv {flag}"));
+        let ended = merge(&format!("./b.csv --force-schema {flag}"));
         ended.assert_has("the file lacks: `title`;");
         ended.assert_has("lose their vectors");
     }

@@ -14,8 +14,8 @@ use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::source::InspectedSource;
 use crate::commands::receiver::{
-    TargetPlan, WantedSchema, adapt_schema_to_version, alias_in_use_error, incompatible_error,
-    refuse_unconfirmed_vectorization,
+    AbsentColumns, TargetPlan, WantedSchema, adapt_schema_to_version, alias_in_use_error,
+    incompatible_error, refuse_unconfirmed_vectorization,
 };
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
@@ -192,6 +192,7 @@ impl CollectionPlan {
             record::require_recorded_standby(session, request, [&ends.source, &ends.target])?;
         }
         let mut target = TargetPlan {
+            absent_columns: AbsentColumns::default(),
             client: ends.target.clone(),
             version: ends.version.clone(),
             name: request.name.clone(),

@@ -91,6 +91,7 @@ pub(super) use indexes::searchable::IndexStageJob;
 pub(super) use indexes::state::IndexingState;
 pub(super) use indexes::training::QuantizerLikenessToSource;
 pub(super) use last_check::earlier_checks_note;
+pub(super) use plan::absent_columns::AbsentColumns;
 pub(super) use plan::checks::{
     check_reference_properties, find_replication_node_shortage,
     find_unacceptable_reference_property, plan_all_tenant_activations,
@@ -311,6 +312,9 @@ pub(super) struct TargetPlan {
     pub aliased: Option<CollectionName>,
     /// The effects of the job on this target that the user may not expect, as the checks have found them.
     pub cautions: Vec<Caution>,
+    /// The columns that another program's file lacks, and whose values only `--force-schema` would let the merge erase.
+    /// Empty if the collection has no objects, and in a resumed job.
+    pub absent_columns: AbsentColumns,
 }
 
 /// A collection that a running restore or copy writes to, with what the stages need to work on it.

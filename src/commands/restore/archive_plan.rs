@@ -18,7 +18,8 @@ use crate::commands::earlier::Earlier;
 use crate::commands::inventory::record::has_recorded_difference;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{
-    MissingProperties, TargetPlan, adapt_schema_to_version, refuse_unconfirmed_vectorization,
+    AbsentColumns, MissingProperties, TargetPlan, adapt_schema_to_version,
+    refuse_unconfirmed_vectorization,
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::Session;
@@ -97,6 +98,7 @@ impl Group {
                     missing_tenants: Vec::new(),
                     aliased: None,
                     cautions: Vec::new(),
+                    absent_columns: AbsentColumns::default(),
                     member,
                     fitted,
                     current_collection: there,
@@ -189,6 +191,7 @@ impl ArchivePlan {
         {
             Box::pin(foreign_file_gaps::refuse_erasing_merge(session, self)).await?;
         }
+        Box::pin(foreign_file_gaps::refuse_loss_of_columns(session, self)).await?;
         refuse_unconfirmed_vectorization(
             questions::describe_unconfirmed_vector_cost(session, self, earlier).await?,
         )

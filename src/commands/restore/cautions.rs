@@ -1,12 +1,12 @@
 //! Finds the cautions, which are the warnings in the plan of a restore. They tell what the user may not expect: that
 //! the restore has no vectors or erases them, keeps those of another model, or writes expired objects.
 
-use crate::commands::receiver::{Caution, TimeToLiveRule, vector_names};
+use crate::commands::receiver::{AbsentColumns, Caution, TimeToLiveRule, vector_names};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::drill::is_scratch_collection;
 use crate::commands::session::Session;
 use crate::count::counted;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::model::Definition;
 use crate::weaviate::{dropped_vectors, unindexed_vectors};
 
@@ -25,7 +25,46 @@ impl ArchivePlan {
     pub(super) async fn add_cautions(&mut self, session: &Session) -> Result<()> {
         let mut lacking = Vec::new();
         self.target.cautions = self.find_cautions(session, &mut lacking).await?;
+        let absent = self.find_absent_columns(session).await?;
+        if !absent.is_empty() && self.target.collection_may_hold_objects(session).await? {
+            lacking.retain(|(vector, _)| !absent.vectors.contains(vector));
+            let caution = self.absent_columns_caution(&absent);
+            self.target.cautions.extend(caution);
+            self.target.absent_columns = absent;
+        }
         self.target.add_overwrite_cautions(session, lacking).await
+    }
+
+    /// The columns that another program's file lacks, and that this merge must not erase. Empty for a file whose objects
+    /// the job is going to report as faulty.
+    async fn find_absent_columns(&self, session: &Session) -> Result<AbsentColumns> {
+        let there = self.target.schema_to_merge_into();
+        if there.is_none() || !self.request.protects_absent_columns(&self.archive) {
+            return Ok(AbsentColumns::default());
+        }
+        let precheck = self.new_precheck(session);
+        match precheck.summarise_objects(there).await {
+            Ok(contents) => precheck.absent_columns(contents, there),
+            Err(error) if matches!(error.kind(), Kind::Incompatible | Kind::Difference) => {
+                Ok(AbsentColumns::default())
+            }
+            Err(error) => Err(error.of_member(self.target.member)),
+        }
+    }
+
+    /// The warning that names the `absent` columns. A document with a schema gets none for its properties alone, because
+    /// it leaves out those that were empty in its collection.
+    fn absent_columns_caution(&self, absent: &AbsentColumns) -> Option<Caution> {
+        if absent.vectors.is_empty() && !self.archive.foreign()?.lacks_definition {
+            return None;
+        }
+        let text = format!(
+            "objects of `{}` are not overwritten if they would lose their {}, for which the file \
+             has no column",
+            self.target.name,
+            absent.describe()
+        );
+        Some(Caution::new("absent columns", text))
     }
 
     /// The warnings that the plan shows about this restore. Also adds to `lacking` each vector of the target that some
@@ -92,7 +131,17 @@ impl ArchivePlan {
         for (vector, missing) in precheck.missing_vector_counts(contents, there)? {
             lacking.push((vector, counted(missing, "object")));
         }
-        all.extend(rules.expired_objects_warning(contents.expired));
+        if let Some(mut expired) = rules.expired_objects_warning(contents.expired) {
+            let absent = precheck.absent_columns(contents, there)?;
+            if !absent.is_empty() {
+                expired.text += &format!(
+                    "; with that flag, overwritten objects lose their {}, unless the file has all \
+                     columns, as the edited table of a Parquet archive does",
+                    absent.describe()
+                );
+            }
+            all.push(expired);
+        }
         Ok(all)
     }
 }

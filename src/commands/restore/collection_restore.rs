@@ -29,7 +29,7 @@ use crate::error::Result;
 use crate::format::Shape;
 use crate::job;
 use crate::journal::StageProgress;
-use crate::model::{Key, Tenant};
+use crate::model::{Definition, Key, Renames, Tenant};
 use crate::sync::erased;
 use crate::weaviate::{Requirements, with_names};
 
@@ -54,6 +54,21 @@ pub(super) struct CollectionRestore<'a> {
 
     pub target: Target<'a>,
     pub safety: Arc<SafetyCheck>,
+}
+
+/// A hasher for the objects in this `selection` of an archive, as a target with this schema would store them.
+pub(super) fn archived_object_hasher(
+    definition: &Definition,
+    renames: &Renames,
+    selection: &Selection,
+) -> Result<ContentHasher> {
+    // The objects in the archive refer to the old names.
+    let archived = with_names(definition, &renames.reversed())?;
+    let shape = Shape::stored(&archived, renames.clone())?;
+    Ok(ContentHasher {
+        hidden_vectors: selection.left_out.clone(),
+        ..ContentHasher::ignoring_properties(shape, selection.left_out_properties.clone())
+    })
 }
 
 impl CollectionRestore<'_> {
@@ -150,9 +165,12 @@ impl CollectionRestore<'_> {
         facts: &'s MemberFacts,
     ) -> Result<SinkFactory<'s>> {
         let (target, taken) = (&self.target, facts.selected_archive_part()?);
-        // The objects in the archive refer to the old names.
-        let archived = with_names(&target.definition, &target.renames.reversed())?;
-        let shape = Shape::stored(&archived, target.renames.clone())?;
+        let mut hasher =
+            archived_object_hasher(&target.definition, &target.renames, &taken.selection)?;
+        // A resumed job may have got `--force-schema`, which does not apply to a merge of selected properties.
+        if target.rules.is_narrowed || !target.rules.force_schema {
+            hasher.protected = taken.protected.clone();
+        }
         let equal = equal_objects_list_path(&target.folder, self.number, &self.archive)?;
         // If an id occurs more than once, `--replace` has compared its first object, but the job writes the last one.
         // So the list of equal objects cannot be used then.
@@ -163,13 +181,7 @@ impl CollectionRestore<'_> {
             made: &facts.result_of_create_stage()?.definition,
             references: target.definition.reference_names()?,
             requirements: Requirements::default(),
-            hasher: ContentHasher {
-                hidden_vectors: taken.selection.left_out.clone(),
-                ..ContentHasher::ignoring_properties(
-                    shape,
-                    taken.selection.left_out_properties.clone(),
-                )
-            },
+            hasher,
             is_stored_as_read: self.archive.is_ours() && self.request.reshape.is_empty(),
             has_repeated_ids: taken.repeated > 0,
             updated_until: OVERWRITE_UNTIL
@@ -312,6 +324,9 @@ impl CollectionRestore<'_> {
             self.target.add_missing_keys_to(&mut rejected).await?;
         }
         let mut selection = self.archive_selection(facts)?;
+        selection
+            .left_out_properties
+            .extend(taken.protected.properties.iter().cloned());
         if !self.request.replace {
             selection
                 .left_out_properties

@@ -110,7 +110,7 @@ async fn count_conflicts(
     };
     let part = RestoredPart {
         merged: true,
-        ..planned.archive_part_for_comparison(taken.selection)
+        ..planned.archive_part_for_comparison(taken.into_compared_selection())
     };
     let comparison = diff::verify_restore(&quiet, part);
     let found = session.stop.cuts_short(comparison).await;

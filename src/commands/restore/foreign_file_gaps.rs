@@ -1,13 +1,14 @@
 //! Finds what a file of another program lacks: properties that a merge would erase, and columns that only its path has.
 
 use crate::commands::restore::ArchivePlan;
+use crate::commands::restore::collection_restore::archived_object_hasher;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::stored_name;
 use crate::weaviate::Collection;
 
-/// A warning that names the properties which existing objects lose, because a merge replaces them by rows with fewer
-/// columns. `None` if they lose nothing.
+/// A warning that names the properties which existing objects lose, because a merge replaces them by rows without
+/// values for them: the column is empty, or the user has consented to the loss. `None` if they lose nothing.
 pub(super) fn erased_properties_warning(planned: &ArchivePlan) -> Option<String> {
     let (request, archive) = (&planned.request, &planned.archive);
     let (columns, Collection::Found(there)) =
@@ -21,9 +22,12 @@ pub(super) fn erased_properties_warning(planned: &ArchivePlan) -> Option<String>
     if !(replaces && is_merged && archive.foreign()?.lacks_definition) {
         return None;
     }
+    let protected = request.protected_properties(archive, there).ok()?;
     let mut lost = Vec::new();
     for property in there.properties().ok()? {
-        if !columns.properties.contains(&stored_name(&property.name)) {
+        if !columns.properties.contains(&stored_name(&property.name))
+            && !protected.contains(&property.name)
+        {
             lost.push(format!("`{}`", property.name));
         }
     }
@@ -46,6 +50,33 @@ pub(super) async fn refuse_erasing_merge(session: &Session, planned: &ArchivePla
     let source = Some(planned.archive.source().only(planned.selection.clone()));
     target
         .check_merge_keeps_unselected_properties(session, source, lacking)
+        .await
+}
+
+/// Refuses a merge that would erase what existing objects have in the absent columns. Unknown columns and other
+/// differences from the schema come first, because a misspelt column is also an absent one.
+pub(super) async fn refuse_loss_of_columns(session: &Session, planned: &ArchivePlan) -> Result<()> {
+    let target = &planned.target;
+    let Some(there) = target.schema_to_merge_into() else {
+        return Ok(());
+    };
+    if target.absent_columns.is_empty() {
+        return Ok(());
+    }
+    let precheck = planned.new_precheck(session);
+    let contents = precheck.summarise_objects(Some(there)).await?;
+    let Some(selection) = precheck.selection_unless_refused(contents, there)? else {
+        return Ok(());
+    };
+    target.check_schema_allows_merge(session, there)?;
+    // Rejects that would lose a value are rejected again, and must not hold back the others.
+    if planned.request.retry.is_some() {
+        return Ok(());
+    }
+    let hasher = archived_object_hasher(&target.fitted.definition, &target.renames, &selection)?;
+    let source = planned.archive.source().only(selection);
+    target
+        .check_merge_keeps_absent_columns(session, there, source, contents.count, hasher)
         .await
 }
 

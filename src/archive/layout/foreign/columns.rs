@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::guess::Guess;
 use super::mapping::{BY_FLAG, Context, Mapping, OF_DUMPS, Target};
+use super::named_columns::NamedColumns;
 use super::reading::FileOptions;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::Origin;
@@ -18,6 +19,8 @@ pub(crate) struct ColumnPlan {
     pub lines: Vec<String>,
     /// The properties that get values.
     pub properties: BTreeSet<String>,
+    /// The properties and vectors that have a column, also one without values.
+    pub named: NamedColumns,
     /// The properties that the definition lacks and that can be added to it, each with its data type.
     pub undeclared: BTreeMap<String, String>,
     /// The column from which the ids are derived, if no property keeps its values.
@@ -34,6 +37,8 @@ pub(crate) struct ColumnPlan {
 pub(crate) struct Advice {
     /// Flags for those that look like ids, vectors or properties, as they are typed.
     flags: Vec<String>,
+    /// True if one of the flags names or derives the ids.
+    supplies_ids: bool,
     /// One of the others, as it is typed.
     other: Option<String>,
     /// True if a flag names the member with the properties.
@@ -46,6 +51,15 @@ impl Advice {
     /// The hint, if the use of a column was recognised.
     pub fn flags(&self) -> Option<String> {
         self.hint().filter(|_| !self.flags.is_empty())
+    }
+
+    /// Like [`Self::flags`], for a file without usable ids. Unless a flag finds the ids, the hint also derives them.
+    pub fn flags_with_ids(&self) -> Option<String> {
+        let mut advice = self.clone();
+        if !(self.flags.is_empty() || self.derives_ids || self.supplies_ids) {
+            advice.flags.push("--derive-ids".to_owned());
+        }
+        advice.flags()
     }
 
     /// The hint, if any column has no place.
@@ -96,7 +110,11 @@ fn lost_keys(name: &str) -> String {
 
 /// The columns of a file, each with the first value that it has.
 #[derive(Clone, Default)]
-pub(super) struct Columns(BTreeMap<String, Column>);
+pub(super) struct Columns {
+    by_name: BTreeMap<String, Column>,
+    /// What the rows have named, also within members such as `vectors`.
+    pub named_by_rows: NamedColumns,
+}
 
 #[derive(Clone)]
 struct Column {
@@ -154,8 +172,8 @@ impl Column {
 impl Columns {
     /// Takes in one value.
     pub fn see(&mut self, mapping: &Mapping, name: &str, value: &str, context: Context) {
-        let is_full = self.0.len() >= MAX_COLUMNS;
-        match self.0.get_mut(name) {
+        let is_full = self.by_name.len() >= MAX_COLUMNS;
+        match self.by_name.get_mut(name) {
             Some(column) if column.sample != "null" || value == "null" => return column.see(value),
             None if is_full => return,
             _ => {}
@@ -192,19 +210,20 @@ impl Columns {
             },
         };
         column.see(value);
-        self.0.insert(name.to_owned(), column);
+        self.by_name.insert(name.to_owned(), column);
     }
 
     pub fn join(&mut self, other: Columns) {
-        for (name, column) in other.0 {
+        self.named_by_rows.join(other.named_by_rows);
+        for (name, column) in other.by_name {
             let guess = column.guess;
-            let known = self.0.entry(name).or_insert(column);
+            let known = self.by_name.entry(name).or_insert(column);
             known.guess = known.guess.and(guess);
         }
     }
 
     pub fn listed(&self) -> String {
-        some_of(self.0.keys())
+        some_of(self.by_name.keys())
     }
 
     /// Refuses a flag that names a column that no row has. A property that is `defined` by the file need not have values.
@@ -235,19 +254,20 @@ impl Columns {
             .iter()
             .filter_map(|(flag, name)| Some((flag, name.as_ref()?)))
         {
-            if !self.0.contains_key(name) && !columns.renames.values().any(|new| new == name) {
+            if !self.by_name.contains_key(name) && !columns.renames.values().any(|new| new == name)
+            {
                 return Err(missing(flag, name));
             }
         }
         if let Some(name) = columns
             .renames
             .keys()
-            .find(|name| !self.0.contains_key(*name))
+            .find(|name| !self.by_name.contains_key(*name))
         {
             return Err(missing("--column", name));
         }
         let filled = self
-            .0
+            .by_name
             .iter()
             .map(|(name, it)| mapping.target(name, &it.sample, it.context));
         let filled = filled.filter_map(|targets| match targets {
@@ -265,7 +285,7 @@ impl Columns {
     }
 
     fn targets(&self, mapping: &Mapping) -> Vec<(&String, &Column, Target)> {
-        let all = self.0.iter();
+        let all = self.by_name.iter();
         all.map(|(name, it)| (name, it, mapping.target(name, &it.sample, it.context).0))
             .collect()
     }
@@ -280,6 +300,24 @@ impl Columns {
             matches!(target, Target::Vector | Target::NamedVector(_))
                 && column.dimensions.is_some_and(|it| it > 0)
         })
+    }
+
+    /// The properties and vectors that have a column. The first pass may not have known the definition, so the columns
+    /// are mapped again.
+    fn named(&self, mapping: &Mapping) -> NamedColumns {
+        let mut named = self.named_by_rows.clone();
+        for (name, column) in &self.by_name {
+            let (target, also) = mapping.target(name, &column.sample, column.context);
+            named.properties.extend(also);
+            match target {
+                Target::Property(name) => named.add_property(&name),
+                Target::NamedVector(name) => named.add_vector(&name),
+                // An object has vectors by name.
+                Target::Vector if column.kind != "object" => named.add_vector(""),
+                _ => {}
+            }
+        }
+        named
     }
 
     pub fn advice(&self, mapping: &Mapping) -> Advice {
@@ -309,7 +347,8 @@ impl Columns {
         };
         let names_properties =
             holder.is_none() && offer("--properties-from", &holds_properties).is_some();
-        if ids.is_none() {
+        let lacks_ids = ids.is_none();
+        if lacks_ids {
             ids = offer("--id-column", &|name: &str, _: &Column| name == "_id");
         }
         if vectors.is_none() && mapping.named_vectors.len() <= 1 {
@@ -317,9 +356,11 @@ impl Columns {
                 column.may_be_vector()
             });
         }
+        advice.supplies_ids = lacks_ids && ids.is_some();
         let has_other_ids =
             ids.is_some_and(|it| !is_uuid(&it.sample) && matches!(it.kind, "text" | "number"));
         if has_other_ids && !mapping.file_options.reading.derive_ids && !advice.flags.is_empty() {
+            advice.supplies_ids = true;
             advice.flags.push("--derive-ids".to_owned());
         }
         strange.retain(|it| !(names_properties && OF_DUMPS.contains(&it.0.as_str())));
@@ -339,7 +380,7 @@ impl Columns {
     /// The column of the ids, unless a property keeps its values or the user has left it out.
     fn unstored_keys(&self, mapping: &Mapping) -> Option<&String> {
         let renames = &mapping.file_options.columns.renames;
-        let mut ids = self.0.iter().filter(|(name, it)| {
+        let mut ids = self.by_name.iter().filter(|(name, it)| {
             mapping.target(name, &it.sample, it.context) == (Target::Id, None)
         });
         ids.next()
@@ -397,7 +438,7 @@ impl Columns {
         notes: &mut Vec<String>,
         doubts: &mut Vec<String>,
     ) -> ColumnPlan {
-        if let Some((name, _)) = self.0.iter().find(|(_, column)| column.has_null_mark) {
+        if let Some((name, _)) = self.by_name.iter().find(|(_, column)| column.has_null_mark) {
             notes.push(format!(
                 "`{}` has `\\N`, the NULL of PostgreSQL and MySQL; in a text, `\\N` and escapes \
                  such as `\\n` are stored as they stand; to avoid that, export with \
@@ -411,6 +452,7 @@ impl Columns {
             notes.push(format!("the keys of the objects are {STORED_NOWHERE}"));
         }
         let mut plan = ColumnPlan {
+            named: self.named(mapping),
             undeclared: self.undeclared(mapping, keys),
             unstored_keys: keys
                 .filter(|it| PropertyType::is_valid_name(it, false))
@@ -418,7 +460,7 @@ impl Columns {
             ..ColumnPlan::default()
         };
         let mut times = Vec::new();
-        for (name, column) in &self.0 {
+        for (name, column) in &self.by_name {
             let (target, also) = mapping.target(name, &column.sample, column.context);
             let (shown, dimensions) = (shown_column(name), column.shown_dimensions());
             let is_vector = matches!(target, Target::Vector | Target::NamedVector(_));

@@ -223,6 +223,9 @@ impl Converter {
                 _ => parts.unknown.push((name, value)),
             }
         }
+        if let Some(seen) = &mut seen {
+            parts.add_names_to(&mut seen.named_by_rows, conversion);
+        }
 
         let (id, id_fault) = self.id(row, parts.id, conversion);
         let lacks_id = id_fault.is_some() && row.fault.is_none();

@@ -158,7 +158,12 @@ impl Findings {
             );
             let general = "pass --flat if they are properties, or remove them from the objects; \
                            --column NAME= leaves one out";
-            let hint = advice.flags().unwrap_or_else(|| general.to_owned());
+            let flags = if self.first_lacks_id && self.refused == self.objects {
+                advice.flags_with_ids()
+            } else {
+                advice.flags()
+            };
+            let hint = flags.unwrap_or_else(|| general.to_owned());
             return Err(refusal(message).with_remedy(Remedy::DescribeFile, hint));
         }
         match &self.first_refusal {
@@ -182,7 +187,7 @@ impl Findings {
                         or take them from another column with --id-column <NAME>";
             return error.with_remedy(Remedy::DescribeFile, hint);
         }
-        if let Some(flags) = advice.flags() {
+        if let Some(flags) = advice.flags_with_ids() {
             return error.with_remedy(Remedy::DescribeFile, flags);
         }
         let hint = format!(

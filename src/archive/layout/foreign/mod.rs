@@ -22,6 +22,7 @@ mod fuzz_tests;
 mod guess;
 mod hash;
 mod mapping;
+mod named_columns;
 mod objects;
 mod outline;
 mod reading;

@@ -10,10 +10,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::commands::receiver::AbsentColumns;
+use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::error::Result;
 use crate::format::{Digester, Shape};
 use crate::model::{Beacon, Definition, Key, Times};
-use crate::pipe::{Vector, Visit, Walk};
+use crate::pipe::{Page, Vector, Visit, Walk};
 
 /// The hashes of one object's properties, references and vectors, for comparing it with another version of the object.
 /// The default value differs from the content of every real object.
@@ -34,6 +36,10 @@ pub(in crate::commands) struct HashedContent {
     /// True if the object has a vector that was left out of the hashes because of [`ContentHasher::hidden_vectors`].
     #[serde(skip)]
     has_hidden_vectors: bool,
+    /// Those of the [`ContentHasher::protected`] columns in which the object has a value. `None` if no column is
+    /// protected, or if the object could not be read.
+    #[serde(skip)]
+    protected: Option<Box<AbsentColumns>>,
     #[serde(skip)]
     pub times: Times,
 }
@@ -49,6 +55,8 @@ pub(in crate::commands) enum ContentMatch {
     /// computed from them. Objects are in this state between the objects pass and the references pass.
     LacksReferences,
     Different,
+    /// The existing object differs, and overwriting it would erase a value in a [`ContentHasher::protected`] column.
+    Protected,
 }
 
 impl HashedContent {
@@ -60,7 +68,7 @@ impl HashedContent {
             .iter()
             .all(|(name, it)| existing.others.get(name) == Some(it));
         if !self.equals_except_missing_references(existing) || !has_others {
-            return ContentMatch::Different;
+            return self.kind_of_difference(existing);
         }
         let has_vectors = self.computed.is_subset(&existing.computed);
         if has_vectors && existing.references.len() == self.references.len() {
@@ -68,8 +76,30 @@ impl HashedContent {
         } else if has_vectors || existing.computed.is_subset(&self.computed) {
             ContentMatch::LacksReferences
         } else {
+            self.kind_of_difference(existing)
+        }
+    }
+
+    /// Says whether an `existing` object that differs from this one is protected. One that could not be read may have
+    /// values in any column.
+    fn kind_of_difference(&self, existing: &HashedContent) -> ContentMatch {
+        let is_unread = self.protected.is_some() && existing.protected.is_none();
+        if is_unread || self.erased_columns(existing).is_some() {
+            ContentMatch::Protected
+        } else {
             ContentMatch::Different
         }
+    }
+
+    /// The protected columns in which only the `existing` object has a value; `None` if there are none.
+    fn erased_columns(&self, existing: &HashedContent) -> Option<AbsentColumns> {
+        let ours = self.protected.as_ref()?;
+        let theirs = existing.protected.as_ref()?;
+        let erased = AbsentColumns {
+            properties: &theirs.properties - &ours.properties,
+            vectors: &theirs.vectors - &ours.vectors,
+        };
+        (!erased.is_empty()).then_some(erased)
     }
 
     pub fn has_references(&self) -> bool {
@@ -169,6 +199,27 @@ impl HashedContent {
     }
 }
 
+impl TargetObjectReader {
+    /// The first of the `stored` objects that would lose protected values if the source's `page` overwrote it, and the
+    /// columns of these values.
+    pub fn first_protected_object(
+        &self,
+        page: &Page,
+        stored: &BTreeMap<Key, HashedContent>,
+    ) -> Result<Option<(Key, AbsentColumns)>> {
+        let ours = self.hash_source_objects(&[page.only(|key| stored.contains_key(key))])?;
+        for (key, ours) in ours {
+            if let Some(theirs) = stored.get(&key)
+                && ours.compare_with_existing(theirs) == ContentMatch::Protected
+                && let Some(erased) = ours.erased_columns(theirs)
+            {
+                return Ok(Some((key, erased)));
+            }
+        }
+        Ok(None)
+    }
+}
+
 /// Shortens a hash to a signed number of 63 bits, so that it is never `i64::MIN` or `i64::MAX`.
 fn truncate_to_63_bits(hash: &[u8; 32]) -> i64 {
     i64::from_le_bytes(hash.first_chunk().copied().unwrap_or_default()) >> 1
@@ -202,6 +253,9 @@ pub(in crate::commands) struct ContentHasher {
     /// The paths of the properties that only the target's schema has, and whose values the job must not erase. Each is
     /// hashed separately.
     pub others: BTreeSet<String>,
+    /// The columns that the source lacks, and whose values the job must not erase. Their properties are hashed like
+    /// `others`, and their vectors must be among the `hidden_vectors`.
+    pub protected: AbsentColumns,
 }
 
 impl ContentHasher {
@@ -214,6 +268,7 @@ impl ContentHasher {
             references: BTreeSet::new(),
             computed: BTreeSet::new(),
             others: BTreeSet::new(),
+            protected: AbsentColumns::default(),
         }
     }
 
@@ -254,6 +309,27 @@ struct HashingVisitor<'a> {
 }
 
 impl HashingVisitor<'_> {
+    /// Hashes the property `name` separately if it has a value at this `path` of property names. Returns true if so.
+    fn hash_other_value(&mut self, path: &str, name: &str, json: &str) -> bool {
+        let mut names = path.split('.');
+        if names.next() == Some(name)
+            && let Some((_, content)) = &mut self.object
+            && let Ok(value) = serde_json::from_str(json)
+            && has_value_at_path(&value, names)
+        {
+            let hash = blake3::hash(value.to_string().as_bytes());
+            content.others.insert(path.to_owned(), hash.into());
+            return true;
+        }
+        false
+    }
+
+    /// The protected columns in which the current object has shown a value so far.
+    fn protected_values(&mut self) -> Option<&mut AbsentColumns> {
+        let (_, content) = self.object.as_mut()?;
+        content.protected.as_deref_mut()
+    }
+
     /// Adds the list of references in property `name` to the content of the current object. A null counts as no list.
     fn hash_reference_list(&mut self, name: &str, json: &str) -> Result<()> {
         let is_absent = json.trim_ascii() == "null";
@@ -272,6 +348,7 @@ impl Visit for HashingVisitor<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         let content = HashedContent {
             times,
+            protected: (!self.settings.protected.is_empty()).then(Box::default),
             ..HashedContent::default()
         };
         self.object = Some((key.clone(), content));
@@ -279,19 +356,20 @@ impl Visit for HashingVisitor<'_> {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        if self.settings.references.contains(name) {
+        let settings = self.settings;
+        if settings.protected.properties.contains(name) {
+            if self.hash_other_value(name, name, json)
+                && let Some(filled) = self.protected_values()
+            {
+                filled.properties.insert(name.to_owned());
+            }
+            return Ok(());
+        }
+        if settings.references.contains(name) {
             return self.hash_reference_list(name, json);
         }
-        for path in &self.settings.others {
-            let mut names = path.split('.');
-            if names.next() == Some(name)
-                && let Some((_, content)) = &mut self.object
-                && let Ok(value) = serde_json::from_str(json)
-                && has_value_at_path(&value, names)
-            {
-                let hash = blake3::hash(value.to_string().as_bytes());
-                content.others.insert(path.clone(), hash.into());
-            }
+        for path in &settings.others {
+            self.hash_other_value(path, name, json);
         }
         match self.settings.hidden.contains(name) || self.settings.others.contains(name) {
             true => Ok(()),
@@ -300,6 +378,14 @@ impl Visit for HashingVisitor<'_> {
     }
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        let settings = self.settings;
+        let stored = settings.shape.vector_name(name);
+        if settings.protected.vectors.contains(stored)
+            && !matches!(vector, Vector::Json("null" | "[]"))
+            && let Some(filled) = self.protected_values()
+        {
+            filled.vectors.insert(stored.to_owned());
+        }
         if self
             .settings
             .hidden_vectors
@@ -310,7 +396,6 @@ impl Visit for HashingVisitor<'_> {
             }
             return Ok(());
         }
-        let stored = self.settings.shape.vector_name(name);
         let is_computed = self.settings.computed.contains(stored)
             || self.settings.shape.centroids.vectors.contains(stored);
         let Some((key, content)) = self.object.as_mut().filter(|_| is_computed) else {

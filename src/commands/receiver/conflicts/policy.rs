@@ -26,6 +26,12 @@ pub(in crate::commands) const STAYS_DELETED: &str =
 const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value of a property \
     that only the collection has; --force-schema overwrites it";
 
+/// The reason for rejecting an object whose existing version has a value or a vector for which the merged file has no
+/// column.
+const WOULD_LOSE_COLUMN: &str = "it is kept, because it would lose the value of a property or a \
+    vector that the file lacks; to change it, merge a file with all columns, such as the edited \
+    table of a Parquet archive";
+
 /// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConflictDecision {
@@ -116,6 +122,7 @@ pub(super) fn apply_conflict_policy(
         (true, _) if past.is_left_unlinked => ConflictDecision::Reject(CHANGED_WITHOUT_REFERENCES),
         (true, _) => ConflictDecision::Keep,
         (false, ContentMatch::LacksReferences) => ConflictDecision::AddReferences,
+        (false, ContentMatch::Protected) => ConflictDecision::Reject(WOULD_LOSE_COLUMN),
         (false, _) if past.has_other_values => ConflictDecision::Reject(WOULD_LOSE_PROPERTY),
         (false, _) => ConflictDecision::Overwrite,
     })
@@ -125,13 +132,17 @@ pub(super) fn apply_conflict_policy(
 mod tests {
     use super::*;
     use ConflictPolicy::{Fail, Newer, Overwrite, Skip};
-    use ContentMatch::{Different, Equal, LacksReferences};
+    use ContentMatch::{Different, Equal, LacksReferences, Protected};
 
     #[test]
     fn each_policy_decides_by_the_past_of_the_object() {
         let lacks = ConflictDecision::Reject(LACKS_REFERENCES);
         let loses = ConflictDecision::Reject(WOULD_LOSE_PROPERTY);
+        let loses_column = ConflictDecision::Reject(WOULD_LOSE_COLUMN);
         for (policy, found, words, expected) in [
+            (Overwrite, Protected, "", Some(loses_column)),
+            (Newer, Protected, "older values", Some(loses_column)),
+            (Newer, Protected, "values", Some(ConflictDecision::Keep)),
             (Fail, Equal, "values", Some(ConflictDecision::AlreadyEqual)),
             (Fail, Different, "", None),
             (Fail, LacksReferences, "own", Some(ConflictDecision::Adopt)),

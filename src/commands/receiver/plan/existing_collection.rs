@@ -54,7 +54,14 @@ impl TargetPlan {
     /// job wants.
     pub fn check_schema_allows_merge(&self, session: &Session, found: &Definition) -> Result<()> {
         let definitions = (&self.fitted.definition, found);
-        check_schemas_can_merge(session, self.rules, &self.name, definitions).map(drop)
+        check_schemas_can_merge(
+            session,
+            self.rules,
+            &self.name,
+            definitions,
+            &self.absent_columns,
+        )
+        .map(drop)
     }
 
     /// Refuses the job before anything is written if the target's name belongs to an alias, to an existing collection

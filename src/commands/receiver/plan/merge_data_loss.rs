@@ -1,12 +1,15 @@
 //! Protects the data that existing objects would lose in a merge.
 //!
 //! Weaviate replaces an object as a whole, so overwriting it erases every property, reference and vector that the job
-//! does not write. The plan warns of such losses, and refuses a merge of selected properties that would erase the
-//! others. This module also says which properties a comparison must ignore because the job never writes them.
+//! does not write. The plan warns of such losses, and refuses a merge that would erase unselected properties, or
+//! the columns that another program's file lacks.
+//!
+//! This module also says which properties a comparison must ignore because the job never writes them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::commands::listing::pages::Pages;
+use crate::commands::live::handle::Fields;
 use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::commands::receiver::schema::computed_vectors;
@@ -17,12 +20,15 @@ use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Result};
 use crate::format::Shape;
 use crate::job::ConflictPolicy;
-use crate::model::Definition;
+use crate::model::{Definition, Key};
 use crate::pipe::{Budget, Page, Source};
 use crate::weaviate::definitions_match;
 
 /// The size of the pages in which the source's keys are listed to check existing objects: 1,000 keys or 4 MiB.
 const KEY_PAGE_BUDGET: Budget = Budget::of(1_000, 4 << 20);
+
+/// The objects of the target that have the keys of one page of the source.
+type StoredObjects = BTreeMap<Key, HashedContent>;
 
 impl TargetRules {
     /// True if the job is a merge that never erases values of properties that only the existing collection has. Such
@@ -141,31 +147,15 @@ impl TargetPlan {
             return Ok(());
         }
         if let Some(source) = source {
-            let live = self.existing_collection_handle(session, found);
             let with_vectors = !hasher.hidden_vectors.is_empty();
-            let policy = live.policy.clone();
-            let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);
-            let existing = TargetObjectReader::new(live, hasher, with_vectors, None)?;
-            let mut pages = Pages::new(
-                &policy,
-                "list ids",
-                &source,
-                source.lanes(),
-                KEY_PAGE_BUDGET,
-            );
-            loop {
-                let Some(Page { mut keys, .. }) = pages.next().await? else {
-                    return Ok(());
-                };
-                session.stop.check()?;
-                keys.retain(|key| active.contains(&key.tenant));
-                keys.sort();
-                let stored = policy
-                    .run("read objects", || existing.read_and_hash_objects(&keys))
-                    .await?;
-                if stored.values().any(HashedContent::has_target_only_values) {
-                    break;
-                }
+            let has_loss = |_: &TargetObjectReader, _: &Page, stored: &StoredObjects| {
+                let mut all = stored.values();
+                Ok(all.any(HashedContent::has_target_only_values).then_some(()))
+            };
+            let search =
+                self.find_in_existing(session, found, source, hasher, with_vectors, has_loss);
+            if search.await?.is_none() {
+                return Ok(());
             }
         }
         let lost = lost.join(", ");
@@ -178,6 +168,128 @@ impl TargetPlan {
             format!("pass --on-conflict skip to keep existing objects, or {or_new}"),
         )
         .advising(&[AdvisedOption::OnConflict]))
+    }
+
+    /// Refuses a merge of the file `source` if an object that it would overwrite has a value in one of the absent
+    /// columns. `hasher` hashes the file's objects. An object that equals its row is not overwritten.
+    ///
+    /// Only `--on-conflict overwrite` is refused. With `newer`, and in inactive tenants, the merge keeps and reports
+    /// such objects.
+    pub async fn check_merge_keeps_absent_columns(
+        &self,
+        session: &Session,
+        found: &Definition,
+        source: impl Source,
+        rows: u64,
+        mut hasher: ContentHasher,
+    ) -> Result<()> {
+        if self.rules.on_conflict != ConflictPolicy::Overwrite
+            || self.are_absent_columns_empty(session, found, rows).await?
+        {
+            return Ok(());
+        }
+        // References that the job does not write do not count.
+        hasher.hidden.extend(found.reference_names()?);
+        hasher.references = self.fitted.definition.reference_names()?;
+        let absent = &self.absent_columns;
+        hasher.protected = absent.clone();
+        let with_vectors = self.rules.with_vectors;
+        let find_loss = TargetObjectReader::first_protected_object;
+        let search = self.find_in_existing(session, found, source, hasher, with_vectors, find_loss);
+        let Some((key, erased)) = search.await? else {
+            return Ok(());
+        };
+        let name = &self.name;
+        let message = format!(
+            "existing objects of `{name}`, such as {key}, would lose their {}, for which the file \
+             has no column",
+            erased.describe()
+        );
+        let offer = "pass --on-conflict skip to add only the new objects";
+        Err(incompatible_error(
+            message,
+            absent.qualify_offer(name, offer),
+        ))
+    }
+
+    /// True if no object in the active tenants that the job writes to has a value in an absent column. That saves one
+    /// read of the file and the lookup of its ids. Gives up after as many objects as the file has `rows`.
+    async fn are_absent_columns_empty(
+        &self,
+        session: &Session,
+        found: &Definition,
+        rows: u64,
+    ) -> Result<bool> {
+        let absent = &self.absent_columns;
+        let hasher = ContentHasher {
+            others: absent.properties.clone(),
+            hidden_vectors: absent.vectors.clone(),
+            ..ContentHasher::ignoring_properties(Shape::of(found)?, BTreeSet::new())
+        };
+        let live = self.existing_collection_handle(session, found);
+        let mut tenants = live.fetch_active_tenants().await?;
+        tenants.retain(|it| it.name().is_none() || self.filled.contains(it));
+        let fields = Fields::properties_and_optional_vectors(!absent.vectors.is_empty());
+        let objects = live.new_object_source(fields, tenants);
+        let budget = Budget {
+            objects: rows.saturating_add(1).min(KEY_PAGE_BUDGET.objects.into()) as u32,
+            ..KEY_PAGE_BUDGET
+        };
+        let mut pages = Pages::new(
+            &live.policy,
+            "read objects",
+            &objects,
+            objects.lanes(),
+            budget,
+        );
+        let mut read = 0;
+        while let Some(page) = pages.next().await? {
+            session.stop.check()?;
+            read += page.keys.len() as u64;
+            let stored = hasher.hash_objects(&*page.objects)?;
+            if read > rows || stored.values().any(HashedContent::has_target_only_values) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Looks up the objects of `source` in the active tenants of the existing collection (`found`), page by page, and
+    /// returns the first finding of `judge`. Activates no tenant.
+    async fn find_in_existing<T>(
+        &self,
+        session: &Session,
+        found: &Definition,
+        source: impl Source,
+        hasher: ContentHasher,
+        with_vectors: bool,
+        judge: impl Fn(&TargetObjectReader, &Page, &StoredObjects) -> Result<Option<T>>,
+    ) -> Result<Option<T>> {
+        let live = self.existing_collection_handle(session, found);
+        let policy = live.policy.clone();
+        let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);
+        let existing = TargetObjectReader::new(live, hasher, with_vectors, None)?;
+        let mut pages = Pages::new(
+            &policy,
+            "list ids",
+            &source,
+            source.lanes(),
+            KEY_PAGE_BUDGET,
+        );
+        while let Some(page) = pages.next().await? {
+            session.stop.check()?;
+            let mut keys = page.keys.clone();
+            keys.retain(|key| active.contains(&key.tenant));
+            keys.sort();
+            keys.dedup();
+            let stored = policy
+                .run("read objects", || existing.read_and_hash_objects(&keys))
+                .await?;
+            if let Some(finding) = judge(&existing, &page, &stored)? {
+                return Ok(Some(finding));
+            }
+        }
+        Ok(None)
     }
 }
 

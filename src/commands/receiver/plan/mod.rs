@@ -4,6 +4,7 @@
 //! would lose. A dry run makes the same checks. They only read from the server, except that a few inactive tenants may
 //! be activated for a moment to identify the collection of an unfinished job.
 
+pub(super) mod absent_columns;
 pub(super) mod checks;
 pub(super) mod curl_command;
 pub(super) mod description;

@@ -122,7 +122,8 @@ impl TargetPlan {
                 rules.words.origin,
                 describe_unsupported_settings(fitted)
             ),
-            format!("{} {hint}", rules.words.verb),
+            self.absent_columns
+                .qualify_offer(&self.name, &format!("{} {hint}", rules.words.verb)),
         )
         .advising(&[option]))
     }

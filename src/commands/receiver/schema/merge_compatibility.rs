@@ -7,7 +7,9 @@
 use serde_json::Value;
 
 use super::unnamed_vector::VectorPatch;
-use crate::commands::receiver::{RestoreOrCopyWording, Target, TargetRules, incompatible_error};
+use crate::commands::receiver::{
+    AbsentColumns, RestoreOrCopyWording, Target, TargetRules, incompatible_error,
+};
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Error, Kind, Result};
 use crate::journal::Note;
@@ -101,11 +103,13 @@ fn has_same_data_type(one: &PropertyType, two: &PropertyType) -> bool {
 /// returns the properties that must be added. Missing properties and differing settings are accepted only with
 /// `--force-schema`, and a schema with tenants never merges with one without. Settings that only affect operation, such
 /// as replication, may always differ, and the collection may have further properties if the merge preserves them.
+/// A hint that offers `--force-schema` names the `absent` columns, which that flag would erase.
 pub(in crate::commands) fn check_schemas_can_merge(
     session: &Session,
     rules: TargetRules,
     name: &CollectionName,
     (wanted, found): (&Definition, &Definition),
+    absent: &AbsentColumns,
 ) -> Result<MissingProperties> {
     check_same_multi_tenancy(rules.words, name, (wanted, found))?;
     let without = rules.skip_references.then(|| without_references(found));
@@ -115,23 +119,23 @@ pub(in crate::commands) fn check_schemas_can_merge(
     refuse_renamed_vector_unless_forced(session, rules, name, wanted, found)?;
     let additions = MissingProperties::between_schemas(wanted, found)?;
     if !additions.is_empty() && !rules.force_schema {
+        let or_new = rules.words.new_target_alternative;
+        let offer = format!("pass --force-schema to add them, or {or_new}");
         return Err(incompatible_error(
             format!(
                 "collection `{name}` lacks properties of {}: {}",
                 rules.words.origin,
                 additions.describe_names_and_types()
             ),
-            format!(
-                "pass --force-schema to add them, or {}",
-                rules.words.new_target_alternative
-            ),
+            absent.qualify_offer(name, &offer),
         ));
     }
     let mut differences = definition_holds(wanted, &additions.add_to_schema(found)?)?;
     differences.retain(|it| !it.is_operational());
     differences
         .retain(|it| !rules.preserves_target_only_properties() || it.added_property().is_none());
-    refuse_schema_differences_unless_forced(session, rules, name, &differences)?;
+    refuse_schema_differences_unless_forced(session, rules, name, &differences)
+        .map_err(|error| absent.qualify_hint(name, error))?;
     Ok(additions)
 }
 
@@ -272,7 +276,10 @@ impl Target<'_> {
     ) -> Result<Definition> {
         self.check_added_property_types(&found)?;
         let definitions = (&self.definition, &found);
-        let additions = check_schemas_can_merge(self.session, self.rules, &self.name, definitions)?;
+        // The plan has already checked a file that lacks columns.
+        let absent = AbsentColumns::default();
+        let additions =
+            check_schemas_can_merge(self.session, self.rules, &self.name, definitions, &absent)?;
         if let Some(settings) = describe_tolerated_schema_differences(&self.definition, &found)? {
             let name = &self.name;
             let origin = self.rules.words.origin;

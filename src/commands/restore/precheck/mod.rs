@@ -1,5 +1,6 @@
 //! Checks the archive and the target before anything is written, for dry runs and for jobs.
 
+mod absent_columns;
 mod affected_objects;
 mod checksums;
 pub(super) mod contents;
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::receiver::TimeToLiveRule;
+use crate::commands::receiver::{AbsentColumns, TimeToLiveRule};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -68,6 +69,21 @@ pub(super) struct SelectedPart {
     /// The number of objects that had expired at the start.
     #[serde(default)]
     pub expired: u64,
+    /// The columns that the file lacks, and whose values a merge must not erase. Comparisons ignore them. Empty in jobs
+    /// of earlier releases.
+    #[serde(default, skip_serializing_if = "AbsentColumns::is_empty")]
+    pub protected: AbsentColumns,
+}
+
+impl SelectedPart {
+    /// The part of the archive and of the target that a comparison reads.
+    pub fn into_compared_selection(self) -> Selection {
+        let mut selection = self.selection;
+        selection
+            .left_out_properties
+            .extend(self.protected.properties);
+        selection
+    }
 }
 
 impl Precheck<'_> {

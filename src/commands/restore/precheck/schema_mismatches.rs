@@ -22,11 +22,13 @@ pub(super) fn describe_vector(name: &str) -> String {
 }
 
 /// Fails if the archived objects do not match the schema of the target, in their properties, types or vectors.
+/// `qualify` completes the part of a hint that offers `--force-schema`.
 pub(super) fn check_objects_match_schema(
     contents: &Contents,
     request: &RestoreOptions,
     archive: &Archive,
     there: Option<&Definition>,
+    qualify: &dyn Fn(&str) -> String,
 ) -> Result<()> {
     let mut misfits = describe_mismatches(contents, request, archive)?;
     // A value that cannot get its new type causes only its own object to be rejected.
@@ -40,7 +42,8 @@ pub(super) fn check_objects_match_schema(
             some.describe_count_and_keys()
         ));
     }
-    let (options, hint) = choose_mismatch_hint(contents, request, archive, there, is_only_types);
+    let (options, hint) =
+        choose_mismatch_hint(contents, request, archive, there, is_only_types, qualify);
     let mut omitted = Vec::from_iter(contents.strange_properties.keys().cloned());
     let archived = archive.last_definition().properties()?;
     omitted.retain(|path| {
@@ -126,6 +129,7 @@ fn choose_mismatch_hint(
     archive: &Archive,
     there: Option<&Definition>,
     is_only_types: bool,
+    qualify: &dyn Fn(&str) -> String,
 ) -> (&'static [AdvisedOption], String) {
     let strange = &contents.strange_properties;
     let columns = archive.columns().filter(|_| !strange.is_empty());
@@ -164,6 +168,12 @@ fn choose_mismatch_hint(
             "add them to the schema with --schema or --schema-patch",
         ),
     };
+    let offers_force = there.is_some() && lacks_definition;
+    let hint = if offers_force {
+        qualify(hint)
+    } else {
+        hint.to_owned()
+    };
     let is_valid = |path: &String| {
         path.split('.')
             .all(|it| PropertyType::is_valid_name(it, true))
@@ -175,6 +185,6 @@ fn choose_mismatch_hint(
         ),
         Some(advice) => (options, format!("{advice}; or {hint}")),
         None if is_only_types => (&[][..], HINT_FOR_TYPES.to_owned()),
-        None => (options, hint.to_owned()),
+        None => (options, hint),
     }
 }

@@ -6,14 +6,12 @@ use crate::archive::{Archive, Selection};
 use crate::commands::inventory::points::restore_command_for_archive;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::lookup;
-use crate::commands::receiver::{empty_blob_hashes_warning, incompatible_error};
+use crate::commands::receiver::{AbsentColumns, empty_blob_hashes_warning, incompatible_error};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions::{self, DimensionsByTenant, MergeTarget};
 use crate::commands::restore::precheck::duplicates::RepeatedIds;
-use crate::commands::restore::precheck::schema_mismatches::{
-    check_objects_match_schema, describe_vector,
-};
+use crate::commands::restore::precheck::schema_mismatches::describe_vector;
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::require_all_rejects_found;
 use crate::count::{counted, grouped};
@@ -38,6 +36,7 @@ impl Precheck<'_> {
             Some(_) => Vec::new(),
         };
         let (mut expected, mut repeated_objects, mut tenants) = (0, 0, Vec::new());
+        let mut protected = AbsentColumns::default();
         if self.request.restores_objects(self.archive) {
             let there = self.fetch_merge_target_schema().await?;
             let contents = self.summarise_objects(there.as_ref()).await?;
@@ -45,7 +44,8 @@ impl Precheck<'_> {
             if let Some(retry) = retry {
                 require_all_rejects_found(retry, contents.count)?;
             }
-            check_objects_match_schema(contents, self.request, self.archive, there.as_ref())?;
+            self.refuse_mismatches(contents, there.as_ref()).await?;
+            protected = self.protected_columns(contents, there.as_ref())?;
             self.require_moved_tenant(contents)?;
             for (some, reason) in contents
                 .misfits
@@ -113,6 +113,7 @@ impl Precheck<'_> {
             repeated: repeated_objects,
             distinct_ids: self.contents.get().and_then(|found| found.distinct_ids),
             tenants,
+            protected,
             expired: self.contents.get().map_or(0, |found| found.expired),
         })
     }

@@ -4,10 +4,11 @@ use std::borrow::Cow;
 
 use crate::archive::layout::foreign::columns::Columns;
 use crate::archive::layout::foreign::mapping::{Context, Mapping, Target};
+use crate::archive::layout::foreign::named_columns::NamedColumns;
 use crate::error::{Error, Kind, Result};
-use crate::format::values::cells::word_for_missing;
+use crate::format::values::cells::{ValueConversion, word_for_missing};
 use crate::format::values::json::{
-    MAX_COLUMNS, RawJsonMember, beginning, members_of, named, too_many_columns,
+    MAX_COLUMNS, RawJsonMember, beginning, is_map_of_vectors, members_of, too_many_columns,
 };
 
 /// The maximum length of the name of a column, in bytes.
@@ -101,7 +102,7 @@ impl<'a> MembersByMeaning<'a> {
                 Target::Vectors if context.origin.is_table() => {
                     self.vector_cells.push((name, value))
                 }
-                Target::Vectors => self.vectors.extend(named(value)?),
+                Target::Vectors => self.take_vectors(value)?,
                 Target::Additional => self.take_additional(value)?,
                 Target::Property(property) => {
                     self.flat.get_or_insert_with(|| name.to_string());
@@ -113,6 +114,38 @@ impl<'a> MembersByMeaning<'a> {
                 Target::Properties => self.put(|parts| &mut parts.holder, &name, value),
                 Target::LeftOut(_) | Target::Index => {}
             }
+        }
+        Ok(())
+    }
+
+    /// Adds the properties and vectors that the object names, with or without a value.
+    pub fn add_names_to(&self, named: &mut NamedColumns, conversion: ValueConversion) {
+        for (_, name) in &self.properties {
+            named.add_property(name);
+        }
+        for (name, _) in &self.vectors {
+            named.add_vector(name);
+        }
+        let mut add_vectors_in = |json: &str| {
+            for (name, _) in members_of(json).unwrap_or_default() {
+                named.add_vector(&name);
+            }
+        };
+        for (_, cell) in &self.vector_cells {
+            add_vectors_in(&conversion.text(cell).unwrap_or_default());
+        }
+        match self.vector {
+            Some(vector) if is_map_of_vectors(vector) => add_vectors_in(vector),
+            // A column of its own is judged later, because the definition may make it a property.
+            Some(_) if self.vector_column.is_empty() => named.add_vector(""),
+            _ => {}
+        }
+    }
+
+    /// Keeps the members of a JSON object with vectors by name, also those that are null.
+    fn take_vectors(&mut self, value: &'a str) -> Result<()> {
+        if value != "null" {
+            self.vectors.extend(members_of(value)?);
         }
         Ok(())
     }
@@ -150,7 +183,7 @@ impl<'a> MembersByMeaning<'a> {
             match &*name {
                 "id" => self.put(|parts| &mut parts.id, &name, value),
                 "vector" => self.put(|parts| &mut parts.vector, &name, value),
-                "vectors" => self.vectors.extend(named(value)?),
+                "vectors" => self.take_vectors(value)?,
                 "creationTimeUnix" => self.put(|parts| &mut parts.created, &name, value),
                 "lastUpdateTimeUnix" => self.put(|parts| &mut parts.updated, &name, value),
                 name if OF_SEARCHES.contains(&name) => {}

@@ -1,0 +1,178 @@
+//! Finds the properties and vectors of an existing collection that a merge must not erase, because its file has no
+//! column for them.
+//!
+//! `--force-schema`, `--skip-vectors`, `--skip-references` and `--replace` are consent to their loss. A vector that the
+//! server computes is not lost. In all methods, `there` is the schema of the collection to merge into.
+
+use std::collections::BTreeSet;
+
+use crate::archive::{Archive, Selection};
+use crate::commands::receiver::{AbsentColumns, possible_source_vector_names};
+use crate::commands::restore::RestoreOptions;
+use crate::commands::restore::precheck::Precheck;
+use crate::commands::restore::precheck::contents::Contents;
+use crate::commands::restore::precheck::schema_mismatches::check_objects_match_schema;
+use crate::error::Result;
+use crate::format::PropertyChange;
+use crate::model::{Definition, Tenant, stored_name};
+use crate::weaviate::dropped_vectors;
+
+impl RestoreOptions {
+    /// True if this restore may overwrite objects with the rows of another program's file, and has no consent to the
+    /// loss of the columns that the file lacks. A merge of selected properties has its own rule.
+    pub(in crate::commands::restore) fn protects_absent_columns(&self, archive: &Archive) -> bool {
+        let rules = self.rules_for_writing_target(archive);
+        archive.columns().is_some()
+            && self.restores_objects(archive)
+            && rules.may_overwrite_existing()
+            && !(rules.is_narrowed || self.replace || self.force_schema)
+    }
+
+    /// The properties of the schema `there` that the file has no column for, and that this restore must not erase.
+    pub(in crate::commands::restore) fn protected_properties(
+        &self,
+        archive: &Archive,
+        there: &Definition,
+    ) -> Result<BTreeSet<String>> {
+        if !self.protects_absent_columns(archive) {
+            return Ok(BTreeSet::new());
+        }
+        let named = named_properties(archive);
+        let mut absent = there.properties()?;
+        absent.retain(|it| !named.contains(&stored_name(&it.name)));
+        if self.skip_references {
+            absent.retain(|it| !it.is_reference());
+        }
+        Ok(absent.into_iter().map(|it| it.name).collect())
+    }
+}
+
+/// The properties for which the file has a column, by the names that they have after `--schema-patch`.
+fn named_properties(file: &Archive) -> BTreeSet<String> {
+    let names = file
+        .columns()
+        .into_iter()
+        .flat_map(|it| &it.named.properties);
+    names
+        .filter_map(
+            |old| match file.conversion().and_then(|it| it.properties.get(old)) {
+                None => Some(old.clone()),
+                Some(PropertyChange::Kept { name, .. }) => Some(stored_name(name)),
+                Some(PropertyChange::Dropped | PropertyChange::Displaced) => None,
+            },
+        )
+        .collect()
+}
+
+/// The vectors for which the file has a column, by the names that they have after `--schema-patch`.
+fn named_vectors(file: &Archive) -> BTreeSet<String> {
+    let names = file.columns().into_iter().flat_map(|it| &it.named.vectors);
+    names
+        .filter_map(
+            |old| match file.conversion().and_then(|it| it.vectors.get(old)) {
+                None => Some(old.clone()),
+                Some(new) => new.clone(),
+            },
+        )
+        .collect()
+}
+
+impl Precheck<'_> {
+    /// The vectors of the target that no restored object has, and that the server would not compute again.
+    fn erasable_vectors(
+        &self,
+        contents: &Contents,
+        there: &Definition,
+    ) -> Result<BTreeSet<String>> {
+        let mut spared = there.computed_vectors()?;
+        spared.extend(dropped_vectors(there)?);
+        Ok(&self.recomputed_and_absent_vectors(contents, Some(there))? - &spared)
+    }
+
+    /// The columns that another program's file lacks, and that only `--force-schema` would let this merge erase.
+    pub fn absent_columns(
+        &self,
+        contents: &Contents,
+        there: Option<&Definition>,
+    ) -> Result<AbsentColumns> {
+        let mut absent = AbsentColumns::default();
+        if self.request.protects_absent_columns(self.archive)
+            && let Some(there) = there
+        {
+            absent.properties = self.request.protected_properties(self.archive, there)?;
+            let named = named_vectors(self.archive);
+            for vector in self.erasable_vectors(contents, there)? {
+                let spellings = possible_source_vector_names(there, &vector)?;
+                if !spellings.iter().any(|it| named.contains(it)) {
+                    absent.vectors.insert(vector);
+                }
+            }
+        }
+        Ok(absent)
+    }
+
+    /// The columns whose values make the job keep an existing object. For a merge of selected properties these are
+    /// only vectors, because its schema already tells which properties it lacks.
+    pub(super) fn protected_columns(
+        &self,
+        contents: &Contents,
+        there: Option<&Definition>,
+    ) -> Result<AbsentColumns> {
+        let rules = self.request.rules_for_writing_target(self.archive);
+        match there {
+            Some(there) if rules.is_narrowed && rules.may_overwrite_existing() => {
+                Ok(AbsentColumns {
+                    properties: BTreeSet::new(),
+                    vectors: self.erasable_vectors(contents, there)?,
+                })
+            }
+            _ => self.absent_columns(contents, there),
+        }
+    }
+
+    /// Fails if the objects do not match the schema. A hint that offers `--force-schema` says what that would erase.
+    pub(super) async fn refuse_mismatches(
+        &self,
+        contents: &Contents,
+        there: Option<&Definition>,
+    ) -> Result<()> {
+        let mut absent = self.absent_columns(contents, there)?;
+        if !absent.is_empty()
+            && self.has_mismatches(contents, there)
+            && !there.unwrap_or(self.definition).has_tenants()?
+        {
+            let server = self.session.server_handle(self.client);
+            if server.count(self.name, &Tenant::NONE).await? == 0 {
+                absent = AbsentColumns::default();
+            }
+        }
+        let qualify = |offer: &str| absent.qualify_offer(self.name, offer);
+        check_objects_match_schema(contents, self.request, self.archive, there, &qualify)
+    }
+
+    fn has_mismatches(&self, contents: &Contents, there: Option<&Definition>) -> bool {
+        check_objects_match_schema(contents, self.request, self.archive, there, &str::to_owned)
+            .is_err()
+    }
+
+    /// The objects and vectors of the file that the merge writes. `None` if the job is going to refuse the file because
+    /// of its columns or its tenants.
+    pub fn selection_unless_refused(
+        &self,
+        contents: &Contents,
+        there: &Definition,
+    ) -> Result<Option<Selection>> {
+        let mut selection = self.requested_selection()?;
+        if self.has_mismatches(contents, Some(there))
+            || self
+                .check_and_select_tenants(contents, &mut selection)
+                .is_err()
+        {
+            return Ok(None);
+        }
+        let left_out = &mut selection.left_out;
+        left_out.extend(self.recomputed_and_absent_vectors(contents, Some(there))?);
+        left_out.extend(contents.strange_vectors.keys().cloned());
+        Ok(Some(selection))
+    }
+}
