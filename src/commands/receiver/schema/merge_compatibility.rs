@@ -115,6 +115,10 @@ pub(in crate::commands) fn check_schemas_can_merge(
     let without = rules.skip_references.then(|| without_references(found));
     let without = without.transpose()?;
     let found = without.as_ref().unwrap_or(found);
+    // A file without a schema has taken that of the collection, with its references.
+    let unlinked = rules.skip_references.then(|| without_references(wanted));
+    let unlinked = unlinked.transpose()?;
+    let wanted = unlinked.as_ref().unwrap_or(wanted);
 
     refuse_renamed_vector_unless_forced(session, rules, name, wanted, found)?;
     let additions = MissingProperties::between_schemas(wanted, found)?;
