@@ -375,3 +375,13 @@ fn one_hint_supplies_both_the_ids_and_the_vectors() {
         .assert_says(flags);
     merge(&world, "a.csv", table, flags).with(0);
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_finished_merge_is_not_repeated_because_of_absent_columns() {
+    let world = seeds();
+    merge(&world, "a.csv", "id,shelf\n@,top", "--resume").with(0);
+    let jobs = world.jobs().len();
+    merge(&world, "a.csv", "id,shelf\n@,top", "--resume").with(0);
+    assert_eq!(world.jobs().len(), jobs);
+}

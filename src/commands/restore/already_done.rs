@@ -265,7 +265,7 @@ async fn compare_finished_target(
         .new_precheck(session)
         .check_and_select_objects()
         .await?
-        .selection;
+        .into_compared_selection();
     if let Collection::Found(found) = &target.current_collection {
         selection.left_out_properties.extend(
             target
