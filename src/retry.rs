@@ -2,8 +2,8 @@
 //!
 //! Delays double from 250 ms to 30 s, with full jitter from a seeded generator. The time limit counts only time
 //! without progress anywhere in the run, so a slow success elsewhere keeps a job alive. Only transient errors are
-//! retried. `backoff` is used only as a sequence of delays, because its own retry loop has no time limit and cannot
-//! be seeded.
+//! retried. `backoff` is used only as a sequence of delays, because the time limit of its own retry loop ignores
+//! progress, and its jitter cannot be seeded.
 
 mod silence;
 mod suspend;

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use crate::commands::run::{combined_exit_code, is_resumable_exit_code};
+use crate::commands::recorded::is_resumable_exit_code;
+use crate::commands::run::combined_exit_code;
 use crate::error::Error;
 
 /// The exit code of the process. Treat a code that is not in this table as a failure.

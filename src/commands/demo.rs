@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::commands::recorded::named;
 use crate::count::{counted, grouped};
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::journal::StateDir;
@@ -293,7 +294,7 @@ async fn kill_and_resume_backup(
 
 /// The number of objects that the first attempt of the newest job has committed, according to the job's history.
 fn objects_saved_by_first_attempt(jobs: &StateDir) -> Result<u64> {
-    let history = jobs.jobs()?.pop().map(|job| jobs.read_history(&job.id));
+    let history = named::newest(jobs)?.map(|job| jobs.read_history(&job.id));
     let saved = history.and_then(|it| Some(it.runs.first()?.done));
     saved.ok_or_else(|| Error::new(Kind::Failed, "the backup has recorded no attempt"))
 }

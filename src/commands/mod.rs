@@ -1,9 +1,12 @@
-//! The verbs. Each job is an operation that makes a plan, creates source and sink, and runs the engine.
+//! What each command does, and the layers that the commands share.
 //!
-//! `request` holds what the user has asked for, `run` carries it out, and `driver` is the life cycle of each job in it.
+//! The *verbs* are `backup`, `restore`, `copy`, `clear` and `check`. Each is an operation that makes a plan, creates
+//! source and sink, and runs the engine. `request` holds what the user has asked for, `run` carries it out, and `driver`
+//! is the life cycle of each job in it. The modules below `request` are shared: they know the recorded jobs, live
+//! collections, backup destinations, comparisons and the targets of writes.
 //!
-//! A module imports only from the modules before it: `session`, `listing`, `live`, `earlier`, `proof`, `inventory`,
-//! `compare`, `receiver`, `request`, `access`, `driver`, the verbs, `run`, and `status`.
+//! A module imports only from the modules before it: `recorded`, `session`, `listing`, `live`, `earlier`, `proof`,
+//! `inventory`, `compare`, `receiver`, `request`, `access`, `driver`, the verbs, `run`, and `status`.
 
 mod access;
 mod backup;
@@ -22,6 +25,7 @@ mod listing;
 mod live;
 mod proof;
 mod receiver;
+pub(crate) mod recorded;
 #[path = "../compat/commands/mod.rs"]
 mod released;
 pub(crate) mod request;
@@ -57,7 +61,6 @@ pub(crate) use driver::checkpoint::{fetch_checkpoint_logs, set_checkpoint_encryp
 pub(crate) use driver::partitioned::{
     delete_jobless_logs, list_partitioned_job_logs, sum_up_share_progress, whole_job_log_name,
 };
-pub(crate) use driver::starting_over_message;
 pub(crate) use inventory::{
     ArchiveChoice, ArchiveFate, CheckedCollection, CheckedScope, ChosenArchives, ListedRun,
     WantedState, check_freshness_of_collections, choose_archives, format_to_minute, list_drills,
@@ -79,6 +82,8 @@ pub(crate) use live::lookup::{absolute_path, sort_by_absolute_path};
 pub use live::source::Inactive;
 pub(crate) use live::tenants::borrowed::find_all_leftovers;
 pub use receiver::Reshape;
+pub use recorded::list_jobs;
+pub use recorded::named::find_job;
 pub use released::{
     BackupRequest, ClearRequest, CopyAnswer, CopyRequest, RestoreRequest, backup, backup_into,
     cancel_copy, cancel_job, clear, copy, copy_group, copy_questions, flat_questions,
@@ -92,18 +97,19 @@ pub(crate) use restore::earlier_options::EarlierRestore;
 pub(crate) use restore::opening::{CommonRestoreOptions, OpenedArchives};
 pub(crate) use restore::triage::{Triage, Triaged};
 pub(crate) use restore::{any_job_awaits_other_archive, apply_use_archive_flag};
-pub(crate) use run::jobs::damaged::DamagedJob;
+pub(crate) use run::jobs::cancel::{cancel_and_undo_job, cancel_by_id};
 pub(crate) use run::jobs::{
-    JobOrRun, cancel_and_undo_job, cancel_run, describe_progress_by_collection, describe_run,
-    options_to_resend_rejects, partitioned_run_id, run_id_of_job, status_of_run,
+    JobOrRun, describe_progress_by_collection, describe_run, options_to_resend_rejects,
+    status_of_run,
 };
-pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
-pub(crate) use run::missing_archives::{
-    mention_job_without_archive, mention_stopped_drill, refuse_missing_archive,
-};
+pub use run::jobs::{Pruned, describe_job, prune_jobs, state_of_job, status};
+pub(crate) use run::missing_archives::{mention_job_without_archive, mention_stopped_drill};
 pub(crate) use run::missing_collections::FruitlessBackup;
-pub(crate) use run::recorded_request::{Endpoint, RecordedCommand, check_resumable};
+pub(crate) use run::recorded_request::{Endpoint, RecordedCommand, read_first_command};
 pub(crate) use run::released_runs::has_unfinished_unlabelled_backup;
+pub(crate) use run::repeated_restore::{
+    RepeatedRestore, find_restore_by_selection, hand_over_to_restart,
+};
 pub use session::pipes;
 pub(crate) use session::server::{Server, Servers};
 pub use session::subset::Subset;

@@ -1,5 +1,11 @@
 //! What a job was asked to do: the part that must be the same on resume, and the part that may change between attempts.
 
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_fields,
+    reason = "the stored form of the settings"
+)]
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -161,29 +167,9 @@ impl Identity {
     /// target names the first archived collection, although a drill does not write to that collection.
     pub(crate) const DRILL: &str = "drill";
 
-    pub(crate) fn is_drill(&self) -> bool {
-        self.setting_value(Identity::DRILL).is_some()
-    }
-
-    /// The name of the setting that marks a restore as a repair of indexes. Such a job has no source, and adds nothing
-    /// to its target.
-    pub(crate) const REPAIR: &str = "repair";
-
-    pub(crate) fn is_repair(&self) -> bool {
-        self.setting_value(Identity::REPAIR).is_some()
-    }
-
-    /// The name of the setting that says that a clear also deletes the schema, or that a restore or a copy changes it.
-    pub(crate) const SCHEMA: &str = "definition";
-
-    /// Returns the word for the job in messages, such as "backup", "drill" or "deletion".
-    pub(crate) fn noun_for_messages(&self) -> String {
-        if self.kind == JobKind::Clear && self.setting_value(Identity::SCHEMA).is_some() {
-            return "deletion".to_owned();
-        }
-        let mut nouns = [Identity::DRILL, Identity::REPAIR].into_iter();
-        let own = nouns.find(|noun| self.setting_value(noun).is_some());
-        own.map_or_else(|| self.kind.to_string(), str::to_owned)
+    /// Appends an entry to [`Identity::settings`].
+    pub(crate) fn add_setting(&mut self, name: &str, value: &str) {
+        self.settings.push((name.to_owned(), value.to_owned()));
     }
 
     /// Returns the value of the entry with this name in [`Identity::settings`], if there is one.
@@ -205,27 +191,10 @@ impl Identity {
         matches!(self.kind, JobKind::Restore | JobKind::Copy) && self.collections.len() > 1
     }
 
-    /// The job's `source` or `target` between backticks, shortened if it lists many archives or collections.
-    pub(crate) fn quote_end(&self, end: &str) -> String {
-        let mut all = Vec::from_iter(end.split(", "));
-        // A path may contain the separator itself.
-        if all.len() != self.collections.len() {
-            all = vec![end];
-        }
-        all.dedup();
-        format!("`{}`", crate::count::join_names_for_display(&all))
-    }
-
     /// The names of the collections that a restore or a copy writes.
     pub fn targets(&self) -> impl Iterator<Item = &str> {
-        let is_drill = self.is_drill();
+        let is_drill = self.setting_value(Identity::DRILL).is_some();
         self.target.split(", ").filter(move |_| !is_drill)
-    }
-
-    /// True if the job reads, writes or clears a collection with this name.
-    pub(crate) fn uses(&self, collection: &str) -> bool {
-        let sources = self.source.split(", ");
-        sources.chain(self.targets()).any(|it| it == collection)
     }
 
     /// The name of the setting that holds the label of the cluster that a backup reads.
@@ -239,9 +208,6 @@ impl Identity {
         let everything = self.setting_value(Self::EVERYTHING);
         everything.map_or([&self.source, &self.target], |it| [it, ""])
     }
-
-    /// The name of the setting that marks a backup to an append-only destination.
-    pub(crate) const APPEND_ONLY: &str = "destination";
 
     /// True if both jobs have the same verb, source and target, whatever their settings. Only one such job may be
     /// unfinished. The label of a cluster is a part of the source.

@@ -10,6 +10,11 @@
 //!
 //! [`Kind::JournalDamaged`]: crate::error::Kind::JournalDamaged
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the journal makes the raw lists of jobs"
+)]
+
 use std::fmt;
 use std::sync::Arc;
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use crate::cli::listeners::activity::activity;
 use crate::cli::report::News;
+use crate::commands::recorded::ExactKind;
 use crate::count::counted;
 use crate::event::{Event, Load, Notice};
-use crate::job::{Identity, JobId, JobKind, Summary, Tally};
+use crate::job::{JobId, JobKind, Summary, Tally};
 use crate::retry::NOTABLE_SILENCE;
 
 /// The maximum number of rejected objects that are printed; `rejects.jsonl` has all.
@@ -180,9 +181,9 @@ impl RunState {
             }
             Event::Planned(plan) => {
                 if plan.members.contains_key("scratch_collections") {
-                    self.own_noun = Some(Identity::DRILL);
+                    self.own_noun = Some(ExactKind::Drill.noun());
                 } else if plan.members.contains_key("is_repair") {
-                    self.own_noun = Some(Identity::REPAIR);
+                    self.own_noun = Some(ExactKind::Repair.noun());
                 }
                 if let Some(deletes) = plan.members.get("deletes_collection") {
                     self.deletes_collection = *deletes == true;

@@ -8,9 +8,10 @@ use crate::cli::numbers;
 use crate::cli::render::size_of_result;
 use crate::cli::report::account;
 use crate::commands;
+use crate::commands::recorded::RecordedJob;
 use crate::count::{counted, counted_of, grouped};
 use crate::event::Plan;
-use crate::job::{Identity, JobKind};
+use crate::job::JobKind;
 use crate::journal::history::History;
 use crate::journal::{Listed, Obligation, State, StateDir};
 use crate::printed;
@@ -64,7 +65,7 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
 }
 
 fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History, written: u64) {
-    let (id, noun) = (&state.job, state.spec.identity.noun_for_messages());
+    let (id, noun) = (&state.job, RecordedJob::of(state).kind().noun());
     plan.words("job", format!("{id}, {noun} of `{}`", state.collection()));
     let status = commands::status(listed);
     match state.exit_code.filter(|_| state.is_done).map(ExitCode) {
@@ -123,17 +124,9 @@ fn add_notes(plan: &mut Plan, jobs: &StateDir, state: &State) {
 }
 
 fn add_settings(plan: &mut Plan, state: &State) {
-    let (identity, tuning) = (&state.spec.identity, &state.spec.tuning);
-    let usual = Identity::of(identity.kind, &identity.source, &identity.target);
-    for (name, value, _) in identity.differences(&usual) {
-        match (name.as_str(), value.as_str()) {
-            // The lines above have these, or they only identify the job.
-            ("collections" | "archive hash" | Identity::DRILL | Identity::REPAIR, _) => continue,
-            ("format", "json") | ("compression", "none") => continue,
-            (Identity::SCHEMA, _) if identity.kind == JobKind::Clear => continue,
-            (Identity::SCHEMA, _) => plan.words("schema", "changed"),
-            _ => plan.words(name, value),
-        };
+    let tuning = &state.spec.tuning;
+    for (name, value) in RecordedJob::of(state).settings().unusual() {
+        plan.words(name, value);
     }
     let limits = [
         ("batch size", tuning.batch_size.map(|it| grouped(it.into()))),

@@ -11,9 +11,9 @@ use crate::cli::numbers;
 use crate::cli::render::{clean, size_of_result};
 use crate::cli::report::{account, plot, tables};
 use crate::commands;
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
-use crate::job::JobKind;
 use crate::journal::history::History;
 use crate::journal::{State, StateDir};
 use crate::printed;
@@ -66,7 +66,7 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
 /// The whole page.
 pub fn render(facts: &Facts<'_>) -> String {
     let (state, history) = (facts.state, facts.history);
-    let kind = state.spec.identity.noun_for_messages();
+    let kind = RecordedJob::of(state).kind().noun();
     let title = format!("{} of {}", capitalised(&kind), job_subject_name(state));
     let page = html! {
         (DOCTYPE)
@@ -115,12 +115,7 @@ pub fn render(facts: &Facts<'_>) -> String {
 
 /// The name of what the job is about.
 fn job_subject_name(state: &State) -> String {
-    let identity = &state.spec.identity;
-    let name = match identity.kind {
-        JobKind::Backup | JobKind::Clear => &identity.source,
-        JobKind::Restore | JobKind::Copy => &identity.target,
-    };
-    clean(name)
+    clean(state.collection())
 }
 
 fn capitalised(word: &str) -> String {
@@ -234,7 +229,7 @@ fn warnings(history: &History) -> Markup {
 /// The settings of the job, which every run of it shares, and the last printed plan.
 fn render_settings_and_plan(state: &State, history: &History) -> Markup {
     let identity = &state.spec.identity;
-    let is_about_objects = matches!(identity.kind, JobKind::Restore | JobKind::Copy);
+    let is_about_objects = ExactKind::of(identity).writes_objects();
     let is_asked = |name: &str| match name {
         "job" => false,
         "merge" | "on conflict" => is_about_objects,
@@ -279,7 +274,7 @@ mod tests {
     fn state() -> State {
         let mut identity = Identity::of(JobKind::Restore, HOSTILE, HOSTILE);
         identity.tenants = vec![HOSTILE.to_owned(); 3];
-        identity.settings = vec![(HOSTILE.to_owned(), HOSTILE.to_owned())];
+        identity.add_setting(HOSTILE, HOSTILE);
         let spec = Spec {
             identity,
             tuning: Tuning::default(),

@@ -19,13 +19,13 @@ use crate::cli::render::narrow_table::NarrowTable;
 use crate::cli::report::{account, overview};
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::usage::refused;
+use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus, named};
 use crate::commands::request::{Task, Work};
-use crate::commands::run::{RunState, RunStatus};
-use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand, Session};
+use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand, Servers, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::Plan;
-use crate::job::{JobId, JobKind};
+use crate::job::JobKind;
 use crate::journal::{Listed, State, StateDir};
 use crate::printed::{self, Flag, PrintedCommand};
 
@@ -41,33 +41,13 @@ pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
     }
 }
 
-/// The jobs with the counts of their histories. The state of a job that runs or was killed may lack its last batches.
-pub(super) fn up_to_date(jobs: &StateDir, mut all: Vec<Listed>) -> Vec<Listed> {
-    for job in all
-        .iter_mut()
-        .flat_map(|it| &mut it.state)
-        .filter(|it| !it.is_done)
-    {
-        if let Some(last) = jobs
-            .read_history(&job.job)
-            .runs
-            .last()
-            .filter(|it| !it.is_part)
-        {
-            job.tally.accepted = job
-                .tally
-                .accepted
-                .max(last.done.saturating_sub(job.tally.rejected));
-        }
-    }
-    all
-}
-
 fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     let state = run.jobs_with_shares()?;
-    let (all, mut runs) = (up_to_date(&state, state.jobs()?), RunState::all(&state)?);
-    let is_shown = |status: &str| !args.unfinished || !matches!(status, "done" | "failed");
-    let jobs = all.iter().filter(|job| is_shown(commands::status(job)));
+    let (all, mut runs) = (
+        JobList::all(&state)?.with_latest_counts(&state),
+        RunState::all(&state)?,
+    );
+    let jobs = all.shown(args.unfinished);
     runs.retain(|it| !args.unfinished || it.status(&all) == RunStatus::Unfinished);
     if run.line.output.json {
         for job in jobs {
@@ -130,9 +110,13 @@ fn row(jobs: &StateDir, listed: &Listed, is_narrow: bool) -> Vec<String> {
     if let Ok(state) = &listed.state {
         let history = jobs.read_history(&listed.id);
         let done = state.tally.accepted + state.tally.rejected + history.unchanged;
-        row[1] = state.spec.identity.noun_for_messages();
+        row[1] = RecordedJob::of(state).kind().noun().to_owned();
         row[2] = state.collection().to_owned();
-        row[2].extend(commands::partitioned_run_id(state).map(|id| format!(" ({id})")));
+        row[2].extend(
+            RecordedJob::of(state)
+                .partitioned_run_id()
+                .map(|id| format!(" ({id})")),
+        );
         row[4] = match state.total {
             Some(total @ 1..) if !state.is_done && is_narrow => {
                 format!("{}%", (done.saturating_mul(100) / total).min(100))
@@ -153,7 +137,7 @@ fn row(jobs: &StateDir, listed: &Listed, is_narrow: bool) -> Vec<String> {
     row
 }
 
-fn row_of_run(jobs: &StateDir, run: &RunState, all: &[Listed]) -> Result<Vec<String>> {
+fn row_of_run(jobs: &StateDir, run: &RunState, all: &JobList) -> Result<Vec<String>> {
     Ok(vec![
         run.id.to_string(),
         "run".to_owned(),
@@ -187,8 +171,8 @@ pub(super) fn members(listed: &Listed) -> Value {
                 "objects_total": state.total,
                 "exit_code": state.last_exit_code(),
                 "started": state.started,
-                "run": commands::run_id_of_job(state),
-                "run_id": commands::partitioned_run_id(state),
+                "run": RecordedJob::of(state).run_id(),
+                "run_id": RecordedJob::of(state).partitioned_run_id(),
             })
         }
     }
@@ -196,7 +180,7 @@ pub(super) fn members(listed: &Listed) -> Value {
 
 fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     let state = run.jobs_with_shares()?;
-    let all = up_to_date(&state, state.jobs()?);
+    let all = JobList::all(&state)?.with_latest_counts(&state);
     let id = match JobOrRun::find(&state, args.id.as_deref().unwrap_or_default())? {
         JobOrRun::Job(id) => id,
         JobOrRun::Run(found) => {
@@ -204,11 +188,11 @@ fn show(run: &Run, args: &JobArgs) -> Result<Done> {
             return Ok(Done::default());
         }
     };
-    let listed = all.into_iter().find(|job| job.id == id);
-    let listed = listed
+    let listed = all
+        .get(&id)
         .ok_or_else(|| Error::new(Kind::NotFound, format!("job {id} was deleted meanwhile")))?;
-    let mut plan = commands::describe_job(&state, &listed)?;
-    overview::arrange(&mut plan, &state, &listed);
+    let mut plan = commands::describe_job(&state, listed)?;
+    overview::arrange(&mut plan, &state, listed);
     plan.member("job", id.as_str());
     run.print_plan("job", &plan)?;
     Ok(Done::default())
@@ -371,7 +355,7 @@ fn with_restart_command(error: Error, command: &PrintedCommand) -> Error {
 /// `jobs finish`, with the request and the connection that the tasks have recorded.
 async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
     let session = later_session(run, &args.later, false)?;
-    let Some(job) = session.state.jobs()?.pop() else {
+    let Some(job) = named::newest(&session.state)? else {
         let message = format!(
             "no task has started a job with the run id `{}`",
             args.run_id
@@ -407,83 +391,34 @@ async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
     // Without the check for free space: a full disk must not keep a collection blocked.
     let mut session = run.plain_session(run.jobs()?, Some(Duration::from_secs(20)))?;
     session.is_moved = args.moved;
-    let jobs = &session.state;
-    let ended = match JobOrRun::find(jobs, &args.id)? {
-        JobOrRun::Job(id)
-            if commands::state_of_job(jobs, &id)
-                .is_err_and(|it| it.kind() == Kind::JournalDamaged) =>
-        {
-            cancel_damaged_job(run, &session, args, &id).await?;
-            None
-        }
-        JobOrRun::Job(id) => {
-            // A damaged run must not keep the job from being cancelled.
-            let of_job = RunState::of_job(jobs, &commands::state_of_job(jobs, &id)?);
-            cancel_job(run, &session, args, &id).await?;
-            of_job.ok().flatten()
-        }
-        JobOrRun::Run(found) => {
-            let (locked, all) = (jobs.open_run(&found.id)?, jobs.jobs()?);
-            if found.status(&all) == RunStatus::Done {
-                let message = format!("run {} is finished; there is nothing to cancel", locked.id);
-                return Err(Error::new(Kind::Usage, message));
-            }
-            for job in found.members(&all) {
-                if !job.is_done || !jobs.obligations_of(&job.job)?.is_empty() {
-                    cancel_job(run, &session, args, &job.job).await?;
-                }
-            }
-            Some(*found)
-        }
-    };
-    ended.map_or(Ok(()), |ended| commands::cancel_run(&session, &ended))?;
+    let connect = async |job: &State| connect_to_cancel(run, &session, args, job).await;
+    commands::cancel_by_id(&session, &args.id, args.remove_target, connect).await?;
     Ok(Done::default())
 }
 
-async fn cancel_damaged_job(
+/// Connects to the servers of a job that is to be cancelled, and has the user confirm `--remove-target`.
+async fn connect_to_cancel(
     run: &Run,
     session: &Session,
     args: &JobsCancelArgs,
-    id: &JobId,
-) -> Result<()> {
-    if args.remove_target {
-        let message =
-            format!("job {id} is damaged, so it cannot prove which collections it has created");
-        return Err(
-            Error::new(Kind::JournalDamaged, message).with_hint("leave --remove-target out")
-        );
-    }
-    let Some(damaged) = commands::DamagedJob::replace_state_or_delete(session, id)? else {
-        return Ok(());
-    };
-    let cancelled = cancel_job(run, session, args, id).await;
-    if cancelled.is_err() {
-        damaged.put_damaged_state_back(session)?;
-    }
-    cancelled
-}
-
-async fn cancel_job(run: &Run, session: &Session, args: &JobsCancelArgs, id: &JobId) -> Result<()> {
-    let job: State = commands::state_of_job(&session.state, id)?;
-    if args.remove_target && job.spec.identity.is_repair() {
-        let message = format!("job {id} is a repair and has created no collection");
-        return Err(Error::new(Kind::Usage, message).with_hint("leave --remove-target out"));
-    }
+    job: &State,
+) -> Result<Servers> {
+    let id = &job.job;
     let purpose = match job.spec.identity.kind {
         _ if args.remove_target => Purpose::Destroy,
         JobKind::Backup => Purpose::Read,
         _ => Purpose::Write,
     };
-    let source = Endpoint::of_copy_source(&job)?;
+    let source = Endpoint::of_copy_source(job)?;
     let source = source.as_ref().map(|source| (source, Purpose::Read));
-    let ends = reconnect(run, &Endpoint::from_job_state(&job), purpose, source)?;
+    let ends = reconnect(run, &Endpoint::from_job_state(job), purpose, source)?;
     for target in job.spec.identity.targets().filter(|_| args.remove_target) {
         let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
         plan.field("server", &ends.main.connection.url);
         let asker = run.asker(session, args.force, &ends.main.protect);
         asker.destroy(&plan, target).await?;
     }
-    commands::cancel_and_undo_job(session, &ends.servers(), id, args.remove_target).await
+    Ok(ends.servers())
 }
 
 fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {

@@ -56,6 +56,7 @@ use crate::cli::flags::keys::KeyCommand;
 use crate::cli::flags::setup::ConfigCommand;
 use crate::cli::flags::{self, Command, CommandLine, Environment, Refusal, env_file, suggestions};
 use crate::cli::listeners::Ending;
+use crate::commands::recorded::unfinished::with_obligations;
 use crate::commands::{FIRST_LOOK, Session, Unfinished};
 use crate::engine;
 use crate::error::{Error, Kind, Result};
@@ -219,13 +220,13 @@ fn run_line(
     if let Some(checkpoint) = &run.place.0 {
         // The error of a job that still owes a change names the files that describe it.
         let state = StateDir::look(checkpoint.scratch_dir_path());
-        let jobs = done
-            .error
-            .iter()
-            .flat_map(|_| state.jobs().unwrap_or_default());
-        let owing = jobs.filter(|it| state.obligations_of(&it.id).is_ok_and(|it| !it.is_empty()));
+        let owing = if done.error.is_some() {
+            with_obligations(&state)
+        } else {
+            Vec::new()
+        };
         let files = rejects.iter().chain(&reports).map(Into::into);
-        checkpoint.keep_scratch_if_containing(files.chain(owing.map(|it| state.folder(&it.id))));
+        checkpoint.keep_scratch_if_containing(files.chain(owing.iter().map(|id| state.folder(id))));
     }
     monitor.finish((code, done.is_step), &screen);
     code

@@ -92,7 +92,7 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
     // A job must not be given an archive that this command is going to refuse.
     let is_refused = args.replace && !chosen.older_copies.is_empty();
     if let Some(earlier) = earlier.filter(|_| args.resume.restart && !is_refused) {
-        same_selection::hand_over_to_restart(&session, &earlier, &chosen)?;
+        commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
     let mut opened = requests_for(run, &session, &ends, args, options, &chosen)?;
     Box::pin(opened.match_tenant_patterns(&session, is_continued)).await?;

@@ -27,10 +27,10 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let mut session = run.session(&args.job.tuning, &args.resume)?;
     let everything = build_restore_all_request(run, args, from)?;
     let mut earlier = EarlierRestore::find_unfinished(&session, &everything)?;
-    if let Some(earlier) = earlier.as_ref().filter(|_| args.resume.resume)
-        && !same_selection::resume_continues_job(run, args, &session, &ends, earlier).await?
+    if args.resume.resume
+        && let Some(earlier) = &earlier
     {
-        session.unfinished = Unfinished::Restart;
+        same_selection::take_up_job(run, args, &mut session, &ends, earlier).await?;
     }
     let restarted = earlier.take_if(|_| session.unfinished == Unfinished::Restart);
     let options = options_of(run, args)?;
@@ -118,15 +118,15 @@ async fn archives_of_unfinished_job(
     from: &str,
     earlier: &EarlierRestore,
 ) -> Result<ChosenArchives> {
-    let mut paths = Vec::from_iter(earlier.archives_with_damage_state().map(|it| it.0.clone()));
+    let mut paths = Vec::from_iter(earlier.archives().map(|archive| archive.path.to_owned()));
     let mut replacements = Vec::new();
-    if earlier.archives_with_damage_state().any(|it| it.2) {
+    if earlier.archives().any(|archive| archive.is_damaged) {
         let now = run.choose_archives(args, options, from).await?;
         let damaged = BTreeSet::from_iter(
             earlier
-                .archives_with_damage_state()
-                .filter(|it| it.2)
-                .map(|it| it.1),
+                .archives()
+                .filter(|archive| archive.is_damaged)
+                .map(|archive| archive.collection),
         );
         let named = now.collections.iter().zip(now.paths);
         replacements.extend(

@@ -1,6 +1,4 @@
-//! A repeated restore continues its unfinished job, although `--latest` may mean another archive by now.
-//!
-//! That would be wrong for a job whose collections are gone, and may be wrong for one that has rested for long.
+//! Gives a repeated restore the archives of its unfinished job, although `--latest` may mean others by now.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,51 +9,31 @@ use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
 use crate::cli::run::surroundings::{Surroundings, selection_hash};
 use crate::cli::run::{Run, unfinished};
-use crate::commands::request::{LeftOut, Work};
+use crate::commands::request::LeftOut;
 use crate::commands::{
-    self, ChosenArchives, EarlierRestore, RecordedCommand, Session, run_on_blocking_thread,
+    self, ChosenArchives, EarlierRestore, RepeatedRestore, Session, run_on_blocking_thread,
 };
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result};
 use crate::event::Silent;
-use crate::printed;
 
-/// Decides whether `--resume` continues the `earlier` job; otherwise a new one starts. Refuses to guess about an old job.
-pub(super) async fn resume_continues_job(
+/// Prepares `col restore --all --resume` for its `earlier` job. If that cannot continue, the `session` restarts it.
+pub(super) async fn take_up_job(
     run: &Run,
     args: &RestoreArgs,
-    session: &Session,
+    session: &mut Session,
     ends: &Connections,
     earlier: &EarlierRestore,
-) -> Result<bool> {
-    let job = &earlier.job;
-    if earlier
-        .are_all_targets_gone(session, &ends.servers().main)
-        .await?
-    {
-        run.screen.note(&commands::starting_over_message(job));
-        return Ok(false);
+) -> Result<()> {
+    let repeated = RepeatedRestore {
+        earlier,
+        has_replacements: !args.choice.use_archive.is_empty(),
+        connect: &|| ends.servers(),
+        note: &|note| run.screen.note(note),
+    };
+    if repeated.continue_or_restart(session).await? {
+        Box::pin(mention_newer(run, args, earlier)).await;
     }
-    if !unfinished::is_recent(job) {
-        let (id, target) = (&job.job, &job.spec.identity.target);
-        let message = format!(
-            "job {id} is unfinished and restores `{target}`, but was last active over a week ago"
-        );
-        let hint = format!(
-            "to finish it with the archives of that time, run `{}`; to start over with today's, \
-             pass --restart in the place of --resume",
-            printed::jobs_resume(&id)
-        );
-        return Err(Error::new(Kind::Mismatch, message)
-            .with_kept("nothing was changed")
-            .with_hint(hint));
-    }
-    // An archive that was found damaged is chosen again.
-    let is_intact = earlier.archives_with_damage_state().all(|it| !it.2);
-    if is_intact && args.choice.use_archive.is_empty() {
-        commands::refuse_missing_archive(session, job)?;
-    }
-    Box::pin(mention_newer(run, args, earlier)).await;
-    Ok(true)
+    Ok(())
 }
 
 /// Adds to the `error` of a restore that has not found an archive the way on for the job that needs it.
@@ -66,8 +44,7 @@ pub(super) fn mention_job_without_archive(run: &Run, error: Error) -> Error {
     }
 }
 
-/// The archives of the `earlier` job and what it has left out, if `--resume` continues it. Otherwise it is cancelled, because
-/// a new job with other archives would not take its place.
+/// The archives of the `earlier` job and what it has left out, if `--resume` continues it.
 pub(super) async fn archives_of_job(
     run: &Run,
     args: &RestoreArgs,
@@ -75,16 +52,16 @@ pub(super) async fn archives_of_job(
     ends: &Connections,
     earlier: &EarlierRestore,
 ) -> Result<Option<(ChosenArchives, Vec<LeftOut>)>> {
-    if !resume_continues_job(run, args, session, ends, earlier).await? {
-        if !session.is_dry_run {
-            let quiet = Session {
-                reporter: Arc::new(Silent),
-                ..session.clone()
-            };
-            commands::cancel_and_undo_job(&quiet, &ends.servers(), &earlier.job.job, true).await?;
-        }
+    let repeated = RepeatedRestore {
+        earlier,
+        has_replacements: !args.choice.use_archive.is_empty(),
+        connect: &|| ends.servers(),
+        note: &|note| run.screen.note(note),
+    };
+    if !repeated.continue_or_cancel(session).await? {
         return Ok(None);
     }
+    Box::pin(mention_newer(run, args, earlier)).await;
     let paths = Vec::from_iter(earlier.options.iter().map(|it| it.archive.clone()));
     Ok(Some((
         choice_of_job(earlier, &paths),
@@ -112,28 +89,6 @@ pub(super) fn choice_of_job(earlier: &EarlierRestore, paths: &[PathBuf]) -> Chos
     chosen
 }
 
-/// Gives the `earlier` job the archives that are `chosen` today, so that `--restart` finds and replaces it.
-pub(super) fn hand_over_to_restart(
-    session: &Session,
-    earlier: &EarlierRestore,
-    chosen: &ChosenArchives,
-) -> Result<()> {
-    let names = |path: &PathBuf| path.file_name().map(ToOwned::to_owned);
-    let has_it = |path: &PathBuf| {
-        earlier
-            .archives_with_damage_state()
-            .any(|it| names(it.0) == names(path))
-    };
-    if session.is_dry_run
-        || chosen.paths.len() != earlier.options.len()
-        || chosen.paths.iter().all(has_it)
-    {
-        return Ok(());
-    }
-    let mut request = RecordedCommand::load_from_job(&session.state, &earlier.job)?.request;
-    commands::apply_use_archive_flag(session, &earlier.job.job, &mut request, &chosen.paths)
-}
-
 /// The collection and the time in the name of the archive at `path`. Later times sort last.
 fn collection_and_time(path: &Path) -> Option<(&str, &str)> {
     let (collection, rest) = split_collection_from_archive_name(path.file_name()?.to_str()?)?;
@@ -146,9 +101,9 @@ fn keeps_older_archive(earlier: &EarlierRestore, path: &Path) -> bool {
         return false;
     };
     earlier
-        .archives_with_damage_state()
-        .filter(|(_, _, is_damaged)| !is_damaged)
-        .filter_map(|(kept, _, _)| collection_and_time(kept))
+        .archives()
+        .filter(|kept| !kept.is_damaged)
+        .filter_map(|kept| collection_and_time(kept.path))
         .any(|(kept_collection, kept_time)| kept_collection == collection && kept_time < time)
 }
 
@@ -182,25 +137,11 @@ pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<Ear
         run.jobs()?,
         unfinished::server(&run.line, &run.environment)?,
     );
-    let mut all = unfinished::unfinished_restores_to(&jobs, &server)?
-        .into_iter()
-        .rev();
-    Ok(all.find_map(|job| {
-        let request = RecordedCommand::load_from_job(&jobs, &job).ok()?.request;
-        let recorded: Surroundings = serde_json::from_value(request.caller).ok()?;
-        let Work::Restore(options) = request.work else {
-            return None;
-        };
-        let earlier = EarlierRestore {
-            job,
-            options,
-            left_out: request.left_out,
-            has_access: request.access.is_some(),
-        };
-        // A damaged archive is chosen again.
-        let is_intact = earlier.archives_with_damage_state().all(|it| !it.2);
-        (recorded.selection? == selection && is_intact).then_some(earlier)
-    }))
+    commands::find_restore_by_selection(&jobs, &selection, &server, |caller| {
+        serde_json::from_value::<Surroundings>(caller)
+            .ok()?
+            .selection
+    })
 }
 
 async fn choose_silently(

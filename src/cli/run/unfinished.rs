@@ -2,11 +2,8 @@
 //! kind. At a terminal, `jobs resume` continues the only unfinished job, and `jobs show` shows that or the last one. In any
 //! doubt, and for `col clear --resume` and `col copy --resume`, the unfinished jobs are listed with their commands.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
-
-use jiff::{SignedDuration, Timestamp};
 
 use crate::cli::config::Purpose;
 use crate::cli::config::address::Address;
@@ -19,16 +16,16 @@ use crate::cli::output::{Out, Paint};
 use crate::cli::render::clean;
 use crate::cli::run::checkpoint::JobPlace;
 use crate::cli::run::{Done, Run, connect, jobs};
-use crate::commands::run::{RunState, RunStatus};
-use crate::commands::{self, RecordedCommand, check_resumable};
+use crate::commands::recorded::continued::{NeedsId, NotContinued};
+use crate::commands::recorded::{
+    ExactKind, JobList, RecordedJob, RunState, continued, named, unfinished,
+};
+use crate::commands::{self, read_first_command};
 use crate::count::{counted, counted_of};
 use crate::error::{Error, Kind, Result};
-use crate::job::{JobId, JobKind};
-use crate::journal::{Listed, State, StateDir};
+use crate::job::JobKind;
+use crate::journal::{State, StateDir};
 use crate::printed::{self, PrintedCommand, Verb};
-
-/// A job that has rested for longer may be forgotten, so only its id continues it.
-const MAX_RECENT_JOB_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Turns a command without a job into `jobs resume ID` or `jobs show ID`, if there is no doubt about the job. Other lines
 /// stay as they are.
@@ -50,7 +47,7 @@ pub(super) fn complete(
         place.fetch_early(&line).ok().filter(Vec::is_empty)?;
         let jobs = StateDir::look(&place.path(&line, environment).ok()?);
         let (id, job) = if is_show {
-            (job_to_show(&jobs).ok()??, None)
+            (named::job_to_show(&jobs).ok()??, None)
         } else {
             let job = job_to_resume(&jobs, &line, environment).ok()?.ok()?;
             (job.job.clone(), Some(job))
@@ -90,31 +87,6 @@ fn may_guess(line: &CommandLine) -> bool {
     std::io::stdin().is_terminal() && !line.output.json && !line.output.no_input && !is_risky
 }
 
-/// The only unfinished job, or the last job if none is unfinished.
-fn job_to_show(jobs: &StateDir) -> Result<Option<JobId>> {
-    let all = jobs.jobs()?;
-    let unfinished = all
-        .iter()
-        .filter(|it| !it.state.as_ref().is_ok_and(|it| it.is_done));
-    let unfinished = Vec::from_iter(unfinished.map(|it| it.id.clone()));
-    let runs = runs_between_jobs(jobs, &all, None)?;
-    Ok(match (&unfinished[..], &runs[..]) {
-        ([], []) => last_job(jobs, &all),
-        ([only], []) => Some(only.clone()),
-        ([], [only]) => Some(only.id.clone()),
-        _ => None,
-    })
-}
-
-/// The job that has ended last. The state has its time in seconds, so the history decides between quick jobs.
-fn last_job(jobs: &StateDir, all: &[Listed]) -> Option<JobId> {
-    let states = || all.iter().flat_map(|it| &it.state);
-    let time = states().map(|it| &it.updated).max()?;
-    let last = states().filter(|it| it.updated == *time);
-    let last = last.max_by_key(|it| jobs.read_history(&it.job).runs.last().map(|run| run.last));
-    last.map(|it| it.job.clone())
-}
-
 /// The job that a command without an id continues, or the reason why there is none.
 fn job_to_resume(
     jobs: &StateDir,
@@ -123,75 +95,46 @@ fn job_to_resume(
 ) -> Result<Result<State, String>> {
     let server = server(line, environment)?;
     let kind = line.command.kind_to_resume();
-    let noun = kind.map_or("job".to_owned(), |it| it.to_string());
-    let listed = jobs.jobs_with_work_left()?;
-    let runs = runs_between_jobs(jobs, &listed, kind)?;
-    let all = listed.into_iter().flat_map(|it| it.state);
-    let (mut found, elsewhere): (Vec<_>, Vec<_>) = all
-        .filter(|it| !it.is_done && is_of_kind(jobs, it, kind))
-        .partition(|it| is_job_at_server(it, &server));
-    if matches!(kind, Some(JobKind::Clear | JobKind::Copy)) {
-        return Ok(Err(match found.len() + elsewhere.len() + runs.len() {
-            0 => format!("there is no unfinished {noun}"),
-            _ => format!("a {noun} continues only by its id, or with its whole first command"),
-        }));
-    }
-    // Any job of a run continues all of it.
-    let mut seen = BTreeSet::new();
-    found.retain(|job| commands::run_id_of_job(job).is_none_or(|run| seen.insert(run)));
-    let is_here =
-        |run: &&RunState| Address::parse(&run.address).is_ok_and(|it| it.is_same_server(&server));
-    let count = found.len() + runs.iter().filter(is_here).count();
-    Ok(match (found.pop(), count) {
-        (_, 0) if !elsewhere.is_empty() || !runs.is_empty() => Err(format!(
-            "this command is for {server}, and only its id continues a {noun} of another server"
-        )),
-        (_, 0) => Err(format!("there is no unfinished {noun} for {server}")),
-        (None, 1) => Err(
-            "a run that was interrupted between two jobs can only be continued by its id"
-                .to_owned(),
-        ),
-        (Some(job), 1) => match why_id_is_required(jobs, &job) {
-            Some(why) => Err(format!(
-                "job {} is not continued, because it {why}",
-                job.job
-            )),
-            None => Ok(job),
-        },
-        _ => Err(format!("there are {count} unfinished {noun}s for {server}")),
-    })
+    let found = continued::without_arguments(jobs, kind, &server, read_first_command)?;
+    Ok(found.map_err(|why| explain(why, kind, &server)))
 }
 
-/// The runs that were interrupted between two of their jobs, so that no unfinished job stands for them.
-fn runs_between_jobs(
-    jobs: &StateDir,
-    listed: &[Listed],
-    kind: Option<JobKind>,
-) -> Result<Vec<RunState>> {
-    // A restore is one job. The runs of its kind are drills and repairs.
-    if kind == Some(JobKind::Restore) {
-        return Ok(Vec::new());
+fn explain(why: NotContinued, kind: Option<JobKind>, server: &Address) -> String {
+    let noun = kind.map_or("job".to_owned(), |kind| kind.to_string());
+    match why {
+        NotContinued::NoneAnywhere => format!("there is no unfinished {noun}"),
+        NotContinued::NeverGuessed => {
+            format!("a {noun} continues only by its id, or with its whole first command")
+        }
+        NotContinued::OnlyAtOtherServers => format!(
+            "this command is for {server}, and only its id continues a {noun} of another server"
+        ),
+        NotContinued::NoneAtServer => format!("there is no unfinished {noun} for {server}"),
+        NotContinued::RunBetweenJobs => {
+            "a run that was interrupted between two jobs can only be continued by its id".to_owned()
+        }
+        NotContinued::Several(count) => {
+            format!("there are {count} unfinished {noun}s for {server}")
+        }
+        NotContinued::NeedsId(job, why) => {
+            let why = match why {
+                NeedsId::DeletesObjects => "deletes objects",
+                NeedsId::NotRecent => "was last active over a week ago",
+                NeedsId::PrecedesDeletion => "is the backup before a deletion, which would follow",
+                NeedsId::NotTrusted => "may belong to another user",
+            };
+            format!("job {job} is not continued, because it {why}")
+        }
     }
-    let mut runs = RunState::all(jobs)?;
-    runs.retain(|it| kind.is_none_or(|kind| it.kind == kind));
-    runs.retain(|it| {
-        it.status(listed) == RunStatus::Unfinished && it.members(listed).all(|job| job.is_done)
-    });
-    Ok(runs)
 }
 
 /// Names the unfinished backups of this server that a backup with `--resume` has not continued, such as those into
 /// another folder. `failed_at` is its destination if it has failed: its error speaks for the jobs there.
 pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&str>) -> Result<()> {
     let jobs = run.jobs()?;
-    for job in unfinished_jobs_at(&jobs, &Address::parse(address)?)? {
+    for job in unfinished::resumable_backups(&jobs, &Address::parse(address)?)? {
         let identity = &job.spec.identity;
-        let is_left = identity.kind == JobKind::Backup
-            && failed_at != Some(identity.target.as_str())
-            && commands::partitioned_run_id(&job).is_none()
-            && check_resumable(&job).is_ok()
-            && jobs.job(&job.job).is_some_and(|it| !it.is_running);
-        if is_left {
+        if failed_at != Some(identity.target.as_str()) {
             run.screen.note(&format!(
                 "the backup of `{}` into `{}` is still unfinished; to continue it, run `{}`",
                 job.collection(),
@@ -244,87 +187,23 @@ pub(super) fn server(line: &CommandLine, environment: &Environment) -> Result<Ad
     )
 }
 
-/// The unfinished jobs at a server, oldest first.
-fn unfinished_jobs_at(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
-    let all = jobs
-        .jobs_with_work_left()?
-        .into_iter()
-        .flat_map(|it| it.state);
-    Ok(all
-        .filter(|it| !it.is_done && is_job_at_server(it, server))
-        .collect())
-}
-
-/// The unfinished restores to a server, oldest first.
-pub(super) fn unfinished_restores_to(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
-    let all = unfinished_jobs_at(jobs, server)?.into_iter();
-    Ok(all.filter(is_restore).collect())
-}
-
-fn is_restore(job: &State) -> bool {
-    let identity = &job.spec.identity;
-    identity.kind == JobKind::Restore && !identity.is_drill() && !identity.is_repair()
-}
-
-/// True if the command of this `kind` has started the job. Without a kind, every job counts.
-fn is_of_kind(jobs: &StateDir, job: &State, kind: Option<JobKind>) -> bool {
-    let identity = &job.spec.identity;
-    kind.is_none_or(|it| {
-        kind_of_command(jobs, job) == it && !identity.is_drill() && !identity.is_repair()
-    })
-}
-
-/// What a resume of the job carries out. The backup of `--backup-to` continues with its clear or its restore.
-fn kind_of_command(jobs: &StateDir, job: &State) -> JobKind {
-    RecordedCommand::load_from_job(jobs, job)
-        .map_or(job.spec.identity.kind, |it| it.request.work.kind())
-}
-
-fn is_job_at_server(job: &State, server: &Address) -> bool {
-    let url = job
-        .reached
-        .as_ref()
-        .map(|it| &it.url)
-        .or(job.address.as_ref());
-    url.is_some_and(|it| Address::parse(it).is_ok_and(|it| it.is_same_server(server)))
-}
-
-/// False for a job that has rested for so long that only its id continues it.
-pub(super) fn is_recent(job: &State) -> bool {
-    let updated = job.updated.parse();
-    updated.is_ok_and(|it| Timestamp::now().duration_since(it) <= MAX_RECENT_JOB_AGE)
-}
-
-/// Why only its id continues a job.
-fn why_id_is_required(jobs: &StateDir, job: &State) -> Option<&'static str> {
-    if job.spec.identity.kind == JobKind::Clear {
-        return Some("deletes objects");
-    }
-    if !is_recent(job) {
-        return Some("was last active over a week ago");
-    }
-    if kind_of_command(jobs, job) != job.spec.identity.kind {
-        return Some("is the backup before a deletion, which would follow");
-    }
-    let is_own = RecordedCommand::load_from_job(jobs, job).is_ok_and(|it| it.is_trusted);
-    (!is_own).then_some("may belong to another user")
-}
-
 fn describe(job: &State) -> String {
     let identity = &job.spec.identity;
     let mut text = format!(
         "job {}: {} of `{}`",
         job.job,
-        identity.noun_for_messages(),
+        ExactKind::of(identity).noun(),
         job.collection()
     );
-    if let ([archive], true) = (&job.archives[..], is_restore(job)) {
+    if let [archive] = &job.archives[..]
+        && ExactKind::of(identity) == ExactKind::Restore
+    {
         text += &format!(" from `{}`", archive.rsplit('/').next().unwrap_or(archive));
     }
     text.extend(job.address.iter().map(|it| format!(" at {it}")));
     text.extend(
-        job.updated
-            .parse()
+        RecordedJob::of(job)
+            .updated_at()
             .map(|it| format!(", last changed {}", numbers::time(it))),
     );
     text
@@ -340,18 +219,15 @@ pub(super) fn list(run: &Run) -> Result<Done> {
     } else {
         Verb::ResumeJob
     };
-    let (all, mut lines) = (
-        jobs::up_to_date(&jobs, jobs.jobs_with_work_left()?),
-        Vec::new(),
-    );
-    for listed in &all {
+    let all = JobList::with_work_left(&jobs)?.with_latest_counts(&jobs);
+    let mut lines = Vec::new();
+    for listed in continued::candidates(&jobs, &all, kind, read_first_command) {
         let verb = if listed.is_running && verb == Verb::ResumeJob {
             Verb::WatchJob
         } else {
             verb
         };
         lines.push(match &listed.state {
-            Ok(job) if job.is_done || !is_of_kind(&jobs, job, kind) => continue,
             Ok(job) => format!(
                 "{}, {} done: `{}`",
                 describe(job),
@@ -366,7 +242,7 @@ pub(super) fn list(run: &Run) -> Result<Done> {
                 .data_of("job", String::new, jobs::members(listed))?;
         }
     }
-    for it in runs_between_jobs(&jobs, &all, kind)? {
+    for it in RunState::between_jobs(&jobs, &all, kind)? {
         let (id, collections) = (&it.id, counted(it.collections.len() as u64, "collection"));
         lines.push(format!(
             "run {id}: {} of {collections}: `{}`",

@@ -11,21 +11,7 @@ use crate::commands::driver::Driver;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
-use crate::journal::State;
 use crate::weaviate::{Collection, Role};
-
-/// The name by which the user has asked for the collection of this backup job: the alias if one was given, or else the
-/// collection's own name.
-pub(in crate::commands) fn requested_alias_or_collection(job: &State) -> &str {
-    let mut tags = job
-        .spec
-        .identity
-        .setting_value("tags")
-        .unwrap_or_default()
-        .split(',');
-    tags.find_map(|tag| tag.strip_prefix(ALIAS_TAG))
-        .unwrap_or(job.collection())
-}
 
 /// Returns the backup options for the collection that an alias leads to, if a backup has ended with `refusal` because
 /// its name is that alias. Otherwise returns the refusal. So a backup of an ordinary name needs no request about

@@ -20,7 +20,7 @@ use crate::commands::live::lookup;
 use crate::commands::live::progress::ListedObjects;
 use crate::commands::live::tenants::activation::TENANTS_WITH_COUNT_MISMATCH;
 use crate::commands::live::tenants::presence::TenantObstacle;
-use crate::commands::session::notes::job_start_millis;
+use crate::commands::recorded::notes::job_start_millis;
 use crate::count::counted;
 use crate::error::Result;
 use crate::event::Event;

@@ -6,15 +6,14 @@
 
 use std::path::Path;
 
-use super::job_settings::is_backup_to_pipe;
 use crate::archive::Format;
 use crate::commands::live::lookup;
+use crate::commands::recorded::notes::{ARCHIVE, time_since};
+use crate::commands::recorded::{RecordedJob, past, unfinished};
 use crate::commands::request::BackupOptions;
-use crate::commands::session::notes::{ARCHIVE, time_since};
 use crate::commands::session::{Session, Unfinished};
 use crate::disk;
 use crate::error::{Error, Kind, Result};
-use crate::job::JobKind;
 use crate::journal::{State, StateDir};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::{self, Local, Storage as _};
@@ -29,12 +28,7 @@ pub(crate) fn check_destination_not_vanished(state: &StateDir, destination: &Pat
         return Ok(());
     }
     let place = lookup::absolute_path(destination)?;
-    let jobs = state.jobs()?.into_iter().filter_map(|it| it.state.ok());
-    let mut backups = jobs.filter(|job| {
-        let identity = &job.spec.identity;
-        job.is_done && identity.kind == JobKind::Backup && identity.target == place
-    });
-    let Some(last) = backups.next_back() else {
+    let Some(last) = past::last_backup_into(state, &place)? else {
         return Ok(());
     };
     let message = format!(
@@ -73,7 +67,7 @@ pub(in crate::commands) fn check_destination_of_job(
 ) -> Result<()> {
     let place = &job.spec.identity.target;
     if !ARCHIVE.is_in(job)
-        || is_backup_to_pipe(job)
+        || RecordedJob::of(job).settings().is_piped()
         || session.unfinished == Unfinished::Restart
         || !is_destination_gone(Path::new(place))
     {
@@ -97,13 +91,9 @@ pub(in crate::commands) fn check_destination_of_job(
 pub(crate) fn check_destination_of_profile(session: &Session, destination: &Path) -> Result<()> {
     check_destination_not_vanished(&session.state, destination)?;
     let place = lookup::absolute_path(destination)?;
-    let jobs = session
-        .state
-        .jobs_with_work_left()?
-        .into_iter()
-        .filter_map(|it| it.state.ok());
-    jobs.filter(|job| !job.is_done && job.spec.identity.target == place)
-        .try_for_each(|job| check_destination_of_job(session, &job, false))
+    unfinished::backups_into(&session.state, &place)?
+        .iter()
+        .try_for_each(|job| check_destination_of_job(session, job, false))
 }
 
 /// Creates the folder `.runs` in a local `destination`, so that [`check_destination_not_vanished`] accepts the

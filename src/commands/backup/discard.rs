@@ -5,16 +5,15 @@ use std::sync::Arc;
 
 use crate::catalog::{self, Reading};
 use crate::commands::backup::destination::is_destination_gone;
-use crate::commands::backup::job_settings::{
-    backup_job_identity, has_append_only_destination, is_backup_to_pipe, open_job_destination,
-};
+use crate::commands::backup::job_settings::{backup_job_identity, open_job_destination};
 use crate::commands::backup::{BASE, lease, only_copy};
 use crate::commands::driver::checkpoint::take_over_log;
 use crate::commands::live::identity::{check_server_address_unchanged, is_at_job_address};
 use crate::commands::live::obligations;
+use crate::commands::recorded::notes::{ARCHIVE, JOURNAL_LOST};
+use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::request::BackupOptions;
 use crate::commands::session::cancel::drop_obligations_and_delete_job;
-use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST};
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Kind, Result};
@@ -23,7 +22,7 @@ use crate::model::CollectionName;
 use crate::storage::Staging;
 use crate::weaviate::Role;
 
-pub(super) use crate::commands::session::notes::DISCARDED;
+pub(super) use crate::commands::recorded::notes::DISCARDED;
 
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
 pub(super) fn discard_unfinished_backup(
@@ -65,12 +64,12 @@ pub(super) fn discard_backup_and_notify(
     folder: JobFolder,
     state: &State,
 ) -> Result<()> {
-    let is_gone =
-        !is_backup_to_pipe(state) && is_destination_gone(state.spec.identity.target.as_ref());
+    let is_gone = !RecordedJob::of(state).settings().is_piped()
+        && is_destination_gone(state.spec.identity.target.as_ref());
     discard_unfinished_backup(session, folder, state)?;
     let what = match ARCHIVE.is_in(state) {
         true if has_published_archive(state) => " is deleted; its finished archive is kept",
-        true if has_append_only_destination(&state.spec.identity) => {
+        true if RecordedJob::of(state).settings().is_append_only() => {
             " is deleted; `backups prune` deletes its unfinished archive"
         }
         true if is_gone => " is deleted; its unfinished archive is not, because its folder is gone",
@@ -88,8 +87,9 @@ pub(super) fn only_copy_of_job(
     folder: &JobFolder,
     state: &State,
 ) -> Result<Option<PathBuf>> {
-    let is_needless =
-        has_published_archive(state) || DISCARDED.is_in(state) || is_backup_to_pipe(state);
+    let is_needless = has_published_archive(state)
+        || DISCARDED.is_in(state)
+        || RecordedJob::of(state).settings().is_piped();
     let Some(name) = ARCHIVE.of(state)?.filter(|_| !is_needless) else {
         return Ok(None);
     };
@@ -176,21 +176,13 @@ pub(super) async fn cancel_killed_piped_backups(
     name: &CollectionName,
 ) -> Result<()> {
     let client = server.new_client(Role::Source)?;
-    let stopped = session
-        .state
-        .jobs_with_work_left()?
-        .into_iter()
-        .filter(|job| !job.is_running);
-    for state in stopped.filter_map(|job| job.state.ok()) {
-        let is_same = state.collection() == name.as_str()
-            && state.address.as_deref() == Some(client.address());
-        if is_same && is_backup_to_pipe(&state) && !state.is_done {
-            let cancelled = async {
-                cancel_unfinished_backup(session, server, session.state.open_job(&state.job)?).await
-            };
-            if let Err(error) = cancelled.await {
-                session.warn(&format!("job {} is kept: {error}", state.job));
-            }
+    for state in unfinished::stopped_piped_backups(&session.state, name.as_str(), client.address())?
+    {
+        let cancelled = async {
+            cancel_unfinished_backup(session, server, session.state.open_job(&state.job)?).await
+        };
+        if let Err(error) = cancelled.await {
+            session.warn(&format!("job {} is kept: {error}", state.job));
         }
     }
     Ok(())

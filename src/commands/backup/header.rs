@@ -19,7 +19,7 @@ use crate::commands::backup::stream::PipedDocument;
 use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, CLUSTER, FILLER, SERVER_VERSION};
 use crate::commands::inventory::encode_omitted_tenants_note;
 use crate::commands::live::quantizers;
-use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
+use crate::commands::recorded::notes::{ARCHIVE, PUBLISHED};
 use crate::error::{Error, IoContext as _, Kind, Restart, Result};
 use crate::format::Codec;
 use crate::job::{Job, Verdict};

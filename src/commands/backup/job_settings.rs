@@ -11,6 +11,10 @@ use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::{BackupOptions, BlockedUntil, KEEP_LAST};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
+use crate::commands::recorded::JobSettings;
+use crate::commands::recorded::setting_names::{
+    APPEND_ONLY, CLUSTER_LABEL, NOTE, OUTPUT, READERS, TAGS, WRITES,
+};
 use crate::commands::request::{EncryptTo, Labels};
 use crate::error::Result;
 use crate::job::{Identity, JobKind};
@@ -18,24 +22,8 @@ use crate::journal::State;
 use crate::retry::Policy;
 use crate::storage::{self, Storage, Writing};
 
-/// The name of the setting in a job's identity that says that the Unix group may read the archive.
-const READERS: &str = "readers";
-
-/// The name of the setting in a job's identity that says that the destination is append-only.
-const DESTINATION: &str = "destination";
-
-/// The name of the setting in a job's identity that says that the backup blocks writes.
-const WRITES: &str = "writes";
-
-/// The name of the setting in a job's identity that says that the backup goes to a pipe.
-const OUTPUT: &str = "output";
-
 const DIFFERENTIAL: &str = "differential";
 const ENCRYPTION: &str = "encrypted for";
-
-const TAGS: &str = "tags";
-const NOTE: &str = "note";
-const CLUSTER: &str = "cluster label";
 
 /// The separator between the tags, or between the public keys, in a setting of a job's identity. Neither tags nor keys
 /// contain a comma.
@@ -72,7 +60,7 @@ pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Resul
         skips_offloaded: _,
     } = request;
     let destination = lookup::absolute_path(destination)?;
-    let append_only = (DESTINATION.to_owned(), "append-only".to_owned());
+    let append_only = (APPEND_ONLY.to_owned(), "append-only".to_owned());
     let group = (READERS.to_owned(), "group".to_owned());
     let readers = is_group_readable.then_some(group);
     let blocked = (WRITES.to_owned(), "blocked".to_owned());
@@ -106,9 +94,10 @@ pub(super) fn open_job_destination(
     identity: &Identity,
     policy: &Policy,
 ) -> Result<Arc<dyn Storage>> {
+    let settings = JobSettings::of(identity);
     let writing = Writing {
-        is_group_readable: identity.setting_value(READERS).is_some(),
-        is_append_only: has_append_only_destination(identity),
+        is_group_readable: settings.is_group_readable(),
+        is_append_only: settings.is_append_only(),
     };
     storage::open_for_backup(Path::new(&identity.target), policy, writing)
 }
@@ -172,22 +161,13 @@ pub(in crate::commands) fn apply_recorded_options(
     Ok(())
 }
 
-pub(super) fn has_append_only_destination(identity: &Identity) -> bool {
-    identity.setting_value(DESTINATION).is_some()
-}
-
-/// True if the job writes to a pipe.
-pub(in crate::commands) fn is_backup_to_pipe(state: &State) -> bool {
-    state.spec.identity.setting_value(OUTPUT).is_some()
-}
-
 impl Labels {
     /// Returns the tags, the note and the cluster label as settings for a job's identity, without the empty ones.
     fn to_job_identity_settings(&self) -> impl Iterator<Item = (String, String)> {
         let all = [
             (TAGS, self.tags.join(COMMA)),
             (NOTE, self.note.clone()),
-            (CLUSTER, self.cluster.clone()),
+            (CLUSTER_LABEL, self.cluster.clone()),
         ];
         let given = all.into_iter().filter(|(_, value)| !value.is_empty());
         given.map(|(name, value)| (name.to_owned(), value))

@@ -9,17 +9,17 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use super::alias::requested_alias_or_collection;
 use super::tenants::TenantRoster;
 use super::{BackupOperation, FILLER, FollowUpBackup};
 use crate::archive::{Archive, short_name};
 use crate::catalog::RestoreMark;
 use crate::commands::inventory::restore_point_summary;
 use crate::commands::live::identity::IdentityMarks;
+use crate::commands::recorded::notes::{ARCHIVE, IMPORT};
+use crate::commands::recorded::{JobSettings, RecordedJob, past};
 use crate::commands::session::Session;
-use crate::commands::session::notes::{ARCHIVE, IMPORT, LOCAL_START_TIME};
 use crate::error::Result;
-use crate::job::{JobId, JobKind};
+use crate::job::JobId;
 use crate::journal::{JobFolder, State};
 use crate::model::CollectionName;
 use crate::storage::Storage;
@@ -33,8 +33,7 @@ pub(in crate::commands) struct LaterRestores<'a> {
 
 impl<'a> LaterRestores<'a> {
     pub fn since(session: &'a Session, time: Timestamp) -> Result<Self> {
-        let jobs = session.state.candidate_jobs_since(time)?.into_iter();
-        let jobs = Vec::from_iter(jobs.filter_map(|it| it.state.ok()));
+        let jobs = past::restores_since(&session.state, time)?;
         Ok(LaterRestores {
             session,
             jobs,
@@ -43,7 +42,7 @@ impl<'a> LaterRestores<'a> {
     }
 
     fn counts(&self, job: &State) -> bool {
-        job.spec.identity.kind == JobKind::Restore && (self.counts_imports || !IMPORT.is_in(job))
+        RecordedJob::of(job).kind().reads_archives() && (self.counts_imports || !IMPORT.is_in(job))
     }
 
     /// A phrase that names a restore since the start of the finished `backup`, whose archive is in `storage`.
@@ -72,12 +71,10 @@ impl<'a> LaterRestores<'a> {
     /// A phrase that names a restore since the start of `backup`. The `unseen` marks did not exist at that start.
     fn after(&self, backup: &State, unseen: &[RestoreMark]) -> Result<Option<String>> {
         let name = CollectionName::parse(backup.collection())?;
-        let began = start_in_millis(backup);
-        let later = self
-            .jobs
-            .iter()
-            .filter(|it| self.counts(it) && !it.spec.identity.is_repair())
-            .find(|it| start_in_millis(it) >= began && self.writes_to(it, backup, &name));
+        let began = RecordedJob::of(backup).local_start_millis();
+        let later = self.jobs.iter().filter(|it| self.counts(it)).find(|it| {
+            RecordedJob::of(it).local_start_millis() >= began && self.writes_to(it, backup, &name)
+        });
         // A restore that was unfinished at the start of the backup has written the rest since.
         let filler = FILLER.of(backup)?.filter(|id| {
             let job = JobId::parse(id)
@@ -107,7 +104,7 @@ impl<'a> LaterRestores<'a> {
     /// True if `restore` writes to the collection `name` that `backup` reads, or to its successor behind the same alias.
     fn writes_to(&self, restore: &State, backup: &State, name: &CollectionName) -> bool {
         let identity = &restore.spec.identity;
-        let alias = Some(requested_alias_or_collection(backup));
+        let alias = Some(RecordedJob::of(backup).requested_name());
         // The restore may know the server by another address.
         let shards = || {
             let key = IdentityMarks::storage_key(identity, name);
@@ -118,17 +115,12 @@ impl<'a> LaterRestores<'a> {
                 .ok()??;
             Some(IdentityMarks::parse(&text).ok()?.shards).filter(|it| !it.is_empty())
         };
-        identity.targets().any(|it| {
-            it == name.as_str() || identity.setting_value(&format!("alias of {it}")) == alias
-        }) && (restore.address == backup.address
-            || shards().is_some_and(|it| Some(it) == backup.incarnation))
+        identity
+            .targets()
+            .any(|it| it == name.as_str() || JobSettings::of(identity).alias_of(it) == alias)
+            && (restore.address == backup.address
+                || shards().is_some_and(|it| Some(it) == backup.incarnation))
     }
-}
-
-/// The start of a job by the local clock, in Unix milliseconds. Early releases have recorded only its second.
-fn start_in_millis(job: &State) -> Option<i64> {
-    let exact = LOCAL_START_TIME.of(job).ok().flatten();
-    exact.or_else(|| Some(job.started_at().ok()?.as_millisecond()))
 }
 
 impl BackupOperation<'_> {

@@ -66,7 +66,7 @@ pub(super) use destination::{check_destination_of_job, is_destination_gone};
 pub(super) use discard::{cancel_unfinished_backup, discard_backup_of_deleted_collection};
 pub(super) use job::complete_killed_backup_records;
 pub use job_settings::put_beside_archive;
-pub(super) use job_settings::{apply_recorded_options, backup_job_identity, is_backup_to_pipe};
+pub(super) use job_settings::{apply_recorded_options, backup_job_identity};
 pub(super) use later_restores::LaterRestores;
 pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse};
 pub(super) use only_copy::unfinished_archive_path;

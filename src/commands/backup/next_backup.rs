@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::commands::driver::Driver;
 use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::session::notes::time_since;
+use crate::commands::recorded::notes::time_since;
 use crate::commands::session::{Outcome, Session, has_published_archive};
 use crate::error::Result;
 use crate::journal::State;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::archive::{Archive, Contents, Options};
 use crate::catalog::counts_for_cluster;
 use crate::commands::inventory::{Archived, Listing, salvage_advice};
-use crate::commands::session::notes::ARCHIVE;
+use crate::commands::recorded::notes::ARCHIVE;
 use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Kind, Result};
 use crate::journal::State;

@@ -15,7 +15,7 @@ use super::point_start::PointStart;
 use super::second_attempt::{self, READ_AGAIN};
 use super::tenants::TenantRoster;
 use super::{
-    BASE, BackupOperation, BackupPlan, CLUSTER, FILLER, RepeatReason, SERVER_VERSION, alias,
+    BASE, BackupOperation, BackupPlan, CLUSTER, FILLER, RepeatReason, SERVER_VERSION,
     blocked_writes, destination, differential, header, job_settings, map_destination_error,
     recorded_archive_name, source_fingerprint, unfinished_job, unrestorable_parts,
 };
@@ -30,13 +30,14 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::source::{Inactive, InspectedSource, ReadScope, add_aliases_to_plan};
+use crate::commands::recorded::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
+use crate::commands::recorded::{ExactKind, JobSettings, RecordedJob};
 use crate::commands::request::{BackupOptions, Work};
-use crate::commands::session::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
 use crate::commands::session::shares::{PartOfPartitionedJob, SHARE};
 use crate::commands::session::{ClaimedJob, Outcome, Session, has_published_archive};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::job::{Bounds, Identity, JobKind, Summary, Verdict};
+use crate::job::{Bounds, Identity, Summary, Verdict};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::matches_glob;
 use crate::storage::Storage;
@@ -72,8 +73,8 @@ impl BackupOperation<'_> {
         let is_selected =
             |pattern: &String| selected.iter().any(|name| matches_glob(pattern, name));
         Ok(writers.iter().map(|it| &it.spec.identity).all(|job| {
-            job.kind == JobKind::Restore
-                && job.setting_value("moved tenant").is_none()
+            ExactKind::of(job).reads_archives()
+                && !JobSettings::of(job).moves_tenant()
                 && !job.tenants.is_empty()
                 && !job.tenants.iter().any(is_selected)
         }))
@@ -472,11 +473,7 @@ impl Operation for BackupOperation<'_> {
             session,
         };
         let outcome = session
-            .run_job_or_share(
-                &verb,
-                claimed,
-                alias::requested_alias_or_collection(&before),
-            )
+            .run_job_or_share(&verb, claimed, RecordedJob::of(&before).requested_name())
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;

@@ -14,6 +14,7 @@ use crate::commands::live::lookup::absolute_path;
 use crate::commands::proof::{
     IntactArchive, SafetyPromise, SafetyProof, announce_check_from_start,
 };
+use crate::commands::recorded::unfinished;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{JobId, Member};
@@ -87,14 +88,11 @@ impl SafetyArchive {
 
     /// True if an unfinished job has recorded this archive, or if that cannot be told.
     fn is_needed(&self, jobs: &StateDir) -> bool {
-        let (Ok(jobs), Ok(own)) = (jobs.jobs_with_work_left(), absolute_path(&self.path)) else {
+        let Ok(own) = absolute_path(&self.path).map(PathBuf::from) else {
             return true;
         };
-        let unfinished = jobs.into_iter().flat_map(|it| it.state);
-        let mut paths = unfinished
-            .filter(|job| !job.is_done)
-            .flat_map(|job| safety_archive_paths(&job));
-        paths.any(|it| it == Path::new(&own))
+        unfinished::any_may_need(jobs, |job| safety_archive_paths(job).contains(&own))
+            .unwrap_or(true)
     }
 }
 

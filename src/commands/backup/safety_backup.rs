@@ -12,6 +12,7 @@ use crate::commands::inventory::record;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::check_completeness_provable;
 use crate::commands::live::lookup::absolute_path;
+use crate::commands::recorded::unfinished;
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
@@ -141,20 +142,14 @@ impl SafetyBackup {
                 collection,
                 &absolute_path(destination?).ok()?,
             );
-            let jobs = state.candidate_jobs_for_identity(&backup).ok()?;
-            let mut jobs = jobs
-                .into_iter()
-                .filter(|it| !it.is_running)
-                .flat_map(|it| it.state);
+            let jobs = unfinished::stopped_with_same_ends(state, &backup).ok()?;
             let is_step_of_clear = |it: &State| {
                 let request = Request::load(&state.folder(&it.job), |file| {
                     state.read_about(&it.job, file)
                 });
                 request.is_ok_and(|it| it.is_some_and(|it| matches!(it.work, Work::Clear(_))))
             };
-            jobs.find(|it| {
-                !it.is_done && it.spec.identity.is_about_the_same(&backup) && is_step_of_clear(it)
-            })
+            jobs.into_iter().find(is_step_of_clear)
         };
         match find().filter(|_| error.kind() == Kind::NotFound) {
             Some(backup) => {

@@ -18,8 +18,9 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
-use crate::commands::live::source::{INACTIVE_SETTING, Inactive};
-use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, time_since};
+use crate::commands::live::source::Inactive;
+use crate::commands::recorded::RecordedJob;
+use crate::commands::recorded::notes::{ARCHIVE, JOURNAL_LOST, time_since};
 use crate::commands::session::shares::PLANNED;
 use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Error, Result};
@@ -139,8 +140,9 @@ impl BackupOperation<'_> {
     /// The reason why this backup replaces the stopped `job`, if the two differ only in how they treat inactive
     /// tenants. A nightly and a weekly backup would otherwise block each other.
     pub(super) fn describe_inactive_tenant_mismatch(&self, job: &State) -> Option<String> {
-        let differences = job.spec.identity.differences(&self.identity);
-        let is_only = matches!(&differences[..], [(name, ..)] if name == INACTIVE_SETTING);
+        let is_only = RecordedJob::of(job)
+            .settings()
+            .differs_only_in_inactive_tenants(&self.identity);
         (is_only && !self.is_before_clear).then(|| {
             format!(
                 "job {} treats inactive tenants in another way; this backup replaces it, and the \
@@ -168,7 +170,9 @@ impl BackupOperation<'_> {
     /// that job was to activate tenants, and this backup activates none.
     pub(super) fn record_dropped_tenant_activation(&self, earlier: &Earlier) -> Result<()> {
         let is_dropped = earlier.fate != Fate::Restarts
-            && Inactive::job_activates_tenants(&earlier.state.spec.identity)
+            && RecordedJob::of(&earlier.state)
+                .settings()
+                .activates_tenants()
             && self.request.inactive != Inactive::Activate;
         match self.dropped_backup_file_handle().filter(|_| is_dropped) {
             Some(dropped) => dropped.save(&*self.storage, earlier.state.job.as_str()),

@@ -8,6 +8,7 @@ mod report;
 mod scan;
 
 use crate::commands::live::identity::warn_of_unfinished_writers;
+use crate::commands::recorded::unfinished;
 use crate::commands::request::CheckOptions;
 use crate::commands::session::server::Server;
 use crate::commands::session::{OperationFuture, Session};
@@ -38,21 +39,13 @@ pub(crate) fn check_indexes<'a>(
 /// Warns if the collection has an unfinished repair job. The check itself cannot reveal such a repair, because searches
 /// also find an object whose vector the repair has left changed by one bit.
 fn warn_of_unfinished_repair(session: &Session, plan: &ScanPlan) -> Result<()> {
-    for state in session
-        .state
-        .jobs_with_work_left()?
-        .into_iter()
-        .filter_map(|it| it.state.ok())
+    for state in unfinished::repairs_of(&session.state, plan.name.as_str(), plan.client.address())?
     {
-        let is_here = state.collection() == plan.name.as_str()
-            && state.address.as_deref() == Some(plan.client.address());
-        if is_here && !state.is_done && state.spec.identity.is_repair() {
-            session.warn(&format!(
-                "a repair of `{}` is unfinished, so some vectors may differ in one bit; run `{}`",
-                plan.name,
-                printed::jobs_resume(&state.job)
-            ));
-        }
+        session.warn(&format!(
+            "a repair of `{}` is unfinished, so some vectors may differ in one bit; run `{}`",
+            plan.name,
+            printed::jobs_resume(&state.job)
+        ));
     }
     Ok(())
 }

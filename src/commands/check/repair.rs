@@ -21,6 +21,7 @@ use crate::commands::live::indexes::{
 };
 use crate::commands::live::obligations;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
+use crate::commands::recorded::setting_names::REPAIR;
 use crate::commands::request::{CheckOptions, Work};
 use crate::commands::session::facts::require_stage_result;
 use crate::commands::session::question::{Question, Risk};
@@ -57,9 +58,7 @@ pub(in crate::commands) fn repair_collection<'a>(
         } = options;
         let mut identity = Identity::of(JobKind::Restore, "", collection.as_str());
         identity.tenants.clone_from(tenants);
-        identity
-            .settings
-            .push((Identity::REPAIR.to_owned(), "yes".to_owned()));
+        identity.add_setting(REPAIR, "yes");
         let mut operation = RepairOperation {
             session: driver.session,
             client: server.new_client(Role::Target)?,

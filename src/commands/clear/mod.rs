@@ -30,12 +30,16 @@ use super::earlier::{Earlier, Fate};
 use super::live::identity::{IdentityGuard, check_server_address_unchanged};
 use super::live::obligations::blocked_writes::{self, open_still_blocking_backups};
 use super::live::obligations::definition::SavedSchema;
+use super::recorded::notes::SERVER_START_TIME;
 use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
 use super::session::cancel::delete_job_and_notify;
-use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
 use super::session::{ClaimedJob, OperationFuture, Outcome, Session, describe_job_progress};
+use crate::commands::recorded::RecordedJob;
+use crate::commands::recorded::setting_names::{
+    INACTIVE_TENANTS, METHOD, NEW_OBJECTS, SCHEMA, WRITES,
+};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note, Obligation, State};
@@ -71,11 +75,6 @@ fn changed_since_plan_error(name: &CollectionName, what: &str, delete_schema: bo
         .with_hint(hint)
 }
 
-/// The name of the identity's setting that says what a clear does with inactive tenants.
-const INACTIVE: &str = "inactive tenants";
-const NEW: &str = "new objects";
-const WRITES: &str = "writes";
-
 impl ClearInactive {
     /// Returns the name and value that record this choice in a job's identity; `None` for the default.
     fn to_job_identity_setting(self) -> Option<(String, String)> {
@@ -85,7 +84,7 @@ impl ClearInactive {
             ClearInactive::Skip => "left as they are",
             ClearInactive::Delete => "deleted uncounted",
         };
-        Some((INACTIVE.to_owned(), word.to_owned()))
+        Some((INACTIVE_TENANTS.to_owned(), word.to_owned()))
     }
 }
 
@@ -111,13 +110,13 @@ pub(super) fn job_identity_of_clear(request: &ClearOptions, method: ClearMethod)
     } = request;
     let mut settings = Vec::new();
     if *delete_schema {
-        settings.push(("definition".to_owned(), "deleted".to_owned()));
+        settings.push((SCHEMA.to_owned(), "deleted".to_owned()));
     } else if method != ClearMethod::Auto {
-        settings.push(("method".to_owned(), method.name().to_owned()));
+        settings.push((METHOD.to_owned(), method.name().to_owned()));
     }
     settings.extend(inactive.to_job_identity_setting());
     if *with_new {
-        settings.push((NEW.to_owned(), "deleted".to_owned()));
+        settings.push((NEW_OBJECTS.to_owned(), "deleted".to_owned()));
     }
     if *block_writes {
         settings.push((WRITES.to_owned(), "blocked".to_owned()));
@@ -182,7 +181,7 @@ impl Operation for ClearOperation<'_> {
     /// Refuses to take over a clear that deletes the collection while its process may be alive. That process could
     /// still delete the re-created collection, with all that was written to it since.
     fn check_takeover_allowed(&self, job: &State) -> Result<()> {
-        if job.spec.identity.setting_value("method") == Some(ClearMethod::ById.name()) {
+        if RecordedJob::of(job).settings().clears_by_id() {
             return Ok(());
         }
         let (id, name) = (&job.job, job.collection());

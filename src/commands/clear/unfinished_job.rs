@@ -10,7 +10,7 @@ use crate::commands::clear::collection_identity::identify_cleared_collection;
 use crate::commands::clear::plan::{ClearPlan, active_selected_tenants, plan_clear};
 use crate::commands::clear::recreate::{self, UndoOutcome};
 use crate::commands::clear::selected_count::sum_object_counts;
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, changed_since_plan_error};
+use crate::commands::clear::{ClearInactive, ClearOptions, changed_since_plan_error};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_whether_job_resumes,
@@ -18,7 +18,8 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition::SavedSchema;
-use crate::commands::session::notes::JOURNAL_LOST;
+use crate::commands::recorded::RecordedJob;
+use crate::commands::recorded::notes::JOURNAL_LOST;
 use crate::commands::session::{ClaimedJob, Session};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -62,7 +63,7 @@ pub(super) async fn undo_activation_for_count(
     (folder, state): (&JobFolder, &State),
 ) -> Result<()> {
     let is_woken = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
-    let is_by_id = state.spec.identity.setting_value("method") == Some(ClearMethod::ById.name());
+    let is_by_id = RecordedJob::of(state).settings().clears_by_id();
     if is_by_id
         || !folder.obligations()?.iter().any(is_woken)
         || recreate::may_have_deleted_collection(folder)?

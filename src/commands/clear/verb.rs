@@ -21,8 +21,8 @@ use crate::commands::live::progress::{is_not_worth_recording, valid_until_server
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::temporary_activation;
 use crate::commands::proof::SafetyProof;
+use crate::commands::recorded::notes::{RESUME_COUNT, job_start_millis};
 use crate::commands::session::Session;
-use crate::commands::session::notes::{RESUME_COUNT, job_start_millis};
 use crate::count::counted;
 use crate::engine::{Ends, Stage as _, Verb};
 use crate::error::{Error, Kind, Reaction, Result};

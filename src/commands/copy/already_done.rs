@@ -14,8 +14,8 @@ use crate::commands::receiver::{
     TimeToLiveRule, are_finished_targets_unchanged, note_uncompared_tenants,
     report_job_already_done,
 };
+use crate::commands::recorded::notes::job_start_millis;
 use crate::commands::request::CopyOptions;
-use crate::commands::session::notes::job_start_millis;
 use crate::commands::session::{Outcome, Session, outcome_of_finished_job};
 use crate::count::counted;
 use crate::error::{Error, Result};

@@ -26,8 +26,8 @@ use crate::commands::receiver::{
     SinkFactory, Target, TargetFacts, TimeToLiveRule, empty_blob_hashes_warning,
     inherit_vectorizer_settings,
 };
+use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::Session;
-use crate::commands::session::notes::CATCH_UP;
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::format::Conversion;

@@ -9,16 +9,14 @@ use serde_json::json;
 use crate::commands::compare::verify::stage;
 use crate::commands::copy::{BlockWrites, CopyOptions};
 use crate::commands::receiver::{COPY_SWITCH_ALIAS, Reshape};
-use crate::commands::session::notes::{CATCH_UP, SYNC};
+use crate::commands::recorded::RecordedJob;
+use crate::commands::recorded::notes::CATCH_UP;
+use crate::commands::recorded::setting_names::{REFERENCES, SCHEMA, SYNC};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
 use crate::journal::{Flag, Note, State};
 use crate::model::Definition;
 
-/// The name of the identity's setting that holds the hash of the user's changes to the schema.
-const DEFINITION: &str = "definition";
-/// The name of the identity's setting that is present if cross-references are left out.
-const REFERENCES: &str = "references";
 /// The name of the identity's setting that holds the value of `--tenant-for-all`.
 const TENANT_FOR_ALL: &str = "tenant for all";
 
@@ -83,7 +81,7 @@ pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity>
     hashes.dedup();
     let hash = is_reshaped.then(|| hashes.join(" "));
     let hash = hash.or_else(|| reshape_hash.clone());
-    settings.extend(hash.map(|hash| (DEFINITION.to_owned(), hash)));
+    settings.extend(hash.map(|hash| (SCHEMA.to_owned(), hash)));
     if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
@@ -121,7 +119,10 @@ pub(super) fn first_entry_or_error<T>(group: &[T]) -> Result<&T> {
 
 /// True if the job gives its targets a schema that the user has changed.
 pub(super) fn has_user_schema_changes(state: &State) -> bool {
-    state.spec.identity.setting_value(DEFINITION).is_some()
+    RecordedJob::of(state)
+        .settings()
+        .schema_change_hash()
+        .is_some()
 }
 
 /// True if any attempt of the job has named an alias with `--switch-alias` for one of its collections.

@@ -42,12 +42,12 @@ use super::live::identity::{
 };
 use super::live::source::ReadScope;
 use super::receiver::{self, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules};
+use super::recorded::notes::SERVER_START_TIME;
 use super::request::{BlockWrites, CopyOptions, Work};
-use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
 use super::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
-use crate::commands::session::notes::is_sync_job;
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::join_names_for_display;
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity};
@@ -201,8 +201,8 @@ impl<'a> CopyOperation<'a> {
     /// True if this sync simply replaces the unfinished `earlier` one, which it does if that job has created no
     /// standby. The standbys' records show the new job what is left to do.
     fn may_replace_unfinished_sync(&self, earlier: &Earlier) -> Result<bool> {
-        let are_syncs =
-            first_entry_or_error(&self.requests)?.sync.is_some() && is_sync_job(&earlier.state);
+        let are_syncs = first_entry_or_error(&self.requests)?.sync.is_some()
+            && RecordedJob::of(&earlier.state).kind() == ExactKind::Sync;
         Ok(are_syncs && CreatedCollection::all_of_job(&earlier.folder, &earlier.state)?.is_empty())
     }
 
@@ -337,7 +337,7 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         finished: &State,
     ) -> Result<Option<Outcome>> {
-        if is_sync_job(finished) {
+        if RecordedJob::of(finished).kind() == ExactKind::Sync {
             return Ok(None);
         }
         already_done::earlier_outcome_if_still_equal(self.session, group, finished).await
@@ -407,7 +407,7 @@ impl Operation for CopyOperation<'_> {
         if fate == Fate::Continues {
             migration::target_in_use::check_targets_unused(self.session, group, &earlier.state)
                 .await?;
-            if is_sync_job(&earlier.state) {
+            if RecordedJob::of(&earlier.state).kind() == ExactKind::Sync {
                 Box::pin(sync::refuse_foreign_written_targets(
                     self.session,
                     group,
@@ -477,7 +477,7 @@ impl Operation for CopyOperation<'_> {
             note_targets(state);
             record_source_address(state, &ends.source, self.source.reached.as_ref());
             record_group_options(group, state);
-            if is_sync_job(state) {
+            if RecordedJob::of(state).kind() == ExactKind::Sync {
                 first_sync_writes::RECORDS_SENT.set(state);
             }
             for (member, planned) in (0..).zip(group) {

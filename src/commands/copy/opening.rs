@@ -9,7 +9,8 @@ use super::verb::Copy;
 use super::{job_settings, target_plans};
 use crate::commands::live::identity::{IdentityGuard, WitnessRenewalRule};
 use crate::commands::receiver::{Receiver, Target, TimeToLiveRule};
-use crate::commands::session::notes::{is_sync_job, job_start_millis};
+use crate::commands::recorded::notes::job_start_millis;
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::commands::session::{ClaimedJob, Session};
 use crate::error::Result;
 use crate::journal::State;
@@ -32,7 +33,7 @@ pub(super) fn build_copy_verb<'a>(
             claimed.folder.clone(),
             members.collect::<Result<_>>()?,
         ),
-        moves_together: is_sync_job(state)
+        moves_together: RecordedJob::of(state).kind() == ExactKind::Sync
             || job_settings::switches_aliases(state)
             || job_settings::recorded_write_block_settings(state)?.is_some(),
         judged: OnceLock::new(),

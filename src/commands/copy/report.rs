@@ -15,7 +15,7 @@ use crate::commands::live::obligations::drain;
 use crate::commands::receiver::{
     MergeOutcomeCounts, REWRITE_BY_IDS, TargetFacts, dangling_references_note,
 };
-use crate::commands::session::notes::CATCH_UP;
+use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;

@@ -18,7 +18,7 @@ use crate::commands::receiver::{
     FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
     create_or_check_targets,
 };
-use crate::commands::session::notes::CATCH_UP;
+use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
 use crate::commands::session::{OperationFuture, add_to_report};
 use crate::engine::{Ends, SourceMemoryNeeds, Stage as _, Verb};

@@ -10,12 +10,13 @@ use std::sync::Arc;
 use crate::archive::encryption::{encrypt_for, keyring};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
+use crate::commands::recorded::unfinished;
 use crate::commands::request::{Request, Work};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::{PLANNED, SHARES};
 use crate::error::{Error, Kind, Result};
-use crate::job::{Identity, JobKind};
+use crate::job::JobKind;
 use crate::journal::checkpoint::{Cipher, KeyName, Keys, LogOwnership, is_single_log_error};
 use crate::journal::{Checkpoint, Holder};
 use crate::printed;
@@ -141,21 +142,8 @@ pub(crate) fn with_lease_check(session: &Session, server: &Server) -> Result<Ser
         return Ok(server.clone());
     };
     // A job that is being cancelled has no request, so its identity must tell whether its destination is append-only.
-    for job in session
-        .state
-        .jobs()?
-        .into_iter()
-        .filter_map(|it| it.state.ok())
-    {
-        if !job.is_done
-            && job
-                .spec
-                .identity
-                .setting_value(Identity::APPEND_ONLY)
-                .is_some()
-        {
-            checkpoint.set_append_only_if_within(job.spec.identity.target.as_ref());
-        }
+    for destination in unfinished::append_only_destinations(&session.state)? {
+        checkpoint.set_append_only_if_within(destination.as_ref());
     }
     let stop = session.stop.clone();
     let timeout = server.connection.write_timeout;

@@ -7,8 +7,8 @@
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::indexes::DOUBTS;
 use crate::commands::live::tenants::record::INACTIVE_TENANTS;
+use crate::commands::recorded::ExactKind;
 use crate::error::Result;
-use crate::job::JobKind;
 use crate::journal::{InheritedFile, StageProgress};
 
 /// Reads the files that a new job inherits from the unfinished job that it replaces.
@@ -20,7 +20,7 @@ pub(super) fn read_inherited_files(earlier: &Earlier) -> Result<Vec<InheritedFil
             .read_for_replacing_job()?,
     );
     let identity = &earlier.state.spec.identity;
-    if matches!(identity.kind, JobKind::Restore | JobKind::Copy) {
+    if ExactKind::of(identity).writes_objects() {
         for target in identity.targets() {
             files.extend(DOUBTS.in_folder(folder, target).read_for_replacing_job()?);
             // A merge that is interrupted during the check of its archive knows no target yet, so it is replaced.

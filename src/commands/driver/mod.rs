@@ -1,7 +1,8 @@
 //! The life cycle that every backup, restore, copy and clear goes through, from its plan to its outcome.
 //!
-//! Only [`Driver`] locks a job, asks the user for confirmation, decides whether an unfinished job is refused, resumed
-//! or started over, and records the request. So all kinds of job treat `--resume`, `--restart` and `--dry-run` alike.
+//! [`Driver`] locks a job, asks the user for confirmation, decides whether the unfinished job that `recorded` finds is
+//! refused, resumed or started over, and records the request. So all kinds of job treat `--resume`, `--restart` and
+//! `--dry-run` alike.
 //!
 //! Each kind of job (a verb) implements [`Operation`]: it knows its collections, and what an unfinished job has done to
 //! them. `checkpoint` and `partitioned` add what jobs with `--checkpoint` and `--partition` need.
@@ -19,18 +20,17 @@ use std::sync::Arc;
 use crate::commands::access::Transfer;
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::inventory::new_archives::NewArchives;
+use crate::commands::recorded::notes::{JOURNAL_LOST, RESUME_COUNT, RUN, SKIPS_INDEX_WAIT};
+use crate::commands::recorded::{ExactKind, continued, past};
 use crate::commands::request::{Request, Work};
 use crate::commands::session::cancel::drop_obligations_and_delete_job;
-use crate::commands::session::notes::{
-    JOURNAL_LOST, REPLACED_JOB, RESUME_COUNT, RUN, SKIPS_INDEX_WAIT,
-};
 use crate::commands::session::question::{Confirm, Question};
 use crate::commands::session::{
     ClaimedJob, Outcome, Session, Unfinished, describe_source_and_target,
 };
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::Notice;
-use crate::job::{Identity, JobId, JobKind};
+use crate::job::{Identity, JobId};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{JobFolder, State};
 use crate::printed;
@@ -147,7 +147,7 @@ impl<'a> Driver<'a> {
         if let (Some(holder), Unfinished::Refuse) = (&holder, self.unfinished) {
             let what = format!(
                 "the {} of {}",
-                key.noun_for_messages(),
+                ExactKind::of(key).noun(),
                 describe_source_and_target(key)
             );
             return Err(checkpoint::job_in_use_error(&what, holder));
@@ -157,7 +157,7 @@ impl<'a> Driver<'a> {
                 return Err(earlier.unfinished_job_error(session));
             }
             operation.check_same_servers(&earlier.state)?;
-            if holder.is_some() && key.kind != JobKind::Clear {
+            if holder.is_some() && !ExactKind::of(key).only_deletes() {
                 earlier.refuse_changed_settings(session, key)?;
             }
             if !self.is_resumed_by_id && checkpoint.is_log_unreleased(&log) {
@@ -215,11 +215,9 @@ impl<'a> Driver<'a> {
 
         let mut plan = Box::pin(operation.plan(earlier.as_ref())).await?;
         let identity = operation.identity_of_planned_job(&plan);
-        // A finished backup is never reused: a repeated command makes a new archive.
         if earlier.is_none()
             && self.unfinished == Unfinished::Resume
-            && identity.kind != JobKind::Backup
-            && let Some(finished) = session.state.last_finished_job(&identity)?
+            && let Some(finished) = past::reusable_job(&session.state, &identity)?
             && let Some(outcome) =
                 Box::pin(operation.outcome_if_already_done(&plan, &finished)).await?
         {
@@ -273,14 +271,7 @@ impl<'a> Driver<'a> {
         if found.is_none() || session.is_dry_run {
             return Ok(found);
         }
-        let jobs = session.state.jobs_with_work_left()?.into_iter();
-        let mut jobs = Vec::from_iter(jobs.filter_map(|it| it.state.ok()));
-        jobs.retain(|it| !it.is_done && it.spec.identity.is_about_the_same(key));
-        let replaced = Vec::from_iter(jobs.iter().filter_map(|it| REPLACED_JOB.of(it).ok()?));
-        let Some(old) = jobs
-            .iter()
-            .find(|it| replaced.contains(&it.job.to_string()))
-        else {
+        let Some(old) = &continued::replaced_by_restart(&session.state, key)? else {
             return Ok(found);
         };
         drop(found);
@@ -449,7 +440,7 @@ pub(super) fn unwrap_job_folder_arc(folder: Arc<JobFolder>) -> Result<JobFolder>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::{Spec, Tuning};
+    use crate::job::{JobKind, Spec, Tuning};
     use crate::journal::{Obligation, StateDir, StoreKind};
     use crate::model::CollectionName;
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::Driver;
+use crate::commands::recorded::notes::{LOCAL_START_TIME, REPLACED_JOB, REPLACES_A_JOB, RUN_ID};
 use crate::commands::request::Work;
 use crate::commands::session::ClaimedJob;
-use crate::commands::session::notes::{LOCAL_START_TIME, REPLACED_JOB, REPLACES_A_JOB};
-use crate::commands::session::shares::{RUN_ID, SHARES};
+use crate::commands::session::shares::SHARES;
 use crate::error::Result;
 use crate::job::{Identity, Spec};
 use crate::journal::{InheritedFile, JobFolder, Obligation, State};

@@ -16,11 +16,12 @@ use crate::archive::Workspace;
 use crate::commands::driver::checkpoint::take_over_log;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::{indexes, obligations};
+use crate::commands::recorded::named;
+use crate::commands::recorded::notes::{RESUME_COUNT, RUN_ID};
 use crate::commands::session::Session;
-use crate::commands::session::notes::RESUME_COUNT;
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::{
-    JOINED, PLANNED, PartOfPartitionedJob, RUN_ID, SHARE, SHARE_DONE, SHARES,
+    JOINED, PLANNED, PartOfPartitionedJob, SHARE, SHARE_DONE, SHARES,
 };
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Lane, Tally};
@@ -289,8 +290,7 @@ pub(crate) fn sum_up_share_progress(
     gap: Duration,
 ) -> Result<()> {
     let local = StateDir::look(checkpoint.scratch_dir_path());
-    let states = local.jobs()?.into_iter().filter_map(|it| it.state.ok());
-    for whole in states.filter(|it| only.is_none_or(|id| *id == it.job)) {
+    for whole in named::one_or_all(&local, only)? {
         let is_in_shares = PLANNED.is_in(&whole) && !JOINED.is_in(&whole);
         let Some(shares) =
             PartitionedJobShares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares)

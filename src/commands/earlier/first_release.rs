@@ -8,7 +8,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::commands::live::identity::{IdentityMarks, Witness};
-use crate::commands::session::notes::{JOURNAL_LOST, job_start_millis};
+use crate::commands::recorded::JobSettings;
+use crate::commands::recorded::notes::{JOURNAL_LOST, job_start_millis};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation, State};
@@ -29,11 +30,7 @@ pub(in crate::commands) fn convert_first_release_job(folder: &JobFolder) -> Resu
     folder.update_state(|state| {
         JOURNAL_LOST.set(state);
         state.commit_number = 0;
-        for (name, value) in &mut state.spec.identity.settings {
-            if name == "inactive tenants" && value == "woken" {
-                "activated".clone_into(value);
-            }
-        }
+        JobSettings::convert_from_first_release(&mut state.spec.identity);
         // The clear began right after its archive was compared with the collection.
         if Note::<String>::named("saved").is_in(state) {
             Note::named("last update archived").set(state, &began);

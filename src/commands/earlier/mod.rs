@@ -1,4 +1,4 @@
-//! Finds the unfinished job that has the same source and target as a new command, and decides whether that job is
+//! Holds the unfinished job that has the same source and target as a new command, and decides whether that job is
 //! resumed, restarted or replaced, or makes the command fail.
 //!
 //! That decision is the job's *fate*. A prune uses the same word for whether an archive is kept or deleted.
@@ -9,13 +9,14 @@ mod guessed_grpc;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::session::notes::JOURNAL_LOST;
+use crate::commands::recorded::notes::JOURNAL_LOST;
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::commands::session::{
     Session, Unfinished, describe_job_progress, describe_source_and_target,
 };
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
-use crate::job::{Identity, JobKind};
+use crate::job::Identity;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 use crate::printed;
@@ -73,11 +74,7 @@ impl Earlier {
     /// True if the job is a restore or a copy that is being resumed. Such a job may have written to its target even if
     /// its state shows no batch, because the state may lack the last ones.
     pub fn is_resumed_restore_or_copy(&self) -> bool {
-        self.will_be_resumed()
-            && matches!(
-                self.state.spec.identity.kind,
-                JobKind::Restore | JobKind::Copy
-            )
+        self.will_be_resumed() && RecordedJob::of(&self.state).kind().writes_objects()
     }
 
     pub fn blocks_new_command(&self) -> bool {
@@ -124,7 +121,9 @@ impl Earlier {
         );
         let identity = &self.state.spec.identity;
         // The id does not bring back an archive that was overwritten. A drill has only chosen a newer one.
-        let way_on = if identity.archive_hash == asked.archive_hash || identity.is_drill() {
+        let way_on = if identity.archive_hash == asked.archive_hash
+            || ExactKind::of(identity) == ExactKind::Drill
+        {
             let resume = printed::jobs_resume(&self.state.job);
             format!("run `{resume}` to continue with the settings of the first attempt, or ")
         } else {
@@ -145,7 +144,7 @@ impl Earlier {
         let why = stopped.as_ref().map(|it| format!(": {}", it.message));
         let message = format!(
             "an earlier {} of {} is unfinished (job {job}){}",
-            self.state.spec.identity.noun_for_messages(),
+            RecordedJob::of(&self.state).kind().noun(),
             describe_source_and_target(&self.state.spec.identity),
             why.unwrap_or_default()
         );
@@ -181,13 +180,12 @@ impl Earlier {
 
     /// The error for a job that is resumed by its id although its plan must be confirmed again.
     pub fn needs_confirmation_error(&self) -> Error {
-        let command = match self.state.spec.identity.kind {
-            JobKind::Restore if self.state.spec.identity.setting_value("replace").is_some() => {
-                "restore --replace"
-            }
-            JobKind::Restore => "restore --merge",
-            JobKind::Copy => "copy --merge",
-            JobKind::Backup | JobKind::Clear => "clear",
+        let job = RecordedJob::of(&self.state);
+        let command = match job.kind() {
+            ExactKind::Restore if job.settings().replaces() => "restore --replace",
+            ExactKind::Restore | ExactKind::Drill | ExactKind::Repair => "restore --merge",
+            ExactKind::Copy | ExactKind::Sync => "copy --merge",
+            ExactKind::Backup | ExactKind::Clear | ExactKind::Deletion => "clear",
         };
         let message = format!(
             "job {} has not changed anything yet, and collection `{}` cannot be identified as the confirmed one, or has grown",

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::presence::fetch_tenants_with_status;
+use crate::commands::recorded::unfinished;
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext, Kind, Reaction, Result};
 use crate::event::{Event, Plan};
@@ -364,11 +365,8 @@ async fn missing_collection_error(
     let message = format!("there is no collection `{name}` at {}", client.address());
     let error = Error::new(Kind::NotFound, message);
     // If the jobs or the collections cannot be listed, the error only lacks that advice.
-    let listed = session.state.jobs_with_work_left().into_iter().flatten();
-    let mut jobs = listed.flat_map(|it| it.state);
-    if let Some(State { job, .. }) =
-        jobs.find(|it| !it.is_done && it.spec.identity.uses(name.as_str()))
-    {
+    let users = unfinished::users_of(&session.state, name.as_str()).unwrap_or_default();
+    if let Some(State { job, .. }) = users.first() {
         return error.with_hint(format!(
             "job {job} is unfinished and needs it; if this is the right server, end the job with `{}`",
             printed::jobs_cancel(&job)

@@ -13,8 +13,8 @@ use futures_util::future::join_all;
 use crate::archive::tenants_hash;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
+use crate::commands::recorded::ExactKind;
 use crate::error::Result;
-use crate::job::JobKind;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Quantizers, Role};
@@ -126,7 +126,7 @@ pub(crate) async fn record_activated_tenants_training(
         return Ok(());
     }
     // The target of a copy may have the name of its source.
-    let is_copy = folder.cached_state()?.spec.identity.kind == JobKind::Copy;
+    let is_copy = ExactKind::of(&folder.cached_state()?.spec.identity).has_source_server();
     let is_known = |tenant: &Tenant| record.is_tenant_trained(tenant).is_some();
     if is_copy && live.client.role() == Role::Target || tenants.iter().all(is_known) {
         return Ok(());

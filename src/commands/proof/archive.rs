@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::archive::{Archive, Verdict};
 use crate::commands::live::lookup::absolute_path;
+use crate::commands::recorded::RecordedJob;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::job::{Member, TenantTally};
@@ -75,12 +76,9 @@ pub(in crate::commands) struct SafetyPromise {
 }
 
 impl SafetyPromise {
-    /// The name of the setting in the identity of a restore with `--backup-to`.
-    pub const SETTING: &str = "backup first";
-
     pub fn of_job(state: &State, member: Member) -> Result<Self> {
         let path = SAFETY_PATH.of_member(member).of(state)?;
-        let has_setting = state.spec.identity.setting_value(Self::SETTING).is_some();
+        let has_setting = RecordedJob::of(state).settings().backs_up_first();
         Ok(SafetyPromise {
             is_made: path.as_ref().map_or(has_setting, |it| !it.is_empty()),
             path: path.filter(|it| !it.is_empty()),

@@ -13,7 +13,8 @@ use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::receiver::{Target, TargetRules};
-use crate::commands::session::notes::CATCH_UP;
+use crate::commands::recorded::RecordedJob;
+use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::{
     OperationFuture, Session, is_missing_permission_error, is_permanent_refusal,
 };
@@ -444,7 +445,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         let Some(state) = self.folder.state().ok().filter(|it| !it.is_done) else {
             return error;
         };
-        let verb = state.spec.identity.noun_for_messages();
+        let verb = RecordedJob::of(&state).kind().noun();
         let job = &state.job;
         let (complete, others): (Vec<_>, Vec<_>) = finished
             .iter()

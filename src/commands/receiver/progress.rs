@@ -6,7 +6,7 @@
 use crate::commands::live::progress::{is_not_worth_recording, valid_until_server_restart};
 use crate::commands::receiver::Target;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
-use crate::commands::session::notes::REPLACES_A_JOB;
+use crate::commands::recorded::notes::REPLACES_A_JOB;
 use crate::error::Result;
 use crate::journal::StageProgress;
 use crate::model::Tenant;

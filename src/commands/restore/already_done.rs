@@ -13,6 +13,7 @@ use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::receiver::{
     are_finished_targets_unchanged, note_uncompared_tenants, report_job_already_done,
 };
+use crate::commands::recorded::{RecordedJob, past};
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::earlier_options::EarlierRestore;
@@ -117,7 +118,7 @@ pub(super) fn note_repeated_overwrite(
     if overwritten.is_empty() {
         return Ok(());
     }
-    for job in session.state.jobs()?.iter().rev().flat_map(|it| &it.state) {
+    for job in &past::finished_restores(&session.state)? {
         let repeated = overwritten
             .iter()
             .filter(|it| has_restored(session, job, it, &wanted.tenants));
@@ -136,15 +137,13 @@ pub(super) fn note_repeated_overwrite(
     Ok(())
 }
 
-/// True if `job` is a finished restore of objects from the `planned` archive into the same collection and tenant.
+/// True if the finished restore `job` has written the `planned` archive into the same collection and tenant.
 /// `tenants` is the selection of the running command.
 fn has_restored(session: &Session, job: &State, planned: &ArchivePlan, tenants: &[String]) -> bool {
-    let (identity, target) = (&job.spec.identity, &planned.target);
-    let mut members = identity.archive_hash.split(", ").zip(identity.targets());
-    job.is_done
-        && identity.with_data
-        && (session.is_moved || is_at_job_address(job, &target.client))
-        && members.any(|it| it == (planned.stored.hash(), target.name.as_str()))
+    let target = &planned.target;
+    let member = RecordedJob::of(job).member_restoring(planned.stored.hash(), target.name.as_str());
+    (session.is_moved || is_at_job_address(job, &target.client))
+        && member.is_some()
         && has_written_same_tenant(session, job, planned, tenants)
 }
 

@@ -11,47 +11,20 @@ use crate::commands::inventory::{
     OlderArchive, format_to_minute, next_older_archive, read_marks, record,
     substitute_user_chosen_archives,
 };
+use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::request::{Request, RestoreOptions, Work};
 use crate::commands::restore::RestoreOperation;
-use crate::commands::restore::facts::DAMAGED;
 use crate::commands::restore::group::Group;
 use crate::commands::session::{Session, Unfinished};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Restart, Result};
-use crate::job::{Identity, JobId, Member};
-use crate::journal::{JobFolder, State, StateDir};
+use crate::job::{Identity, JobId};
+use crate::journal::{JobFolder, StateDir};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
-
-/// The separator between the hashes of two archives in the identity of a job.
-const SEPARATOR: &str = ", ";
-
-/// True if the check of this collection's archive has failed, so that nothing of it was written.
-pub(super) fn has_damaged_archive(job: &State, member: Member) -> bool {
-    matches!(DAMAGED.of_member(member).of(job), Ok(Some(true)))
-}
-
-/// True if the archives of `wanted` differ from those of `job` only for collections whose archives are damaged.
-fn replaces_only_damaged_archives(job: &State, wanted: &Identity) -> bool {
-    let old = job.spec.identity.archive_hash.split(SEPARATOR);
-    let mut pairs = (0..).zip(old.zip(wanted.archive_hash.split(SEPARATOR)));
-    pairs.all(|(member, (old, new))| old == new || has_damaged_archive(job, member))
-}
-
-/// The unfinished restores that have found an archive damaged, and so need another one.
-fn jobs_awaiting_other_archive(state: &StateDir) -> Vec<State> {
-    let jobs = state.jobs_with_work_left().into_iter().flatten();
-    let waits = |job: &State| {
-        let mut members = (0..).zip(&job.spec.identity.collections);
-        !job.is_done && members.any(|(member, _)| has_damaged_archive(job, member))
-    };
-    jobs.filter_map(|job| job.state.ok())
-        .filter(waits)
-        .collect()
-}
 
 /// True if an unfinished restore has found an archive damaged, and so needs another one.
 pub(crate) fn any_job_awaits_other_archive(state: &StateDir) -> bool {
-    !jobs_awaiting_other_archive(state).is_empty()
+    !unfinished::awaiting_other_archive(state).is_empty()
 }
 
 /// Stores a new identity and new `archives` in the job's state, and frees its old archives for `backups prune`.
@@ -90,7 +63,7 @@ pub(crate) fn apply_use_archive_flag(
     let folder = session.state.open_job(id)?;
     let job = folder.state()?;
     let mut identity = Group::open_archives(session, all)?.identity;
-    if !replaces_only_damaged_archives(&job, &identity) {
+    if !RecordedJob::of(&job).shares_intact_archives_with(&identity) {
         if session.unfinished != Unfinished::Restart {
             let message =
                 format!("job {id} may have written objects of the archive that is to be replaced");
@@ -124,21 +97,21 @@ impl RestoreOperation<'_> {
         if session.unfinished != Unfinished::Resume || session.is_dry_run {
             return Ok(());
         }
-        for job in jobs_awaiting_other_archive(&session.state) {
+        for job in unfinished::awaiting_other_archive(&session.state) {
             let identity = Identity {
                 source: wanted.source.clone(),
                 archive_hash: wanted.archive_hash.clone(),
                 ..job.spec.identity.clone()
             };
             if job.spec.identity.source == wanted.source
-                || job.address.as_deref() != Some(self.client.address())
+                || !RecordedJob::of(&job).is_at(self.client.address())
                 || !identity.differences(wanted).is_empty()
             {
                 continue;
             }
             let folder = session.state.open_job(&job.job)?;
             let is_own = job.spec.identity.is_about_the_same(wanted);
-            if replaces_only_damaged_archives(&folder.state()?, wanted)
+            if RecordedJob::of(&folder.state()?).shares_intact_archives_with(wanted)
                 && (is_own || session.lock_unfinished_job(wanted)?.is_none())
             {
                 self.refuse_replacing_with_older_copy()?;
@@ -157,9 +130,8 @@ impl RestoreOperation<'_> {
     /// its hint gets the command that finishes the restore from older archives.
     pub(super) fn mark_damage_and_add_hint(&self, driver: &Driver<'_>, error: Error) -> Error {
         let (session, identity) = (self.session, &self.group.identity);
-        let jobs = session.state.jobs_with_work_left().into_iter().flatten();
-        let mut jobs = jobs.filter_map(|job| job.state.ok());
-        let job = jobs.find(|job| !job.is_done && job.spec.identity.is_about_the_same(identity));
+        let jobs = unfinished::with_same_ends(&session.state, identity).unwrap_or_default();
+        let job = jobs.into_iter().next();
         let failed = error.member().or((!identity.is_group()).then_some(0));
         let failed = failed.filter(|_| error.can_be_salvaged());
         let is_found = |member| failed == Some(member) || self.damaged.contains(&member);
@@ -184,7 +156,7 @@ impl RestoreOperation<'_> {
                 offered.push(older);
                 is_written |= job
                     .as_ref()
-                    .is_some_and(|job| !has_damaged_archive(job, member));
+                    .is_some_and(|job| !RecordedJob::of(job).has_damaged_archive(member));
             }
         }
         if failed.is_none() || offered.is_empty() || self.is_retrying_rejects() {

@@ -1,16 +1,15 @@
 //! Reads with which archives and options an earlier restore began.
 
-use std::path::PathBuf;
+use std::path::Path;
 
 use super::ArchivePlan;
-use super::damage::has_damaged_archive;
 use crate::commands::receiver::are_all_written_targets_gone;
+use crate::commands::recorded::notes::HAS_ITS_ARCHIVE;
+use crate::commands::recorded::{RecordedJob, continued};
 use crate::commands::request::{LeftOut, Request, RestoreAllRequest, RestoreOptions, Work};
 use crate::commands::session::Session;
-use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::commands::session::server::Server;
 use crate::error::Result;
-use crate::job::{Identity, JobKind};
 use crate::journal::State;
 use crate::weaviate::Role;
 
@@ -24,23 +23,20 @@ pub(crate) struct EarlierRestore {
     pub has_access: bool,
 }
 
+/// One archive of an [`EarlierRestore`].
+pub(crate) struct EarlierArchive<'a> {
+    pub path: &'a Path,
+    /// The name of the archived collection.
+    pub collection: &'a str,
+    /// True if the archive was found damaged before anything of it was written.
+    pub is_damaged: bool,
+}
+
 impl EarlierRestore {
     /// The unfinished job that restores what is `wanted`, if there is one. That job keeps its archives, whatever has
     /// been backed up since it began.
     pub fn find_unfinished(session: &Session, wanted: &RestoreAllRequest) -> Result<Option<Self>> {
-        let identity = Identity {
-            settings: wanted.job_identity_settings().to_vec(),
-            ..Identity::of(JobKind::Restore, "", "")
-        };
-        if let Some(checkpoint) = session.state.checkpoint() {
-            checkpoint.fetch_log(&checkpoint.log_name(&identity.key()))?;
-        }
-        let mut jobs = session
-            .state
-            .jobs_with_work_left()?
-            .into_iter()
-            .flat_map(|it| it.state);
-        let own = jobs.find(|job| !job.is_done && job.spec.identity.is_about_the_same(&identity));
+        let own = continued::by_destination(&session.state, &wanted.source)?;
         own.map_or(Ok(None), |job| EarlierRestore::load_for_job(session, job))
     }
 
@@ -53,40 +49,41 @@ impl EarlierRestore {
     pub(super) fn load_for_job(session: &Session, job: State) -> Result<Option<Self>> {
         let (jobs, id) = (&session.state, &job.job);
         let request = Request::load(&jobs.folder(id), |name| jobs.read_about(id, name))?;
-        Ok(request.and_then(|request| match request.work {
-            Work::Restore(options) => Some(EarlierRestore {
-                job,
-                options,
-                left_out: request.left_out,
-                has_access: request.access.is_some(),
-            }),
-            _ => None,
-        }))
+        Ok(request.and_then(|request| EarlierRestore::from_request(job, request)))
     }
 
-    /// The archives of the job, each with the name of its collection and whether it was found damaged before anything
-    /// of it was written.
-    pub fn archives_with_damage_state(&self) -> impl Iterator<Item = (&PathBuf, &str, bool)> {
-        let names = &self.job.spec.identity.collections;
-        let each = (0..).zip(self.options.iter().zip(names));
-        each.map(|(member, (it, name))| {
-            (
-                &it.archive,
-                name.as_str(),
-                has_damaged_archive(&self.job, member),
-            )
+    /// The `job` with its recorded `request`; `None` if that is no restore.
+    pub fn from_request(job: State, request: Request) -> Option<Self> {
+        let Work::Restore(options) = request.work else {
+            return None;
+        };
+        Some(EarlierRestore {
+            job,
+            options,
+            left_out: request.left_out,
+            has_access: request.access.is_some(),
         })
+    }
+
+    /// The archives of the job, one for each of its collections.
+    pub fn archives(&self) -> impl Iterator<Item = EarlierArchive<'_>> {
+        let names = &self.job.spec.identity.collections;
+        (0..)
+            .zip(self.options.iter().zip(names))
+            .map(|(member, (options, name))| EarlierArchive {
+                path: &options.archive,
+                collection: name,
+                is_damaged: RecordedJob::of(&self.job).has_damaged_archive(member),
+            })
     }
 
     /// The options with which the earlier job restored the collection of `planned`. `None` if the job had another
     /// archive for that collection, or has failed to restore that archive.
     pub(super) fn options_if_same_archive(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
-        let identity = &self.job.spec.identity;
-        let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));
-        let place =
-            pairs.position(|it| it == (planned.target.name.as_str(), planned.archive.hash()))?;
-        let note = HAS_ITS_ARCHIVE.of_member(place.try_into().ok()?);
+        let member = RecordedJob::of(&self.job)
+            .member_restoring(planned.archive.hash(), planned.target.name.as_str())?;
+        let note = HAS_ITS_ARCHIVE.of_member(member);
         let has_failed = self.job.is_done && note.of(&self.job).ok()? == Some(false);
-        self.options.get(place).filter(|_| !has_failed)
+        self.options.get(member as usize).filter(|_| !has_failed)
     }
 }

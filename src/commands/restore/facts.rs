@@ -13,11 +13,8 @@ use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
 use crate::job::Job;
-use crate::journal::{JobFolder, Note};
+use crate::journal::JobFolder;
 use crate::model::Tenant;
-
-/// A note for each collection that is true while its archive fails its check, so that nothing of it is written.
-pub(super) const DAMAGED: Note<bool> = Note::named("damaged archive");
 
 /// The results of the stages of a restore, for each collection of the group in order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::damage::has_damaged_archive;
 use super::earlier_options::EarlierRestore;
 use super::group::Group;
 use super::left_alone::ExistingTenants;
@@ -22,6 +21,7 @@ use crate::commands::inventory::related::SharedDestinations;
 use crate::commands::inventory::{DestinationContents, OlderCopy, left_out_tenant_names};
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::receiver::{VectorModelChange, vector_names};
+use crate::commands::recorded::RecordedJob;
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Restart, Result};
@@ -185,7 +185,8 @@ impl RestoreOperation<'_> {
         continued: Option<&State>,
     ) -> Result<Option<TenantSources>> {
         // A job has written nothing of an archive that failed its check.
-        let continued = continued.filter(|job| !has_damaged_archive(job, member as Member));
+        let continued =
+            continued.filter(|job| !RecordedJob::of(job).has_damaged_archive(member as Member));
         let retried = self.requests[member].retry.as_ref().map(|it| &it.job);
         let Some(job) = continued.map(|it| &it.job).or(retried) else {
             return Ok(None);
@@ -208,7 +209,9 @@ impl RestoreOperation<'_> {
         if !request.is_restore_point || request.retry.is_some() {
             return Ok(false);
         }
-        let Some(job) = continued.filter(|job| !has_damaged_archive(job, member as Member)) else {
+        let Some(job) =
+            continued.filter(|job| !RecordedJob::of(job).has_damaged_archive(member as Member))
+        else {
             return Ok(true);
         };
         // A job that was killed while it compared or saved its target has not recorded its holders yet.

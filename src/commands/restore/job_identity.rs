@@ -6,8 +6,10 @@ use serde_json::json;
 use crate::archive::{Archive, ColumnOptions, Reading, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
-use crate::commands::proof::SafetyPromise;
 use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
+use crate::commands::recorded::setting_names::{
+    ALIAS_OF, BACKUP_FIRST, MOVED_TENANT, READING, REFERENCES, REPLACE, SCHEMA,
+};
 use crate::commands::request::{RestoreAllRequest, RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_file_tenant_states;
 use crate::error::{Error, Kind, Result};
@@ -16,15 +18,8 @@ use crate::journal::State;
 use crate::model::{CollectionName, Definition, set_member};
 use crate::weaviate::Collection;
 
-/// A setting of the job's identity: the hash of the target's schema, if that differs from the archived one.
-const DEFINITION: &str = "definition";
-/// A setting of the identity: how files of other programs are read, as JSON.
-const READING: &str = "reading";
 /// A setting of the identity: the user's options for the columns of other programs' files, as JSON.
 const COLUMNS: &str = "columns";
-
-/// A setting of the identity, set if cross-references are left out.
-const REFERENCES: &str = "references";
 
 /// One archive of a restore job, with the name and the schema that its target is to have.
 #[derive(Clone)]
@@ -228,10 +223,10 @@ pub(super) fn build_restore_job_identity(
     let moved = parts
         .iter()
         .find_map(|part| part.archive.tenant_move()?.from.name());
-    settings.extend(moved.map(|from| ("moved tenant".to_owned(), from.to_owned())));
+    settings.extend(moved.map(|from| (MOVED_TENANT.to_owned(), from.to_owned())));
     let yes = |name: &str| (name.to_owned(), "yes".to_owned());
-    settings.extend(replace.then(|| yes("replace")));
-    settings.extend(backup_to.as_ref().map(|_| yes(SafetyPromise::SETTING)));
+    settings.extend(replace.then(|| yes(REPLACE)));
+    settings.extend(backup_to.as_ref().map(|_| yes(BACKUP_FIRST)));
     settings.extend(settings_for_switched_aliases(requests, &names));
     settings.extend(retry.iter().map(Retry::job_identity_setting));
     let retry = retry.as_ref();
@@ -266,7 +261,7 @@ fn settings_for_switched_aliases(
     targets: &[&str],
 ) -> Vec<(String, String)> {
     let settings = requests.iter().zip(targets).filter_map(|(request, name)| {
-        Some((format!("alias of {name}"), request.switch_alias.clone()?))
+        Some((format!("{ALIAS_OF}{name}"), request.switch_alias.clone()?))
     });
     settings.collect()
 }
@@ -282,7 +277,7 @@ fn setting_for_changed_schemas(
     }
     let schemas = String::from_iter(parts.iter().map(|part| part.wanted.definition.text()));
     let hash = blake3::hash(schemas.as_bytes()).to_hex()[..16].to_owned();
-    Some((DEFINITION.to_owned(), hash))
+    Some((SCHEMA.to_owned(), hash))
 }
 
 /// The settings for the job's identity that say how files of other programs are read. Options at their defaults add no

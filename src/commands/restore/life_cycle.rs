@@ -27,8 +27,8 @@ use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::receiver::{
     self, Receiver, Target, VectorModelChange, check_reference_properties,
 };
+use crate::commands::recorded::notes::IMPORT;
 use crate::commands::request::Work;
-use crate::commands::session::notes::IMPORT;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::shares::SHARE;
 use crate::commands::session::{ClaimedJob, Outcome, Session};

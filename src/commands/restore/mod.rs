@@ -59,6 +59,7 @@ use super::request::RestoreOptions;
 use super::session::server::Server;
 use super::session::{OperationFuture, Outcome, Session};
 use crate::archive::{Archive, Selection};
+use crate::commands::recorded::{JobSettings, unfinished};
 use crate::error::Result;
 use crate::job::{self, Identity};
 use crate::journal::JobFolder;
@@ -122,7 +123,7 @@ pub(super) async fn cancel_restore(
     let holders = holders::noted_holder_paths(&state);
     let identity = state.spec.identity;
     receiver::cancel_restore_or_copy(session, server, folder, remove_target).await?;
-    if !remove_target && identity.setting_value("replace").is_some() {
+    if !remove_target && JobSettings::of(&identity).replaces() {
         session.warn(
             "what the job has replaced stays, so the collection may differ from the archive and \
              from its earlier state; to make it equal to the archive, repeat the restore",
@@ -186,12 +187,7 @@ pub(super) fn restore<'a>(
 
 /// True if an unfinished job has the same archives and collections as `identity`, or if the jobs cannot be listed.
 fn may_have_unfinished_job(session: &Session, identity: &Identity) -> bool {
-    let Ok(jobs) = session.state.jobs_with_work_left() else {
-        return true;
-    };
-    let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());
-    let mut unfinished = states.filter(|state| !state.is_done);
-    unfinished.any(|state| state.spec.identity.is_about_the_same(identity))
+    !unfinished::with_same_ends(&session.state, identity).is_ok_and(|jobs| jobs.is_empty())
 }
 
 pub(crate) struct RestoreOperation<'a> {

@@ -7,11 +7,11 @@ use crate::commands::receiver::{
     MergeOutcomeCounts, REWRITE_BY_IDS, STAYS_DELETED, Supplier, TargetFacts,
     dangling_references_note,
 };
+use crate::commands::recorded::notes::{HAS_ITS_ARCHIVE, RESUME_COUNT};
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::missing_tenants::verdict_on_shrunken_tenants;
 use crate::commands::restore::precheck::selection::build_archive_selection;
-use crate::commands::session::notes::{HAS_ITS_ARCHIVE, RESUME_COUNT};
 use crate::commands::session::rejects;
 use crate::commands::session::report::{self, ArchiveDetails};
 use crate::count::{counted, grouped, some_of};

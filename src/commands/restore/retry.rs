@@ -17,22 +17,21 @@ use crate::commands::live::identity::{
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
+use crate::commands::recorded::RecordedJob;
+use crate::commands::recorded::notes::SERVER_START_TIME;
+use crate::commands::recorded::setting_names::RETRIED;
 use crate::commands::request::Retry;
 use crate::commands::restore::provisional::PROVISIONAL;
 use crate::commands::restore::{
     ArchivePlan, RestoreOperation, RestoreOptions, plans_with_anything_to_restore,
 };
-use crate::commands::session::notes::SERVER_START_TIME;
 use crate::commands::session::{ClaimedJob, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
-use crate::job::{ConflictPolicy, Identity, JobId, JobKind};
+use crate::job::{ConflictPolicy, Identity, JobId};
 use crate::journal::{JobFolder, State, StateDir};
 use crate::printed;
 use crate::weaviate::{Collection, TenantStatus};
-
-/// The setting of a job's identity that names the earlier job whose rejects it sends again.
-const RETRIED: &str = "rejects of job";
 
 impl Retry {
     /// The setting that names the earlier job in the identity of the new job.
@@ -50,7 +49,10 @@ impl RestoreOperation<'_> {
     /// so nobody has confirmed the removal of what that job has created.
     pub(super) fn refuse_restart_by_retry(&self, earlier: &Earlier) -> Result<()> {
         if !self.is_retrying_rejects()
-            || earlier.state.spec.identity.setting_value(RETRIED).is_some()
+            || RecordedJob::of(&earlier.state)
+                .settings()
+                .retried_job()
+                .is_some()
         {
             return Ok(());
         }
@@ -97,7 +99,7 @@ pub(in crate::commands) fn restrict_to_stored_rejects(
     state: &State,
     requests: &mut [RestoreOptions],
 ) -> Result<()> {
-    let Some(job) = state.spec.identity.setting_value(RETRIED) else {
+    let Some(job) = RecordedJob::of(state).settings().retried_job() else {
         return Ok(());
     };
     let rejects = jobs
@@ -146,14 +148,17 @@ fn restrict_to_rejects(
 /// The text of the list of rejected objects of a finished restore. Fails for any other job, and for one without
 /// rejects.
 fn read_job_rejects(folder: &JobFolder, state: &State) -> Result<String> {
-    let (id, kind) = (&state.job, state.spec.identity.kind);
-    if kind != JobKind::Restore || state.spec.identity.is_repair() {
-        let noun = state.spec.identity.noun_for_messages();
+    let id = &state.job;
+    let kind = RecordedJob::of(state).kind();
+    if !kind.reads_archives() {
+        let noun = kind.noun();
         let what = format!("job {id} is a {noun}; --retry-rejects needs the job of a restore");
-        return Err(Error::new(Kind::Usage, what).with_hint(match kind {
-            JobKind::Copy => "run `elysiactl col copy` again with --merge".to_owned(),
-            _ => format!("run `{}` for a list of jobs", printed::jobs_ls()),
-        }));
+        let hint = if kind.has_source_server() {
+            "run `elysiactl col copy` again with --merge".to_owned()
+        } else {
+            format!("run `{}` for a list of jobs", printed::jobs_ls())
+        };
+        return Err(Error::new(Kind::Usage, what).with_hint(hint));
     }
     if !state.is_done {
         return Err(

@@ -9,7 +9,6 @@ mod occupied;
 
 use std::collections::BTreeSet;
 
-use crate::commands::compare::verify::stage;
 use crate::commands::inventory::points::{
     GapCause, TenantSources, restore_command_for_archive, restore_command_for_points,
 };
@@ -19,6 +18,7 @@ use crate::commands::receiver::{
     CreatedCollection, MissingProperties, VectorModelChange, check_reference_properties,
     refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
 };
+use crate::commands::recorded::past;
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::already_done::verify_skipped_collection;
 use crate::commands::restore::earlier_options::EarlierRestore;
@@ -26,11 +26,9 @@ use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::restore::questions::describe_unconfirmed_vector_cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
-use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::job::{JobKind, Verdict};
-use crate::journal::State;
+use crate::job::Verdict;
 use crate::model::{Definition, ReferenceGraph, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::Places;
@@ -128,29 +126,15 @@ impl RestoreOperation<'_> {
         if existing.is_empty() {
             return Ok(Vec::new());
         }
-        let is_relevant = |job: &State| {
-            let identity = &job.spec.identity;
-            let mut members = (0..).zip(identity.targets());
-            // Jobs of earlier releases do not tell which of their collections are incomplete.
-            let is_partly_done = job.exit_code == Some(Verdict::Incomplete.exit_code())
-                && members.any(|it| HAS_ITS_ARCHIVE.of_member(it.0).is_in(job));
-            let is_verified_merge =
-                identity.kind == JobKind::Restore && identity.merge && stage::WANTED.is_in(job);
-            (job.exit_code == Some(0) || is_partly_done)
-                && job.address.as_deref() == Some(self.client.address())
-                && (is_verified_merge || identity.is_about_the_same(&self.group.identity))
-                && identity.targets().any(|it| existing.contains(it))
-        };
-        let jobs = self
-            .session
-            .state
-            .jobs()?
-            .into_iter()
-            .rev()
-            .flat_map(|it| it.state);
-        jobs.filter(is_relevant)
-            .filter_map(|job| EarlierRestore::load_for_job(self.session, job).transpose())
-            .collect()
+        past::recoveries_of(
+            &self.session.state,
+            &self.group.identity,
+            &existing,
+            self.client.address(),
+        )?
+        .into_iter()
+        .filter_map(|job| EarlierRestore::load_for_job(self.session, job).transpose())
+        .collect()
     }
 
     async fn triage_collection(

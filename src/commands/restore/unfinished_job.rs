@@ -3,13 +3,13 @@
 use crate::archive::Selection;
 use crate::commands::compare::diff;
 use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::{is_at_job_address, read_witnesses_across_tenants};
+use crate::commands::live::identity::read_witnesses_across_tenants;
+use crate::commands::recorded::unfinished;
 use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::shares::PLANNED;
 use crate::error::{Error, Kind, Result};
-use crate::job::JobKind;
 use crate::model::Definition;
 use crate::printed;
 
@@ -98,23 +98,8 @@ impl RestoreOperation<'_> {
         if !self.requests.iter().any(|it| it.replace) {
             return Ok(());
         }
-        let listed = session.state.jobs_with_work_left()?;
-        let mut jobs = Vec::from_iter(listed.iter().filter_map(|job| job.state.as_ref().ok()));
-        jobs.retain(|job| {
-            let other = &job.spec.identity;
-            !job.is_done
-                && other.kind == JobKind::Restore
-                && other.merge
-                && !other.is_repair()
-                && is_at_job_address(job, &self.client)
-                && other
-                    .targets()
-                    .any(|name| wanted.targets().any(|it| it == name))
-        });
-        let has_own = jobs
-            .iter()
-            .any(|job| job.spec.identity.is_about_the_same(wanted));
-        let Some(job) = jobs.first().filter(|_| !has_own) else {
+        let Some(job) = unfinished::rival_merge(&session.state, wanted, self.client.address())?
+        else {
             return Ok(());
         };
         let (id, other) = (&job.job, &job.spec.identity);

@@ -12,16 +12,18 @@ use crate::commands::receiver::{
     FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
     create_or_check_targets,
 };
+use crate::commands::recorded::notes::{
+    DAMAGED, DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME,
+};
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::dangling_references::count_dangling_rejects;
-use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts};
+use crate::commands::restore::facts::{MemberFacts, RestoreFacts};
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{
     foreign_file_tenant_states, parse_tenant_status,
 };
 use crate::commands::restore::replace::deletion::delete_objects_archive_lacks;
-use crate::commands::session::notes::{DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME};
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::choose_lane_and_share_counts;
 use crate::commands::session::{OperationFuture, add_to_report};

@@ -9,7 +9,7 @@ use crate::commands::live::identity::{
     IdentityMarks, identify_collection, read_witnesses_across_tenants,
 };
 use crate::commands::live::lookup;
-use crate::commands::run::outcomes::is_resumable_exit_code;
+use crate::commands::recorded::is_resumable_exit_code;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;

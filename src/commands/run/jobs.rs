@@ -1,5 +1,6 @@
 //! `jobs ls|show|resume|cancel|prune`: the jobs and runs in a state directory. Listing them opens no journal.
 
+pub(in crate::commands) mod cancel;
 pub(in crate::commands) mod damaged;
 
 use std::collections::BTreeMap;
@@ -9,59 +10,24 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::missing_archives::archives_read_by_job;
 use super::recorded_request::RecordedCommand;
-use super::{RunState, RunStatus, is_verdict_exit_code};
-use crate::commands::backup::safety_archive::release_safety_archives;
 use crate::commands::driver::checkpoint::{take_over_log, with_lease_check};
 use crate::commands::driver::partitioned::PartitionedJobShares;
-use crate::commands::earlier::first_release;
+use crate::commands::recorded::named::find_job;
+use crate::commands::recorded::notes::{RUN_ID, time_since};
+use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus, is_verdict_exit_code};
 use crate::commands::request::{RestoreOptions, Work};
-use crate::commands::session::notes::{RUN, time_since};
-use crate::commands::session::server::{Server, Servers};
-use crate::commands::session::shares::{RUN_ID, SHARES};
-use crate::commands::session::{OperationFuture, Session};
-use crate::commands::{backup, check, clear, copy, restore};
-use crate::count::{counted_of, some_of};
+use crate::commands::session::Session;
+use crate::commands::session::server::Server;
+use crate::commands::session::shares::SHARES;
+use crate::commands::{backup, restore};
+use crate::count::counted_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::{JobId, JobKind, Member, Pass};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{Checkpoint, Listed, State, StateDir};
 use crate::printed;
-
-/// All jobs, oldest first. Opens no journal.
-pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
-    state.jobs()
-}
-
-/// The job whose id starts with `id`; a few letters are usually enough.
-pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
-    let all = state.jobs()?;
-    let has_run_id = |job: &State| partitioned_run_id(job).as_deref() == Some(id);
-    if let Some(job) = all
-        .iter()
-        .find(|it| it.state.as_ref().is_ok_and(has_run_id))
-    {
-        return Ok(job.id.clone());
-    }
-    let mut found: Vec<JobId> = all
-        .into_iter()
-        .map(|job| job.id)
-        .filter(|job| !id.is_empty() && job.as_str().starts_with(id))
-        .collect();
-    match (found.pop(), found.is_empty()) {
-        (Some(job), true) => Ok(job),
-        (Some(_), false) => Err(
-            Error::new(Kind::Usage, format!("several jobs begin with `{id}`"))
-                .with_hint("type more characters of the id"),
-        ),
-        (None, _) => Err(
-            Error::new(Kind::NotFound, format!("there is no job `{id}`"))
-                .with_hint(format!("run `{}` for a list of jobs", printed::jobs_ls())),
-        ),
-    }
-}
 
 /// The job or the run that an id names.
 pub(crate) enum JobOrRun {
@@ -99,7 +65,7 @@ impl JobOrRun {
 pub(crate) fn status_of_run(
     jobs: &StateDir,
     run: &RunState,
-    listed: &[Listed],
+    listed: &JobList,
 ) -> Result<&'static str> {
     Ok(match run.status(listed) {
         _ if jobs.is_run_locked(&run.id)? => "running",
@@ -110,7 +76,7 @@ pub(crate) fn status_of_run(
 }
 
 /// Describes a run and its collections.
-pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -> Result<Plan> {
+pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &JobList) -> Result<Plan> {
     let mut plan = Plan::new(format!("run {}", run.id));
     plan.field("run", &run.id)
         .field("kind", run.kind)
@@ -124,7 +90,7 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -
     let mut members = Vec::new();
     for name in &run.collections {
         let job = run.job_for_collection(listed, name);
-        let found = job.and_then(|job| listed.iter().find(|it| it.id == job.job));
+        let found = job.and_then(|job| listed.get(&job.job));
         let (status, code) = (
             found.map_or("not started", status),
             job.and_then(State::last_exit_code),
@@ -140,11 +106,6 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -
     plan.member("members", members)
         .field("folder", run_storage_path(jobs, run).display());
     Ok(plan)
-}
-
-/// The id of the run that a job belongs to.
-pub(crate) fn run_id_of_job(job: &State) -> Option<String> {
-    RUN.of(job).ok().flatten()
 }
 
 /// Describes the state of a job.
@@ -169,7 +130,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         .member("collections", identity.collections.clone())
         .member("tenants", identity.tenants.clone())
         .member("properties", identity.properties.clone());
-    if let Some(run) = run_id_of_job(state) {
+    if let Some(run) = RecordedJob::of(state).run_id() {
         plan.field("run", run);
     }
     if let Some((run_id, shares)) = RUN_ID.of(state)?.zip(SHARES.of(state)?) {
@@ -317,51 +278,6 @@ pub fn state_of_job(state: &StateDir, id: &JobId) -> Result<State> {
     state.open_job(id)?.state()
 }
 
-/// Cancels a job: undoes its temporary changes, then deletes its unfinished archive and its folder. Collections are
-/// kept, unless `remove_target` is set and the job created the collection. A collection that cannot be identified as
-/// the job's is not changed; then the job and its obligations are kept.
-pub(crate) fn cancel_and_undo_job<'a>(
-    session: &'a Session,
-    servers: &'a Servers,
-    id: &'a JobId,
-    remove_target: bool,
-) -> OperationFuture<'a, ()> {
-    Box::pin(async move {
-        let _hold = take_over_job(session, &servers.main, id).await?;
-        let (folder, server) = (session.state.open_job(id)?, &servers.main);
-        let state = first_release::convert_first_release_job(&folder)?;
-        if state.is_done && folder.obligations()?.is_empty() {
-            let message = format!("job {id} is finished; there is nothing to cancel");
-            return Err(Error::new(Kind::Usage, message));
-        }
-        let cancelled = match state.spec.identity.kind {
-            JobKind::Backup => backup::cancel_unfinished_backup(session, server, folder).await,
-            JobKind::Restore if state.spec.identity.is_repair() => {
-                check::cancel_repair(session, server, folder).await
-            }
-            JobKind::Restore => {
-                let archives = archives_read_by_job(&session.state, &state);
-                if state.spec.identity.is_drill() {
-                    return restore::drill::cancel_drill(session, server, folder, &archives).await;
-                }
-                restore::cancel_restore(session, server, folder, &archives, remove_target).await
-            }
-            JobKind::Clear => clear::cancel_unfinished_clear(session, server, folder).await,
-            JobKind::Copy => {
-                copy::cancel(
-                    session,
-                    servers.source_of_copy()?,
-                    server,
-                    folder,
-                    remove_target,
-                )
-                .await
-            }
-        };
-        cancelled.map(|()| release_safety_archives(&state))
-    })
-}
-
 /// With `--checkpoint`, takes a job over from the processes that may still work on it or on its shares. Returns `None`
 /// if no takeover is needed.
 async fn take_over_job(
@@ -387,31 +303,6 @@ async fn take_over_job(
     take_over_log(session, checkpoint, &log).await
 }
 
-/// Removes the record of a run after its jobs were cancelled. A run that still has an unfinished job, or that is done,
-/// is kept.
-pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
-    let (id, listed) = (&run.id, session.state.jobs()?);
-    if run.members(&listed).any(|job| !job.is_done) {
-        session.emit_note(&format!(
-            "run {id} has other unfinished jobs; `{}` cancels all of them",
-            printed::jobs_cancel(&id)
-        ));
-    } else if run.status(&listed) != RunStatus::Done {
-        session.state.open_run(id)?.remove()?;
-        let left = run
-            .collections
-            .iter()
-            .filter(|name| run.job_for_collection(&listed, name).is_none());
-        let left: Vec<&str> = left.map(String::as_str).collect();
-        let mut note = format!("run {id} is cancelled");
-        if !left.is_empty() {
-            note += &format!("; not done: {}", some_of(&left));
-        }
-        session.emit_note(&note);
-    }
-    Ok(())
-}
-
 /// The result of `jobs prune`.
 #[derive(Debug, Default)]
 pub struct Pruned {
@@ -425,7 +316,8 @@ pub struct Pruned {
 /// stay, because they tell what it has done. Continues after a job that cannot be read or removed.
 pub fn prune_jobs(state: &StateDir, older_than: Duration, is_dry_run: bool) -> Result<Pruned> {
     let mut pruned = Pruned::default();
-    let (all, mut kept_runs) = (state.jobs()?, Vec::new());
+    let all = JobList::all(state)?;
+    let mut kept_runs = Vec::new();
     for run in RunState::all(state)? {
         let is_open = run.status(&all) == RunStatus::Unfinished || state.is_run_locked(&run.id)?;
         if is_open || time_since(run.started) < older_than {
@@ -434,14 +326,7 @@ pub fn prune_jobs(state: &StateDir, older_than: Duration, is_dry_run: bool) -> R
             state.open_run(&run.id)?.remove()?;
         }
     }
-    for listed in all {
-        if listed
-            .state
-            .as_ref()
-            .is_ok_and(|job| kept_runs.iter().any(|run| run.has(job)))
-        {
-            continue;
-        }
+    for listed in RunState::jobs_outside(&kept_runs, all) {
         let id = listed.id.clone();
         match prune_job_if_old(state, listed, older_than, is_dry_run) {
             Ok(true) => pruned.removed.push(id),
@@ -489,9 +374,4 @@ fn run_storage_path(jobs: &StateDir, run: &RunState) -> PathBuf {
         Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_name(&run.key)),
         None => jobs.run_folder_path(&run.id),
     }
-}
-
-/// The value of `--run-id`, if the job is partitioned.
-pub(crate) fn partitioned_run_id(job: &State) -> Option<String> {
-    RUN_ID.of(job).ok().flatten()
 }

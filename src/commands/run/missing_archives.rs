@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use super::recorded_request::RecordedCommand;
 use crate::archive::Archive;
 use crate::commands::backup::safety_archive::safety_archive_paths;
+use crate::commands::recorded::{ExactKind, RecordedJob, unfinished};
 use crate::commands::request::Work;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::job::JobKind;
 use crate::journal::{State, StateDir};
 use crate::printed;
 use crate::retry::Policy;
@@ -16,7 +16,7 @@ use crate::storage::hurried;
 
 /// The archives that a restore or a drill reads; none for other jobs, and if the job's request is damaged.
 pub(super) fn archives_read_by_job(jobs: &StateDir, job: &State) -> Vec<PathBuf> {
-    if job.spec.identity.kind != JobKind::Restore {
+    if !RecordedJob::of(job).kind().reads_archives() {
         return Vec::new();
     }
     match RecordedCommand::load_from_job(jobs, job).map(|it| it.request.work) {
@@ -59,7 +59,7 @@ fn missing_archive_error(job: &State, path: &Path) -> Error {
         printed::jobs_resume(id),
         printed::jobs_cancel(id)
     );
-    if !job.spec.identity.is_drill() {
+    if RecordedJob::of(job).kind() != ExactKind::Drill {
         hint = format!("{hint}; {}", printed::hint_for_moved_archive(id));
     }
     let error = Error::new(Kind::NotFound, format!("there is no archive `{path}`"));
@@ -76,7 +76,10 @@ pub(crate) fn mention_job_without_archive(jobs: &StateDir, error: Error) -> Erro
         let path = first_gone(archives_read_by_job(jobs, &job), &hurried()).ok()??;
         Some(missing_archive_error(&job, &path))
     };
-    match stopped_jobs(jobs).find_map(refusal) {
+    match unfinished::stopped_archive_readers(jobs)
+        .into_iter()
+        .find_map(refusal)
+    {
         Some(refusal) => {
             let hints = Vec::from_iter(refusal.hint().into_iter().chain(error.hint()));
             let hint = hints.join("; ");
@@ -92,18 +95,11 @@ pub(crate) fn mention_stopped_drill(jobs: &StateDir, error: Error) -> Error {
     if error.kind() != Kind::NotFound || error.remedy().is_some() {
         return error;
     }
-    match stopped_jobs(jobs).find(|it| it.spec.identity.is_drill()) {
+    match unfinished::stopped_drill(jobs) {
         Some(State { job, .. }) => error.with_further_hint(&format!(
             "job {job} is an unfinished drill; to end it, run `{}`",
             printed::jobs_cancel(&job)
         )),
         None => error,
     }
-}
-
-/// The unfinished jobs that no process runs; none if they cannot be listed, because they only add to a hint.
-fn stopped_jobs(jobs: &StateDir) -> impl Iterator<Item = State> {
-    let listed = jobs.jobs_with_work_left().into_iter().flatten();
-    let stopped = listed.filter(|it| !it.is_running).flat_map(|it| it.state);
-    stopped.filter(|job| !job.is_done)
 }

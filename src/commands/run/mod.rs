@@ -12,9 +12,9 @@ pub(super) mod recorded_request;
 mod recorder;
 pub(super) mod released_jobs;
 pub(super) mod released_runs;
+pub(super) mod repeated_restore;
 mod results;
 mod retention;
-mod state;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -34,17 +34,17 @@ use super::session::question::Confirm;
 use super::session::server::{Server, Servers};
 use super::session::{Outcome, Session};
 use super::{clear, copy, restore};
+use crate::commands::recorded::{RunState, is_resumable_exit_code};
 use crate::error::{Error, Kind, Result};
 use crate::event::Reporter;
 use crate::retry::Policy;
 use crate::storage::Places;
 use open::{Run, check_destinations};
 pub use outcomes::Outcomes;
-pub(crate) use outcomes::{combined_exit_code, is_resumable_exit_code};
+pub(crate) use outcomes::combined_exit_code;
 use partition_task::PartitionTask;
 use recorder::RunRecorder;
 pub use results::CollectionResult;
-pub(crate) use state::{RunState, RunStatus, is_verdict_exit_code};
 
 /// Gives each of the jobs that run at the same time a reporter, by the number of its slot.
 pub(crate) type SlotReporters = Arc<dyn Fn(usize) -> Arc<dyn Reporter> + Send + Sync>;

@@ -22,17 +22,19 @@ use crate::commands::driver::checkpoint;
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::record;
 use crate::commands::live::lookup;
+use crate::commands::recorded::notes::time_since;
+use crate::commands::recorded::{
+    JobList, RunState, RunStatus, continued, is_resumable_exit_code, is_verdict_exit_code,
+};
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
 use crate::commands::run::confirmed_collections::ConfirmedCollections;
-use crate::commands::run::outcomes::{Outcomes, is_resumable_exit_code};
-use crate::commands::run::state::{RunState, RunStatus, is_verdict_exit_code};
-use crate::commands::session::notes::time_since;
+use crate::commands::run::outcomes::Outcomes;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::checkpoint::LogOwnership;
-use crate::journal::{IndexEntry, Listed, RunFolder, State};
+use crate::journal::{IndexEntry, RunFolder, State};
 use crate::model::CollectionName;
 use crate::printed;
 use crate::weaviate::{Client, Role};
@@ -135,7 +137,7 @@ impl<'a> Run<'a> {
                 if self
                     .state
                     .job_for_collection(
-                        &self.session.state.candidate_jobs_for_run(&self.state.id)?,
+                        &JobList::for_run(&self.session.state, &self.state.id)?,
                         name.as_str(),
                     )
                     .is_none() =>
@@ -155,7 +157,7 @@ impl<'a> Run<'a> {
 
     /// Removes the earlier runs of the same collections that have no unfinished job, if this run has done their work or
     /// they have expired.
-    fn remove_superseded_runs(&self, code: u8, jobs: &[Listed]) -> Result<()> {
+    fn remove_superseded_runs(&self, code: u8, jobs: &JobList) -> Result<()> {
         let all = recent_runs_with_key(self.session, &self.state.key)?.into_iter();
         for run in all.filter(|run| run.id != self.state.id) {
             let is_replaced =
@@ -183,16 +185,14 @@ impl<'a> Run<'a> {
         outcomes: &mut Outcomes,
     ) -> Result<Vec<usize>> {
         let (session, mut due) = (self.session, Vec::new());
-        let jobs = session.state.candidate_jobs_for_run(&self.state.id)?;
-        for job in jobs.iter().filter_map(|job| job.state.as_ref().ok()) {
-            if !job.is_done && self.state.has_started_job(job) && !self.state.has(job) {
-                let (id, name) = (&job.job, job.collection());
-                session.warn(&format!(
-                    "`{name}` is no longer selected, and its job is unfinished; run `{}` if it \
+        let jobs = JobList::for_run(&session.state, &self.state.id)?;
+        for job in self.state.deselected_jobs(&jobs) {
+            let (id, name) = (&job.job, job.collection());
+            session.warn(&format!(
+                "`{name}` is no longer selected, and its job is unfinished; run `{}` if it \
                      was deleted",
-                    printed::jobs_cancel(&id)
-                ));
-            }
+                printed::jobs_cancel(&id)
+            ));
         }
         let first = self
             .state
@@ -255,7 +255,7 @@ impl<'a> Run<'a> {
     pub fn record_result(mut self, outcomes: &mut Outcomes) -> Result<()> {
         let (code, jobs) = (
             outcomes.exit_code(),
-            self.session.state.candidate_jobs_for_run(&self.state.id)?,
+            JobList::for_run(&self.session.state, &self.state.id)?,
         );
         if !is_resumable_exit_code(code) && self.state.members(&jobs).next().is_none() {
             return self.folder.remove();
@@ -488,17 +488,15 @@ pub(super) fn check_destinations(driver: &Driver<'_>, run: Option<&RunState>) ->
     {
         let place = lookup::absolute_path(place)?;
         let jobs = match run {
-            Some(run) => session.state.candidate_jobs_for_run(&run.id)?,
-            None => session.state.jobs_with_work_left()?,
+            Some(run) => JobList::for_run(&session.state, &run.id)?,
+            None => JobList::with_work_left(&session.state)?,
         };
-        for job in jobs.iter().rev().filter_map(|it| it.state.as_ref().ok()) {
-            let name = backup::alias::requested_alias_or_collection(job);
-            let is_taken_up = !job.is_done && all.iter().any(|it| it.collection.as_str() == name);
-            if job.spec.identity.target == place
-                && (is_taken_up || run.is_some_and(|it| it.has(job)))
-            {
-                backup::check_destination_of_job(session, job, !driver.is_resumed_by_id)?;
-            }
+        let names: Vec<&str> = all
+            .iter()
+            .map(|backup| backup.collection.as_str())
+            .collect();
+        for job in continued::backups_taken_up(&jobs, &place, &names, run) {
+            backup::check_destination_of_job(session, job, !driver.is_resumed_by_id)?;
         }
     }
     Ok(())

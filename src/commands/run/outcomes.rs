@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::inventory::{PrunePlan, PrunedArchives};
+use crate::commands::recorded::is_resumable_exit_code;
 use crate::commands::request::LeftOut;
 use crate::commands::restore::drill::DrillResult;
 use crate::commands::session::Outcome;
@@ -130,12 +131,6 @@ impl Outcomes {
     pub(crate) fn is_interrupted(&self) -> bool {
         self.failures.iter().any(|it| it.1 == Kind::Interrupted)
     }
-}
-
-/// True for the exit codes of a command that was interrupted or has run out of retries or resources, so that a resume
-/// can continue it.
-pub(crate) fn is_resumable_exit_code(code: u8) -> bool {
-    code == Kind::Interrupted.exit_code() || code == Kind::Exhausted.exit_code()
 }
 
 /// The exit code of a command whose parts have these `codes`. It is 4 or 5 if any part can be resumed; 4 comes first,

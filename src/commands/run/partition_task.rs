@@ -14,8 +14,9 @@ use crate::commands::driver::checkpoint::{
 };
 use crate::commands::driver::partitioned::{PartitionedJobShares, whole_job_log_name};
 use crate::commands::live::identity::check_server_address_unchanged;
+use crate::commands::recorded::named;
+use crate::commands::recorded::notes::ARCHIVE;
 use crate::commands::request::{Partition, Request, Task, Work};
-use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::shares::{PLANNED, SHARE_DONE, SHARES};
 use crate::commands::session::{Outcome, Session, Unfinished, outcome_of_finished_job};
 use crate::count::counted;
@@ -172,7 +173,7 @@ impl<'a> PartitionTask<'a> {
 
     /// The state of the job in the checkpoint's log that this process currently works with.
     fn read_job_state(&self) -> Result<Option<State>> {
-        let listed = self.session().state.jobs()?.pop();
+        let listed = named::newest(&self.session().state)?;
         listed.map(|it| it.state).transpose()
     }
 

@@ -4,14 +4,16 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use super::{NamedBy, RunState, RunStatus};
+use super::NamedBy;
 use crate::commands::live::identity;
+use crate::commands::recorded::continued::FirstCommand;
+use crate::commands::recorded::notes::time_since;
+use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus};
 use crate::commands::request::{self, Limits, Request, RequiredAccess, Work};
 use crate::commands::run::released_jobs::rebuild_job_options;
-use crate::commands::session::notes::time_since;
 use crate::commands::{backup, copy, restore};
 use crate::error::{Error, Kind, Result};
-use crate::job::{JobId, JobKind};
+use crate::job::JobId;
 use crate::journal::{Reached, State, StateDir};
 use crate::printed;
 
@@ -36,7 +38,7 @@ impl Endpoint {
 
     /// Returns the endpoint of a copy's source server; `None` for other jobs.
     pub fn of_copy_source(job: &State) -> Result<Option<Self>> {
-        let is_copy = job.spec.identity.kind == JobKind::Copy;
+        let is_copy = RecordedJob::of(job).kind().has_source_server();
         let state = is_copy
             .then(|| identity::state_with_source_as_target(job))
             .transpose()?;
@@ -62,7 +64,7 @@ impl RecordedCommand {
     pub fn load_for_resume(jobs: &StateDir, job: &State) -> Result<Self> {
         let id = &job.job;
         if let Some(run) = RunState::of_job(jobs, job)?
-            && run.status(&jobs.jobs_with_work_left()?) != RunStatus::Done
+            && run.status(&JobList::with_work_left(jobs)?) != RunStatus::Done
         {
             let mut recorded = RecordedCommand::load_from_run(jobs, run)?;
             recorded.is_trusted &= is_private_to_user(&jobs.folder(id));
@@ -77,7 +79,7 @@ impl RecordedCommand {
         let id = &run.id;
         // Refuses a run that another process works on.
         let _locked = jobs.open_run(id)?;
-        if run.status(&jobs.jobs_with_work_left()?) == RunStatus::Done {
+        if run.status(&JobList::with_work_left(jobs)?) == RunStatus::Done {
             let message = format!("run {id} is done; there is nothing to resume");
             return Err(Error::new(Kind::Usage, message));
         }
@@ -162,6 +164,20 @@ impl RecordedCommand {
     }
 }
 
+/// Reads which command has started a job. If its request is damaged, the job stands for itself and is not trusted.
+pub(crate) fn read_first_command(jobs: &StateDir, job: &State) -> FirstCommand {
+    match RecordedCommand::load_from_job(jobs, job) {
+        Ok(command) => FirstCommand {
+            kind: command.request.work.kind(),
+            is_trusted: command.is_trusted,
+        },
+        Err(_) => FirstCommand {
+            kind: job.spec.identity.kind,
+            is_trusted: false,
+        },
+    }
+}
+
 /// Refuses to resume a job that is done, or one that wrote to a pipe, whose reader is gone.
 pub(crate) fn check_resumable(job: &State) -> Result<()> {
     let id = &job.job;
@@ -169,7 +185,7 @@ pub(crate) fn check_resumable(job: &State) -> Result<()> {
         let message = format!("job {id} is done; there is nothing to resume");
         return Err(Error::new(Kind::Usage, message));
     }
-    if backup::is_backup_to_pipe(job) {
+    if RecordedJob::of(job).settings().is_piped() {
         let message = format!("job {id} wrote to standard output and cannot be resumed");
         let hint = format!(
             "run `{}`, then start the backup again",

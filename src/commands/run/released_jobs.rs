@@ -10,6 +10,7 @@ use crate::archive::{Format, Reading};
 use crate::commands::copy::decode_definitions;
 use crate::commands::live::source::Inactive;
 use crate::commands::receiver::Reshape;
+use crate::commands::recorded::{ExactKind, InactiveTenants, JobSettings};
 use crate::commands::request::{
     BackupOptions, BlockedUntil, ClearInactive, ClearMethod, ClearOptions, CopyOptions, Labels,
     RestoreOptions, Work,
@@ -36,7 +37,7 @@ pub(in crate::commands) fn rebuild_job_options(jobs: &StateDir, job: &State) -> 
 /// Rebuilds the `--where`, `--ids` and `--property` of `job` from its identity and its stored ids.
 fn rebuild_object_selection(jobs: &StateDir, job: &State) -> Result<Subset> {
     let identity = &job.spec.identity;
-    let ids = identity.setting_value(Identity::IDS).map(|_| {
+    let ids = JobSettings::of(identity).selects_ids().then(|| {
         let ids = jobs
             .ids_of(&job.job)?
             .as_deref()
@@ -54,15 +55,17 @@ fn rebuild_object_selection(jobs: &StateDir, job: &State) -> Result<Subset> {
 }
 
 fn rebuild_inactive_tenant_option(identity: &Identity) -> Inactive {
-    match identity.setting_value("inactive tenants") {
-        None => Inactive::Refuse,
-        Some("activated" | "woken") => Inactive::Activate,
-        Some(_) => Inactive::Skip,
+    match JobSettings::of(identity).inactive_tenants() {
+        InactiveTenants::Refused => Inactive::Refuse,
+        InactiveTenants::Activated | InactiveTenants::Woken => Inactive::Activate,
+        InactiveTenants::ActivatedWhenDue | InactiveTenants::Kept | InactiveTenants::Unread => {
+            Inactive::Skip
+        }
     }
 }
 
 fn rebuild_backup_options(identity: &Identity, subset: Subset) -> Result<BackupOptions> {
-    let text = |name: &str| identity.setting_value(name).unwrap_or_default().to_owned();
+    let settings = JobSettings::of(identity);
     Ok(BackupOptions {
         format: Format::parse(&identity.format)?,
         codec: Codec::parse(&identity.compression)?,
@@ -71,17 +74,12 @@ fn rebuild_backup_options(identity: &Identity, subset: Subset) -> Result<BackupO
         tenants: identity.tenants.clone(),
         inactive: rebuild_inactive_tenant_option(identity),
         subset,
-        is_group_readable: identity.setting_value("readers").is_some(),
-        block_writes: identity
-            .setting_value("writes")
-            .map(|_| BlockedUntil::Read(None)),
+        is_group_readable: settings.is_group_readable(),
+        block_writes: settings.blocks_writes().then_some(BlockedUntil::Read(None)),
         labels: Labels {
-            tags: text("tags")
-                .split_terminator(',')
-                .map(str::to_owned)
-                .collect(),
-            note: text("note"),
-            cluster: text("cluster label"),
+            tags: settings.tags().map(str::to_owned).collect(),
+            note: settings.note().unwrap_or_default().to_owned(),
+            cluster: settings.cluster_label().unwrap_or_default().to_owned(),
         },
         ..BackupOptions::new(CollectionName::parse(&identity.source)?, &identity.target)
     })
@@ -108,14 +106,15 @@ fn rebuild_restore_options(
                 .filter(|name| identity.collections != [name.clone()]),
         }],
     };
-    let reading: Reading = identity
-        .setting_value("reading")
+    let settings = JobSettings::of(identity);
+    let reading: Reading = settings
+        .reading_as_json()
         .map(parse_recorded_json)
         .transpose()?
         .unwrap_or_default();
     // The changed definitions are recorded, not the user's changes.
     let changed = jobs.read_about(&job.job, "definition.json")?;
-    let mut definitions = match changed.filter(|_| identity.setting_value("definition").is_some()) {
+    let mut definitions = match changed.filter(|_| settings.schema_change_hash().is_some()) {
         Some(text) => {
             decode_definitions(String::from_utf8_lossy(&text).into(), identity)?.into_iter()
         }
@@ -131,7 +130,7 @@ fn rebuild_restore_options(
             name: name.as_deref().map(CollectionName::parse).transpose()?,
             skip_data: !identity.with_data,
             skip_vectors: !identity.with_vectors,
-            skip_references: identity.setting_value("references").is_some(),
+            skip_references: settings.skips_references(),
             tenants: identity.tenants.clone(),
             subset: subset.clone(),
             merge: identity.merge,
@@ -155,25 +154,25 @@ fn rebuild_restore_options(
 }
 
 fn rebuild_copy_options(identity: &Identity, subset: &Subset) -> Result<Vec<CopyOptions>> {
+    let settings = JobSettings::of(identity);
     let options = |(source, target)| {
         Ok(CopyOptions {
             tenants: identity.tenants.clone(),
             inactive: rebuild_inactive_tenant_option(identity),
             subset: subset.clone(),
             skip_vectors: !identity.with_vectors,
-            skip_references: identity.setting_value("references").is_some(),
+            skip_references: settings.skips_references(),
             merge: identity.merge,
             on_conflict: identity.conflict,
-            reshape_hash: identity.setting_value("definition").map(str::to_owned),
+            reshape_hash: settings.schema_change_hash().map(str::to_owned),
             ..CopyOptions::new(
                 CollectionName::parse(source)?,
                 CollectionName::parse(target)?,
             )
         })
     };
-    identity
-        .source
-        .split(", ")
+    settings
+        .sources()
         .zip(identity.targets())
         .map(options)
         .collect()
@@ -182,21 +181,24 @@ fn rebuild_copy_options(identity: &Identity, subset: &Subset) -> Result<Vec<Copy
 /// The options of a clear with this `identity`. They have no `--backup-to`, because that backup was done before the job
 /// was created.
 fn rebuild_clear_options(identity: &Identity, subset: Subset) -> Result<ClearOptions> {
+    let settings = JobSettings::of(identity);
     Ok(ClearOptions {
-        delete_schema: identity.setting_value("definition").is_some(),
-        method: identity
-            .setting_value("method")
+        delete_schema: ExactKind::of(identity) == ExactKind::Deletion,
+        method: settings
+            .clear_method()
             .map_or(Ok(ClearMethod::Auto), ClearMethod::parse)?,
         tenants: identity.tenants.clone(),
         subset,
-        inactive: match identity.setting_value("inactive tenants") {
-            None => ClearInactive::Refuse,
-            Some("activated") => ClearInactive::Activate,
-            Some("left as they are") => ClearInactive::Skip,
-            Some(_) => ClearInactive::Delete,
+        inactive: match settings.inactive_tenants() {
+            InactiveTenants::Refused => ClearInactive::Refuse,
+            InactiveTenants::Activated => ClearInactive::Activate,
+            InactiveTenants::Kept => ClearInactive::Skip,
+            InactiveTenants::ActivatedWhenDue
+            | InactiveTenants::Woken
+            | InactiveTenants::Unread => ClearInactive::Delete,
         },
-        with_new: identity.setting_value("new objects").is_some(),
-        block_writes: identity.setting_value("writes").is_some(),
+        with_new: settings.deletes_new_objects(),
+        block_writes: settings.blocks_writes(),
         ..ClearOptions::new(CollectionName::parse(&identity.source)?)
     })
 }

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{Outcomes, is_verdict_exit_code};
+use super::Outcomes;
 use crate::catalog::split_collection_from_archive_name;
-use crate::commands::backup::alias::requested_alias_or_collection;
+use crate::commands::recorded::{RecordedJob, is_verdict_exit_code, past};
 use crate::commands::request::{LeftOut, Request, RestoreOptions, Work};
 use crate::error::Error;
 use crate::job::{JobId, Verdict};
@@ -72,10 +72,7 @@ impl Outcomes {
         let of_run = self
             .run
             .iter()
-            .flat_map(|id| jobs.candidate_jobs_for_run(id).unwrap_or_default());
-        let of_run = of_run.flat_map(|it| it.state).filter(|job| {
-            super::jobs::run_id_of_job(job).as_deref() == self.run.as_ref().map(JobId::as_str)
-        });
+            .flat_map(|id| past::started_by_run(jobs, id));
         let own = started.iter().filter_map(|id| jobs.job(id)?.state.ok());
         let mut states = Vec::from_iter(of_run.chain(own));
         states.retain(|job| job.spec.identity.kind == request.work.kind());
@@ -92,7 +89,7 @@ impl Outcomes {
                 Vec::from_iter(names.map(|name| {
                     let job = states
                         .iter()
-                        .rfind(|job| requested_alias_or_collection(job) == name);
+                        .rfind(|job| RecordedJob::of(job).requested_name() == name);
                     self.result_of_collection_job(name, jobs, job)
                 }))
             }

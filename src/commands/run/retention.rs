@@ -13,9 +13,9 @@ use crate::commands::backup::put_beside_archive;
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::{PrunePlan, PruneRequest, Scope, plan_prune, prune, record};
 use crate::commands::proof::{IntactArchive, announce_check_from_start};
+use crate::commands::recorded::{JobList, RunState};
 use crate::commands::request::BackupOptions;
 use crate::commands::run::outcomes::Outcomes;
-use crate::commands::run::state::RunState;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
@@ -25,10 +25,7 @@ use crate::storage;
 /// the run once. If the run is the restart of a failed one, all its complete archives are marked, because the earlier
 /// run has made the first ones.
 pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Result<()> {
-    let (jobs, mut counted) = (
-        session.state.candidate_jobs_for_run(&run.id)?,
-        BTreeSet::new(),
-    );
+    let (jobs, mut counted) = (JobList::for_run(&session.state, &run.id)?, BTreeSet::new());
     for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
         let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
         if run.kind == JobKind::Backup && is_repeat {

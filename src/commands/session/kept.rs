@@ -1,9 +1,10 @@
 //! Words the line `kept:` of an unfinished job from the job's records.
 
 use super::has_published_archive;
-use super::notes::{DELETED, UNCOUNTED_DELETION};
+use crate::commands::recorded::notes::{DELETED, UNCOUNTED_DELETION};
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::counted_of;
-use crate::job::{JobKind, Tally};
+use crate::job::Tally;
 use crate::journal::{JobFolder, Obligation, State};
 
 /// Describes for an error message what an unfinished job has done so far, such as the number of objects in the target
@@ -17,28 +18,27 @@ pub(in crate::commands) fn describe_job_progress(
         let archive = state.archives.first().map_or("", String::as_str);
         return format!("the archive `{archive}` is finished");
     }
-    let job = &state.spec.identity;
+    let job = RecordedJob::of(state);
     // The total of a clear lacks the objects of the tenants that it activates.
-    let lacks_some =
-        job.kind == JobKind::Clear && job.setting_value("inactive tenants") == Some("activated");
+    let lacks_some = job.kind().only_deletes() && job.settings().activates_tenants();
     let done = counted_of(
         tally.accepted,
         state.total.filter(|_| !lacks_some),
         "object",
     );
-    let target = match job.is_group() {
+    let target = match state.spec.identity.is_group() {
         true => "the target collections",
         false => "the target collection",
     };
-    match state.spec.identity.kind {
-        _ if state.spec.identity.is_repair() => "what was repaired so far".to_owned(),
-        JobKind::Backup => format!("{done} in the unfinished archive"),
-        JobKind::Restore if job.setting_value("replace").is_some() => format!(
+    match job.kind() {
+        ExactKind::Repair => "what was repaired so far".to_owned(),
+        ExactKind::Backup => format!("{done} in the unfinished archive"),
+        ExactKind::Restore if job.settings().replaces() => format!(
             "{done} in {target}; some may still have their old contents, \
              and the objects that the archive lacks may be partly deleted"
         ),
         // The first pass of a merge counts the existing objects that only the second one overwrites.
-        JobKind::Restore | JobKind::Copy
+        ExactKind::Restore | ExactKind::Drill | ExactKind::Copy | ExactKind::Sync
             if state.stage == State::MOVING_REFERENCES
                 || state.stage == State::MOVING_OBJECTS && state.spec.identity.merge =>
         {
@@ -47,17 +47,17 @@ pub(in crate::commands) fn describe_job_progress(
                  some may still have their old contents or lack their references"
             )
         }
-        JobKind::Restore | JobKind::Copy => {
+        ExactKind::Restore | ExactKind::Drill | ExactKind::Copy | ExactKind::Sync => {
             format!("{done} in {target}")
         }
-        JobKind::Clear => describe_deletions(folder, state, &done),
+        ExactKind::Clear | ExactKind::Deletion => describe_deletions(folder, state, &done),
     }
 }
 
 /// Describes what a clear has deleted. `counted` has only the objects that its batches have deleted by id.
 fn describe_deletions(folder: &JobFolder, state: &State, counted: &str) -> String {
     let name = state.collection();
-    let is_for_good = state.spec.identity.setting_value("definition").is_some();
+    let is_for_good = RecordedJob::of(state).kind() == ExactKind::Deletion;
     let is_uncounted = UNCOUNTED_DELETION.is_in(state);
     let is_recreation = |it: &Obligation| matches!(it, Obligation::DroppedCollection { .. });
     let owes_recreation = folder

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::job::{JobId, JobKind};
+use crate::job::JobId;
 use crate::journal::{Obligation, State, StateDir};
 use crate::printed::{self, Flag};
 
@@ -47,16 +48,13 @@ pub(in crate::commands) fn find_leftovers(
     further: impl Fn(&State) -> Vec<Obligation>,
 ) -> Result<Vec<Leftover>> {
     let mut found = Vec::new();
-    for listed in jobs.jobs_with_work_left()? {
-        let is_here = listed.holder.is_some_and(|it| it.pid == std::process::id());
-        if listed.is_running && !is_here {
-            continue;
-        }
+    for listed in unfinished::not_run_elsewhere(jobs)? {
         let state = listed.state.ok();
         let mut owed = jobs.obligations_of(&listed.id).unwrap_or_default();
         owed.extend(state.iter().flat_map(&further));
         // The lasting block of a finished backup only waits for the clear that should have followed.
-        let is_done = state.is_some_and(|it| it.is_done && it.spec.identity.kind == JobKind::Copy);
+        let is_done =
+            state.is_some_and(|it| it.is_done && RecordedJob::of(&it).kind().has_source_server());
         let mut said = BTreeSet::new();
         for owed in &owed {
             let is_wanted = is_done && owed.may_stay();

@@ -2,7 +2,7 @@
 //!
 //! A [`Session`] holds the state directory, the retry policy, the receiver of events and the stop signal. It runs a job
 //! in the engine, writes the job's report, and adds to each error what was kept and how to continue. The submodules are
-//! helpers that several commands use, such as selections, estimates and the notes in a job's state.
+//! helpers that several commands use, such as selections and estimates.
 //!
 //! Whether a job is started, resumed or refused is left to `driver`.
 
@@ -12,7 +12,6 @@ pub(super) mod estimate;
 pub(super) mod facts;
 mod kept;
 pub(crate) mod leftovers;
-pub(super) mod notes;
 pub mod pipes;
 pub(super) mod progress_counter;
 pub(crate) mod question;
@@ -26,6 +25,8 @@ pub(super) mod subset;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::commands::recorded::notes::{MAY_HAVE_STORED_OBJECTS, PUBLISHED, RESUME_COUNT};
+use crate::commands::recorded::{ExactKind, JobSettings, continued};
 use crate::engine::{self, Context, Stop, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
@@ -35,7 +36,6 @@ use crate::printed;
 use crate::retry::Policy;
 pub(super) use earlier_jobs::{advise_cancelling_first, outcome_of_finished_job};
 pub(super) use kept::describe_job_progress;
-use notes::{PUBLISHED, RESUME_COUNT};
 pub(super) use report::add_to_report;
 use shares::{PLANNED, PartOfPartitionedJob, SHARE};
 
@@ -207,7 +207,7 @@ impl Session {
         }
         let what = format!(
             "the {} of {}",
-            identity.noun_for_messages(),
+            ExactKind::of(identity).noun(),
             describe_source_and_target(identity)
         );
         let claim = self.state.claim(&identity.key(), &what);
@@ -260,33 +260,9 @@ impl Session {
         &self,
         identity: &Identity,
     ) -> Result<Option<(JobFolder, State)>> {
-        for listed in self.state.jobs_with_work_left()? {
-            let Some(state) = self.warn_if_state_unreadable(listed.state, &listed.id)? else {
-                continue;
-            };
-            if state.is_done || !state.spec.identity.is_about_the_same(identity) {
-                continue;
-            }
-            let folder = self.state.open_job(&state.job)?;
-            // The job may have finished before this process got the lock.
-            let state = folder.state()?;
-            if !state.is_done {
-                return Ok(Some((folder, state)));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Turns the failure to read a job's state into a warning and `None`, because nobody can tell what that job is
-    /// about. A lack of open files says nothing about the job, so it stays an error.
-    fn warn_if_state_unreadable(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
-        match state {
-            Err(error) if error.kind() != Kind::Exhausted => {
-                self.warn(&format!("job {id} cannot be read and is ignored: {error}"));
-                Ok(None)
-            }
-            state => state.map(Some),
-        }
+        continued::lock_by_ends(&self.state, identity, |id, error| {
+            self.warn(&format!("job {id} cannot be read and is ignored: {error}"));
+        })
     }
 
     /// Runs a locked job in the engine to its end, and replaces its journal by its report. An error says what is kept
@@ -382,7 +358,7 @@ impl Session {
         // Batches in which every object was rejected have changed nothing.
         let has_changed = match state.spec.identity.kind {
             JobKind::Restore | JobKind::Copy => {
-                state.tally.accepted > 0 || notes::MAY_HAVE_STORED_OBJECTS.is_in(&state)
+                state.tally.accepted > 0 || MAY_HAVE_STORED_OBJECTS.is_in(&state)
             }
             _ => state.tally.batches > 0,
         };
@@ -453,12 +429,16 @@ pub(super) fn is_missing_permission_error(error: &Error) -> bool {
 
 /// Names what a job works on for use in a message, usually as "`source` into `target`".
 pub(super) fn describe_source_and_target(identity: &Identity) -> String {
-    let [source, target] = [&identity.source, &identity.target].map(|it| identity.quote_end(it));
-    match identity.kind {
-        JobKind::Clear => source,
-        _ if identity.is_repair() => target,
-        _ if identity.is_drill() => format!("{target} from {source}"),
-        _ => format!("{source} into {target}"),
+    let settings = JobSettings::of(identity);
+    let source = settings.quoted_source();
+    let target = settings.quoted_target();
+    match ExactKind::of(identity) {
+        ExactKind::Clear | ExactKind::Deletion => source,
+        ExactKind::Repair => target,
+        ExactKind::Drill => format!("{target} from {source}"),
+        ExactKind::Backup | ExactKind::Restore | ExactKind::Copy | ExactKind::Sync => {
+            format!("{source} into {target}")
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::commands::recorded::unfinished;
 use crate::commands::session::Session;
 use crate::disk;
 use crate::disk::SyncFile as _;
@@ -148,14 +149,5 @@ fn prepare_pipes_folder(session: &Session) -> Result<PathBuf> {
 /// True if an unfinished job reads or writes the file or folder at `path`, or may do so because its state is
 /// unreadable.
 fn unfinished_job_needs_path(session: &Session, path: &Path) -> Result<bool> {
-    let path = path.display().to_string();
-    let jobs = session.state.jobs_with_work_left()?;
-    Ok(jobs.iter().any(|job| match &job.state {
-        Ok(state) => {
-            let identity = &state.spec.identity;
-            !state.is_done && (identity.source.contains(&path) || identity.target.contains(&path))
-        }
-        // Nobody knows which files a job with an unreadable state needs.
-        Err(_) => true,
-    }))
+    unfinished::any_may_use_path(&session.state, &path.display().to_string())
 }

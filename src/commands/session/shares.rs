@@ -10,8 +10,6 @@ use crate::error::Result;
 use crate::job::{LaneId, Tuning};
 use crate::journal::{Flag, Note, State};
 
-/// The note in a partitioned job's state that holds the value of `--run-id`.
-pub(in crate::commands) const RUN_ID: Note<String> = Note::named("run id");
 /// The note in a partitioned job's state that holds the number of shares into which the job is divided.
 pub(in crate::commands) const SHARES: Note<u32> = Note::named("shares");
 /// Set in a partitioned job's state once the lanes of all shares are open. Shares may have begun since then, so the job

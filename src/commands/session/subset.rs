@@ -113,7 +113,7 @@ impl Subset {
 
     /// Adds the filter, the ids and the properties of this selection to the identity of a job, so that a resume must
     /// select the same.
-    pub(crate) fn add_to_job_identity(&self, identity: Identity) -> Identity {
+    pub(crate) fn add_to_job_identity(&self, mut identity: Identity) -> Identity {
         let Subset {
             filter,
             ids,
@@ -121,13 +121,12 @@ impl Subset {
             // Whether listed ids may be missing does not change which objects are selected.
             may_lack_ids: _,
         } = self;
-        let mut settings = identity.settings;
-        let ids = ids.as_ref();
-        settings.extend(ids.map(|ids| (Identity::IDS.to_owned(), count_and_hash_text(ids))));
+        if let Some(ids) = ids {
+            identity.add_setting(Identity::IDS, &count_and_hash_text(ids));
+        }
         Identity {
             filter: filter.clone(),
             properties: properties.clone(),
-            settings,
             ..identity
         }
     }

@@ -9,11 +9,10 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::catalog::Entry;
+use crate::commands::recorded::notes::{DELETED_OBJECTS, LOCAL_START_TIME, REPLACING_OBJECTS};
+use crate::commands::recorded::past;
 use crate::commands::request::{LeftOut, RestoreOptions, Work};
-use crate::commands::run::is_verdict_exit_code;
 use crate::commands::run::recorded_request::RecordedCommand;
-use crate::commands::session::notes::{DELETED_OBJECTS, LOCAL_START_TIME, REPLACING_OBJECTS};
-use crate::job::JobKind;
 use crate::journal::{State, StateDir};
 
 /// What the finished restores and copies in the state directory have done to one server: the objects they deleted, the
@@ -55,20 +54,13 @@ impl JobHistory {
     /// Reads the history of the server at `address` from the finished restores and copies in the state directory. Jobs
     /// that cannot be read are skipped.
     pub fn read_from_finished_jobs(state: &StateDir, address: &str) -> Self {
-        let all = state.jobs().into_iter().flatten().flat_map(|it| it.state);
-        let (backups, others): (Vec<_>, Vec<_>) =
-            all.partition(|job| job.spec.identity.kind == JobKind::Backup);
-        let jobs = Vec::from_iter(others.into_iter().filter(|job| {
-            matches!(job.spec.identity.kind, JobKind::Restore | JobKind::Copy)
-                && job.exit_code.is_some_and(is_verdict_exit_code)
-                && job.address.as_deref() == Some(address)
-        }));
+        let jobs = past::of_server(state, address);
         let start_of = |job: &State| Some((job.job.to_string(), LOCAL_START_TIME.of(job).ok()??));
         let mut past = JobHistory {
-            backup_starts: backups.iter().filter_map(start_of).collect(),
+            backup_starts: jobs.backups.iter().filter_map(start_of).collect(),
             ..JobHistory::default()
         };
-        for job in jobs {
+        for job in jobs.writers {
             let (Ok(RecordedCommand { request, .. }), Ok(second)) = (
                 RecordedCommand::load_from_job(state, &job),
                 job.started_at(),

@@ -12,12 +12,11 @@ use super::server::ServerState;
 use crate::commands::copy::StandbyLag;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::tenants::borrowed;
-use crate::commands::run::jobs::run_id_of_job;
+use crate::commands::recorded::{ExactKind, JobList, RecordedJob, RunState, RunStatus};
 use crate::commands::run::missing_archives::find_missing_archive;
-use crate::commands::run::{RunState, RunStatus};
 use crate::error::{Kind, Result};
-use crate::job::{JobId, JobKind};
-use crate::journal::{Listed, Obligation, State, StateDir};
+use crate::job::JobId;
+use crate::journal::{Obligation, State, StateDir};
 use crate::model::CollectionName;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::weaviate::Client;
@@ -43,20 +42,20 @@ impl StateDirFindings {
         client: &Client,
         server: Option<&ServerState>,
     ) -> Result<()> {
-        let (listed, address) = (state.jobs_with_work_left()?, client.address());
-        let stopped = listed.iter().filter(|it| !it.is_running);
-        let stopped = stopped.flat_map(|it| &it.state);
+        let listed = JobList::with_work_left(state)?;
+        let address = client.address();
         let missing = BTreeMap::from_iter(
-            stopped
-                .filter(|job| !job.is_done && job_concerns_server(job, address))
+            listed
+                .stopped_concerning(address)
+                .into_iter()
                 .filter_map(|job| Some((job.job.as_str(), find_missing_archive(state, job)?))),
         );
         let reported =
             self.add_run_findings(state, address, &listed, |job| missing.contains_key(job))?;
-        for it in &listed {
+        for it in listed.concerning(address) {
             let job = match &it.state {
-                Ok(job) if job_concerns_server(job, address) => job,
-                Err(error) if !it.is_running => {
+                Ok(job) => job,
+                Err(error) => {
                     let message = format!("job {} cannot be read: {error}", it.id);
                     let remedy = match (error.kind(), error.hint()) {
                         (Kind::JournalDamaged, _) => {
@@ -69,23 +68,24 @@ impl StateDirFindings {
                         .push(Finding::problem("jobs", message, remedy));
                     continue;
                 }
-                _ => continue,
             };
             let identity = &job.spec.identity;
-            self.has_unfinished_backup |= identity.kind == JobKind::Backup && !job.is_done;
-            let fills =
-                matches!(identity.kind, JobKind::Restore | JobKind::Copy) && !identity.is_repair();
+            let kind = ExactKind::of(identity);
+            self.has_unfinished_backup |= kind == ExactKind::Backup && !job.is_done;
+            let fills = kind.fills_collections();
             let mut lost = None;
-            if fills && !job.is_done && job.address.as_deref() == Some(address) {
+            if fills && !job.is_done && RecordedJob::of(job).is_at(address) {
                 self.unfinished_targets
                     .extend(identity.targets().map(str::to_owned));
-                let server = server.filter(|_| !it.is_running && !identity.is_drill());
+                let server = server.filter(|_| !it.is_running && kind != ExactKind::Drill);
                 lost = server.and_then(|server| find_deleted_target_collection(state, job, server));
             }
-            let run = run_id_of_job(job).and_then(|id| reported.get(&id).copied());
+            let run = RecordedJob::of(job)
+                .run_id()
+                .and_then(|id| reported.get(&id).copied());
             let archive = missing.get(it.id.as_str());
             // One command solves all problems of a job, and a resume of its run includes the job.
-            let command = match run_id_of_job(job).filter(|_| run.is_some()) {
+            let command = match RecordedJob::of(job).run_id().filter(|_| run.is_some()) {
                 _ if job.is_done || lost.is_some() || archive.is_some() => {
                     printed::jobs_cancel(&it.id)
                 }
@@ -94,7 +94,7 @@ impl StateDirFindings {
             };
             if let Some(name) = lost {
                 let id = &it.id;
-                let noun = identity.noun_for_messages();
+                let noun = kind.noun();
                 let message =
                     format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
                 let finding = Finding::problem_of_job("jobs", message, &command);
@@ -102,11 +102,11 @@ impl StateDirFindings {
             } else if let Some(path) = archive {
                 let mut message = format!(
                     "{} {} is unfinished, and needs the archive `{}`, which is gone; put it back, or cancel the job",
-                    identity.noun_for_messages(),
+                    kind.noun(),
                     it.id,
                     path.display()
                 );
-                if !identity.is_drill() && identity.source.contains(&*path.to_string_lossy()) {
+                if kind != ExactKind::Drill && identity.source.contains(&*path.to_string_lossy()) {
                     message = format!("{message}; {}", printed::hint_for_moved_archive(&it.id));
                 }
                 let finding = Finding::problem_of_job("jobs", message, &command);
@@ -115,7 +115,7 @@ impl StateDirFindings {
             } else if !job.is_done && run.is_none() {
                 self.add_unfinished_job_finding(
                     &it.id,
-                    &job.spec.identity.noun_for_messages(),
+                    kind.noun(),
                     &[job.collection()],
                     it.is_running,
                 );
@@ -123,7 +123,7 @@ impl StateDirFindings {
             let is_running = it.is_running || run == Some(true);
             let mut owed = state.obligations_of(&it.id)?;
             if fills && !job.is_done && !is_running {
-                let is_reached = server.is_some() && job.address.as_deref() == Some(address);
+                let is_reached = server.is_some() && RecordedJob::of(job).is_at(address);
                 owed.extend(
                     borrowed::still_active(state, job, is_reached.then_some(client)).await?,
                 );
@@ -145,7 +145,7 @@ impl StateDirFindings {
         &mut self,
         state: &StateDir,
         address: &str,
-        listed: &[Listed],
+        listed: &JobList,
         lacks_archive: impl Fn(&str) -> bool,
     ) -> Result<BTreeMap<String, bool>> {
         let runs = RunState::all(state)?;
@@ -166,7 +166,7 @@ impl StateDirFindings {
                 let own = run
                     .members(listed)
                     .next()
-                    .map(|it| it.spec.identity.noun_for_messages());
+                    .map(|it| RecordedJob::of(it).kind().noun().to_owned());
                 let noun = own.unwrap_or_else(|| run.kind.to_string());
                 self.add_unfinished_job_finding(&run.id, &noun, &names, is_running);
                 reported.insert(run.id.to_string(), is_running);
@@ -295,17 +295,6 @@ fn find_deleted_target_collection<'a>(
     };
     let mut targets = identity.targets();
     targets.find(|name| !server.has_collection_or_alias(name) && was_seen(name) == Some(true))
-}
-
-/// True if the `status` of the server at `address` should report `job`: the job uses that server, has recorded no
-/// address, or is a drill. A drill runs on a spare server, but tests the backups of the checked one.
-fn job_concerns_server(job: &State, address: &str) -> bool {
-    job.address.as_ref().is_none_or(|it| it == address)
-        || job
-            .source_reached
-            .as_ref()
-            .is_some_and(|it| it.url == address)
-        || job.spec.identity.is_drill()
 }
 
 /// The remedy for a standby that is too far behind: the `col copy --sync` command that updates it, and the record to

@@ -13,6 +13,7 @@ use crate::commands::driver::{Driver, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::lookup;
+use crate::commands::recorded::RecordedJob;
 use crate::commands::request::{ClearMethod, CopyOptions, Limits, Request, RestoreOptions, Work};
 use crate::commands::restore::{self as restoring, RestoreOperation};
 use crate::commands::run::jobs;
@@ -23,7 +24,7 @@ use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{OperationFuture, Outcome, Session, Unfinished};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::job::{JobId, JobKind};
+use crate::job::JobId;
 use crate::journal::State;
 use crate::model::CollectionName;
 use crate::storage::Storage;
@@ -420,7 +421,7 @@ pub async fn cancel_job(
     remove_target: bool,
 ) -> Result<()> {
     let servers = one_server(&jobs::state_of_job(&session.state, id)?, connection)?;
-    jobs::cancel_and_undo_job(session, &servers, id, remove_target).await
+    jobs::cancel::cancel_and_undo_job(session, &servers, id, remove_target).await
 }
 
 /// Cancels an unfinished copy: deactivates tenants of the source and restores settings of the target. The target is kept,
@@ -432,11 +433,11 @@ pub async fn cancel_copy(
     remove_target: bool,
 ) -> Result<()> {
     let servers = two_servers(&jobs::state_of_job(&session.state, id)?, ends);
-    jobs::cancel_and_undo_job(session, &servers, id, remove_target).await
+    jobs::cancel::cancel_and_undo_job(session, &servers, id, remove_target).await
 }
 
 fn one_server(job: &State, connection: &Connection) -> Result<Servers> {
-    if job.spec.identity.kind == JobKind::Copy {
+    if RecordedJob::of(job).kind().has_source_server() {
         let message = format!("job {} is a copy and has two servers", job.job);
         return Err(Error::new(Kind::Usage, message));
     }

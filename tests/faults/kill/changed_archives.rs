@@ -196,6 +196,22 @@ fn the_prune_of_another_machine_spares_a_safety_archive_until_its_job_ends() {
     assert!(!archive.exists());
 }
 
+#[test]
+#[ignore = "thorough"]
+fn a_safety_archive_keeps_its_mark_while_a_job_cannot_be_read() {
+    let world = after_bad_import();
+    let unreadable = world.path().join("own/jobs/0123abcd");
+    std::fs::create_dir_all(&unreadable).unwrap();
+    std::fs::write(unreadable.join("state.json"), "{").unwrap();
+    world.run(&format!("{REPLACE} --state-dir own")).with(0);
+    let archive = last_archive(&world, "saved", "");
+    world.run("col backup Article -o saved --verify").with(0);
+    world
+        .run("backups prune --from saved --keep-last 1 --force")
+        .with(0);
+    assert!(archive.exists());
+}
+
 /// Release 0.1.6 has recorded neither the path nor the seal for a replace.
 #[test]
 #[ignore = "thorough"]

@@ -5,7 +5,8 @@ use crate::layers::product;
 use crate::layers::source::Source;
 
 /// The modules of `commands`, from the bottom.
-const COMMANDS: [&str; 20] = [
+const COMMANDS: [&str; 21] = [
+    "recorded",
     "session",
     "listing",
     "live",

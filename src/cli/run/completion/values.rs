@@ -14,6 +14,7 @@ use super::super::connect;
 use crate::catalog::{self, Entry};
 use crate::cli::flags::{self, CommandLine, Environment, Globals};
 use crate::commands;
+use crate::commands::recorded::JobList;
 use crate::count::counted;
 use crate::journal::StateDir;
 use crate::storage::{self, Destination};
@@ -209,8 +210,8 @@ impl Line {
     /// The jobs, the newest first.
     fn jobs(&self, is_unfinished: bool) -> Option<Vec<Value>> {
         let path = connect::state_dir(&self.globals()?, &self.environment).ok()?;
-        let jobs = StateDir::look(&path).jobs().ok()?;
-        let jobs = jobs.iter().rev().filter_map(|job| {
+        let jobs = JobList::all(&StateDir::look(&path)).ok()?;
+        let jobs = jobs.shown(is_unfinished).rev().filter_map(|job| {
             let state = job.state.as_ref().ok()?;
             let identity = &state.spec.identity;
             let about = format!(
@@ -219,8 +220,7 @@ impl Line {
                 identity.source,
                 commands::status(job)
             );
-            let is_wanted = !is_unfinished || !state.is_done;
-            is_wanted.then(|| (job.id.to_string(), about))
+            Some((job.id.to_string(), about))
         });
         Some(jobs.collect())
     }

@@ -15,6 +15,7 @@ use crate::cli::listeners::{RunState, load_of, progress_of, status};
 use crate::cli::render::clean;
 use crate::cli::report::account;
 use crate::commands;
+use crate::commands::recorded::{RecordedJob, named};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Load, Notice};
@@ -101,13 +102,12 @@ fn job_deleted_error(id: &JobId) -> Error {
 
 /// The only running job. With none or several, the user must choose.
 fn only_running(jobs: &StateDir) -> Result<JobId> {
-    let mut running = jobs.jobs()?;
-    running.retain(|job| job.is_running);
+    let mut running = named::running(jobs)?;
     let names = running.iter().map(|job| match &job.state {
         Ok(state) => format!(
             "{} ({} of `{}`)",
             job.id,
-            state.spec.identity.noun_for_messages(),
+            RecordedJob::of(state).kind().noun(),
             state.collection()
         ),
         Err(_) => job.id.to_string(),
@@ -331,7 +331,7 @@ fn result(state: &State, ending: &AttemptEnd, history: &History) -> String {
     let code = ExitCode(ending.exit_code);
     let what = format!(
         "{} of `{}`",
-        state.spec.identity.noun_for_messages(),
+        RecordedJob::of(state).kind().noun(),
         state.collection()
     );
     let done = [

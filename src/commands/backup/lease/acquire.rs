@@ -19,7 +19,7 @@ use crate::commands::backup::{
 };
 use crate::commands::inventory::listing::map_on_threads;
 use crate::commands::live::source::InspectedSource;
-use crate::commands::session::notes::ARCHIVE;
+use crate::commands::recorded::unfinished;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::Listed;
@@ -236,7 +236,7 @@ impl LeaseRequest<'_> {
     fn remove_dead_lease(&self, key: &str, note: &LeaseContent) -> Result<()> {
         let archive = note.archive.as_deref();
         if let Some(name) = archive.filter(|name| self.is_archive_unfinished(name, note)) {
-            if unfinished_job_writes_archive(&self.session.state.jobs_with_work_left()?, archive) {
+            if unfinished::any_writes_archive(&self.session.state, name)? {
                 return Ok(());
             }
             let (storage, staging) = (&**self.storage, Staging::of(&**self.storage, name));
@@ -323,11 +323,4 @@ impl LeaseRequest<'_> {
         )
         .with_hint("wait until that process ends, or stop it")
     }
-}
-
-/// True if an unfinished job in our state directory writes this archive. Names are unique at a destination.
-pub(super) fn unfinished_job_writes_archive(jobs: &[Listed], archive: Option<&str>) -> bool {
-    let unfinished = jobs.iter().filter_map(|job| job.state.as_ref().ok());
-    let mut unfinished = unfinished.filter(|state| !state.is_done);
-    unfinished.any(|state| ARCHIVE.of(state).ok().flatten().as_deref() == archive)
 }

@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use super::lease_file::LeaseContent;
 use crate::archive::short_name;
 use crate::catalog;
-use crate::commands::backup::lease::acquire::{LeaseRequest, unfinished_job_writes_archive};
+use crate::commands::backup::lease::acquire::LeaseRequest;
 use crate::commands::inventory::listing::map_on_threads;
 use crate::commands::inventory::salvage_advice;
+use crate::commands::recorded::unfinished;
 use crate::error::Result;
 use crate::storage::Staging;
 
@@ -80,10 +81,7 @@ impl LeaseRequest<'_> {
                 .any(|(_, note)| note.archive.as_ref() == Some(name));
             // The backup may have ended in the meantime, or its archive was deleted after its process died.
             if has_lease
-                || unfinished_job_writes_archive(
-                    &self.session.state.jobs_with_work_left()?,
-                    Some(name),
-                )
+                || unfinished::any_writes_archive(&self.session.state, name)?
                 || !staging.is_unfinished()?
             {
                 continue;

@@ -4,13 +4,13 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
-use crate::commands::clear::ClearInactive;
 use crate::commands::clear::compression::requests_to_recreate_collection;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, must_recreate_collection};
 use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IsSameCollection, compare_age_with_job,
 };
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
+use crate::commands::recorded::RecordedJob;
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{Incarnation, TenantStatus, definitions_match};
@@ -114,10 +114,9 @@ impl Recreation {
     }
 
     async fn collection_predates_job(&self) -> Result<bool> {
-        let settings = self.folder.state()?.spec.identity.settings;
-        let may_activate = ClearInactive::Activate
-            .to_job_identity_setting()
-            .is_some_and(|it| settings.contains(&it));
+        let may_activate = RecordedJob::of(&self.folder.state()?)
+            .settings()
+            .activates_tenants();
         let found = Box::pin(compare_age_with_job(
             &self.client,
             &self.name,

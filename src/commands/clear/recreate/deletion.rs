@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use super::{ConfirmedDeletion, Recreation, must_recreate_collection};
 use crate::commands::proof::{BegunDeletion, Deletion, SafetyProof};
-use crate::commands::session::notes::UNCOUNTED_DELETION;
+use crate::commands::recorded::notes::UNCOUNTED_DELETION;
 use crate::error::{Error, Kind, Result};
 
 impl Recreation {

@@ -18,8 +18,8 @@ use crate::commands::live::identity::{
 };
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::obligations::definition::SavedSchema;
+use crate::commands::recorded::notes::DELETED;
 use crate::commands::session::Session;
-use crate::commands::session::notes::DELETED;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, Note, Obligation};

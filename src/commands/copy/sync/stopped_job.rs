@@ -6,8 +6,9 @@ use crate::commands::copy::collection_plan::Ends;
 use crate::commands::copy::job_settings::CHANGES_STANDBYS;
 use crate::commands::live::identity::state_with_source_as_target;
 use crate::commands::receiver::CreatedCollection;
+use crate::commands::recorded::notes::{REPLACES_A_JOB, RESUME_COUNT};
+use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::session::Session;
-use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT, is_sync_job};
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
@@ -40,22 +41,13 @@ pub(in crate::commands::copy) async fn cancel_reverse_sync(
     [source, target]: [&Server; 2],
     ends: &Ends,
 ) -> Result<()> {
-    let (from, to) = (Some(ends.source.address()), Some(ends.target.address()));
+    let from = ends.source.address();
+    let to = ends.target.address();
     if session.is_dry_run || from == to {
         return Ok(());
     }
-    for state in session
-        .state
-        .jobs_with_work_left()?
-        .into_iter()
-        .filter_map(|it| it.state.ok())
-    {
-        if !state.is_done
-            && is_sync_job(&state)
-            && state.spec.identity.is_about_the_same(identity)
-            && state.address.as_deref() == from
-            && state_with_source_as_target(&state)?.address.as_deref() == to
-        {
+    for state in unfinished::syncs_to(&session.state, identity, from)? {
+        if RecordedJob::of(&state_with_source_as_target(&state)?).is_at(to) {
             let folder = session.state.open_job(&state.job)?;
             if CreatedCollection::all_of_job(&folder, &state)?.is_empty() {
                 session.warn(&format!(

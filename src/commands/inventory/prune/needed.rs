@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use crate::catalog;
 use crate::commands::inventory::accept_loss_command;
 use crate::commands::inventory::stock::DestinationContents;
+use crate::commands::recorded::unfinished;
 use crate::commands::session::Session;
 use crate::error::{IoContext as _, Kind, Result};
 
@@ -63,22 +64,16 @@ pub(super) struct UnfinishedJobs(Vec<(String, String)>);
 impl UnfinishedJobs {
     pub fn read(session: &Session) -> Result<Self> {
         let mut jobs = Vec::new();
-        for listed in session.state.jobs_with_work_left()? {
-            // A state that cannot be parsed may still name the archive.
-            if listed.state.is_ok_and(|state| state.is_done) {
-                continue;
-            }
-            let path = session.state.folder(&listed.id).join("state.json");
+        // A state that cannot be parsed may still name the archive.
+        for id in unfinished::ids_with_unreadable(&session.state)? {
+            let path = session.state.folder(&id).join("state.json");
             // A job that cannot be read protects its archives only at the destination, like that of another machine.
             match std::fs::read(&path).doing(|| format!("cannot read `{}`", path.display())) {
-                Ok(text) => {
-                    jobs.push((listed.id.to_string(), String::from_utf8_lossy(&text).into()))
-                }
+                Ok(text) => jobs.push((id.to_string(), String::from_utf8_lossy(&text).into())),
                 Err(error) if error.kind() == Kind::Exhausted => return Err(error),
                 Err(_) if matches!(path.try_exists(), Ok(false)) => {}
                 Err(error) => session.warn(&format!(
-                    "cannot check whether job {} needs an archive: {error}",
-                    listed.id
+                    "cannot check whether job {id} needs an archive: {error}"
                 )),
             }
         }

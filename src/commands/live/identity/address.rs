@@ -50,7 +50,7 @@ fn other_server_error(state: &State, began: &str, here: &str) -> Error {
         state,
         &format!(
             "it belongs to `{}` at {began}, and this command connects to {here}",
-            job_collection_name(state)
+            state.collection()
         ),
     )
     .with_hint(match state.spec.identity.kind {
@@ -62,14 +62,4 @@ fn other_server_error(state: &State, began: &str, here: &str) -> Error {
             "pass --url {began}; pass --moved only if the same server now has the address {here}"
         ),
     })
-}
-
-/// The name of the job's collection on the server, for a message: the target of a restore or a copy, and the source of
-/// any other job.
-fn job_collection_name(state: &State) -> &str {
-    let identity = &state.spec.identity;
-    match identity.kind {
-        JobKind::Restore | JobKind::Copy => &identity.target,
-        _ => &identity.source,
-    }
 }

@@ -7,7 +7,7 @@
 use super::is_at_job_address;
 use crate::commands::live::lookup::match_tenant_patterns;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, temporary_activation};
-use crate::commands::session::notes::LOCAL_START_TIME;
+use crate::commands::recorded::notes::LOCAL_START_TIME;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Tenant};

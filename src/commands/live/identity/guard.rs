@@ -19,8 +19,8 @@ use super::{
 };
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::tenants::presence::TenantStateTracker;
+use crate::commands::recorded::ExactKind;
 use crate::error::{Error, Kind, Restart, Result};
-use crate::job::JobKind;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::Page;
@@ -339,7 +339,7 @@ impl IdentityGuard {
     /// created it. If such a collection is deleted, the server creates it again for the job's writes (auto-schema).
     fn job_created_target(&self) -> Result<bool> {
         let job = self.folder.state()?.spec.identity;
-        let writes = matches!(job.kind, JobKind::Restore | JobKind::Copy);
+        let writes = ExactKind::of(&job).writes_objects();
         Ok(self.client.role() == Role::Target && writes && !job.merge)
     }
 

@@ -31,6 +31,7 @@ mod writers;
 use std::fmt;
 
 use crate::commands::live::tenants::presence::fetch_tenants_with_status;
+use crate::commands::recorded::RecordedJob;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, State};
@@ -314,8 +315,7 @@ pub(crate) fn moved_flag_vouches(
 /// True if `client` is connected to the server address that the job has recorded, or if the job has recorded no
 /// address.
 pub(crate) fn is_at_job_address(state: &State, client: &Client) -> bool {
-    let home = state.address.as_deref();
-    home.is_none_or(|home| home == client.address())
+    RecordedJob::of(state).may_be_at(client.address())
 }
 
 /// True if the user vouches for the collection with `--moved` (see [`moved_flag_vouches`]) and the

@@ -4,9 +4,10 @@
 //! jobs of this state directory are known.
 
 use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
+use crate::commands::recorded::{ExactKind, JobSettings, RecordedJob, unfinished};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::job::{JobId, JobKind};
+use crate::job::JobId;
 use crate::journal::{Obligation, State};
 use crate::model::CollectionName;
 use crate::weaviate::Client;
@@ -19,17 +20,9 @@ pub(crate) async fn unfinished_jobs_writing_to(
     name: &CollectionName,
     own: Option<&JobId>,
 ) -> Result<Vec<State>> {
-    let jobs = session.state.jobs_with_work_left()?.into_iter();
     let mut writers = Vec::new();
-    for state in jobs.filter_map(|listed| listed.state.ok()) {
-        let job = &state.spec.identity;
-        if !state.is_done
-            && own != Some(&state.job)
-            && matches!(job.kind, JobKind::Restore | JobKind::Copy)
-            && !job.is_repair()
-            && job.targets().any(|target| target == name.as_str())
-            && job_writes_to_collection(session, &state, client, name).await?
-        {
+    for state in unfinished::fillers_of(&session.state, name.as_str(), own)? {
+        if job_writes_to_collection(session, &state, client, name).await? {
             writers.push(state);
         }
     }
@@ -47,12 +40,12 @@ pub(crate) async fn warn_of_unfinished_writers(
     let mut filler = None;
     for State { job, spec, .. } in unfinished_jobs_writing_to(session, client, name, None).await? {
         let is_creation = |it: &Obligation| matches!(it, Obligation::CreatedCollection { .. });
-        if spec.identity.kind == JobKind::Restore
+        if ExactKind::of(&spec.identity).reads_archives()
             || session.state.obligations_of(&job)?.iter().any(is_creation)
         {
             filler = Some(job.clone());
         }
-        let source = spec.identity.quote_end(&spec.identity.source);
+        let source = JobSettings::of(&spec.identity).quoted_source();
         session.warn(&format!(
             "`{name}` may be incomplete: job {job} is unfinished and fills it from {source}"
         ));
@@ -69,7 +62,7 @@ async fn job_writes_to_collection(
     client: &Client,
     name: &CollectionName,
 ) -> Result<bool> {
-    let is_same_address = state.address.as_deref() == Some(client.address());
+    let is_same_address = RecordedJob::of(state).is_at(client.address());
     let key = IdentityMarks::storage_key(&state.spec.identity, name);
     let text = session.state.identity_of(&state.job, key.as_deref());
     // A damaged job must not stop others; it reports the damage when it is resumed.

@@ -13,10 +13,10 @@ use std::time::Duration;
 use crate::commands::live::obligations::block_limit::BlockLimit;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::presence::fetch_tenants_with_status;
+use crate::commands::recorded::{ExactKind, unfinished};
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
-use crate::job::JobKind;
-use crate::journal::{JobFolder, Note, Obligation, State};
+use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Definition};
 use crate::printed;
 use crate::retry::Policy;
@@ -357,7 +357,7 @@ async fn shards_of_migration(
 }
 
 pub(super) fn is_migration(folder: &JobFolder) -> Result<bool> {
-    Ok(folder.cached_state()?.spec.identity.kind == JobKind::Copy)
+    Ok(ExactKind::of(&folder.cached_state()?.spec.identity).has_source_server())
 }
 
 /// True if the schema has a quantizer that must be trained (PQ or SQ), which an update of the collection would train
@@ -381,18 +381,10 @@ pub(crate) fn open_still_blocking_backups(
     let place = Some((client.address(), name.as_str()));
     let is_left =
         |owed: &Obligation| is_write_block(owed) && owed.may_stay() && owed.place() == place;
-    let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
     let mut folders = Vec::new();
-    for listed in session.state.jobs_with_work_left()? {
-        let is_candidate = !listed.is_running && listed.state.as_ref().is_ok_and(is_backup);
-        if is_candidate
-            && session
-                .state
-                .obligations_of(&listed.id)?
-                .iter()
-                .any(is_left)
-        {
-            folders.push(session.state.open_job(&listed.id)?);
+    for id in unfinished::idle_backups_with_work_left(&session.state)? {
+        if session.state.obligations_of(&id)?.iter().any(is_left) {
+            folders.push(session.state.open_job(&id)?);
         }
     }
     Ok(folders)

@@ -23,10 +23,10 @@ use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::live::tenants::temporary_activation::{
     deactivate_unless_written_by_others, tenants_to_deactivate,
 };
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::job::JobKind;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 use crate::printed::{self, Flag};
@@ -47,7 +47,7 @@ pub(crate) fn filter_obligations_at_server(
     client: &Client,
     is_wanted: impl Fn(&Obligation) -> bool,
 ) -> Result<Vec<Obligation>> {
-    let is_copy = folder.cached_state()?.spec.identity.kind == JobKind::Copy;
+    let is_copy = ExactKind::of(&folder.cached_state()?.spec.identity).has_source_server();
     let is_source = client.role() == Role::Source;
     let all = folder.cached_obligations()?;
     let here = all
@@ -237,7 +237,7 @@ fn state_for_identity_check(state: &State, client: &Client) -> Result<State> {
 }
 
 fn is_source_of_copy(state: &State, client: &Client) -> bool {
-    state.spec.identity.kind == JobKind::Copy && client.role() == Role::Source
+    RecordedJob::of(state).kind().has_source_server() && client.role() == Role::Source
 }
 
 /// Undoes the temporary changes of a job at the end of an attempt, like [`check_identity_and_undo_changes`]. If the
@@ -290,7 +290,7 @@ pub(crate) async fn identity_allows_undoing_changes(
     }
     let tenants = tenants_to_deactivate(folder, client, name)?;
     // New objects may be those of the job itself.
-    let writes = client.role() == Role::Target && state.spec.identity.kind != JobKind::Clear;
+    let writes = client.role() == Role::Target && !RecordedJob::of(state).kind().only_deletes();
     if writes || tenants.is_empty() {
         return Ok(true);
     }

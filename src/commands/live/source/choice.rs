@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::source::ReadScope;
+use crate::commands::recorded::setting_names::INACTIVE_TENANTS;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::job::Identity;
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
@@ -28,12 +28,6 @@ pub enum Inactive {
     Activate,
 }
 
-/// The name of the setting, in a job's identity, that records what the job does with inactive tenants.
-pub(crate) const INACTIVE_SETTING: &str = "inactive tenants";
-
-/// The word with which the value of [`INACTIVE_SETTING`] begins in a job that activates inactive tenants.
-const ACTIVATED: &str = "activated";
-
 impl Inactive {
     /// The name and value under which this treatment of inactive tenants is recorded in a job's identity; `None` for
     /// the default, `Refuse`.
@@ -41,17 +35,9 @@ impl Inactive {
         let word = match self {
             Inactive::Refuse => return None,
             Inactive::Skip => "left out",
-            Inactive::Activate => ACTIVATED,
+            Inactive::Activate => "activated",
         };
-        Some((INACTIVE_SETTING.to_owned(), word.to_owned()))
-    }
-
-    /// True if the job with this identity activates inactive tenants of its source: either all of them, or those that
-    /// `--activate-every` must read.
-    pub(crate) fn job_activates_tenants(identity: &Identity) -> bool {
-        identity
-            .setting_value(INACTIVE_SETTING)
-            .is_some_and(|it| it.starts_with(ACTIVATED))
+        Some((INACTIVE_TENANTS.to_owned(), word.to_owned()))
     }
 }
 

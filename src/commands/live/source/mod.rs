@@ -6,7 +6,6 @@
 mod choice;
 mod inspect;
 
-pub(crate) use choice::INACTIVE_SETTING;
 pub use choice::Inactive;
 pub(crate) use inspect::{InspectedSource, add_aliases_to_plan};
 

@@ -14,9 +14,9 @@ use crate::commands::live::tenants::record::INACTIVE_TENANTS;
 use crate::commands::live::tenants::writes::{
     Activation, OwnWritesFile, tenants_written_since_activation,
 };
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::commands::session::leftovers::{Leftover, find_leftovers};
 use crate::error::Result;
-use crate::job::JobKind;
 use crate::journal::{
     Encoding, FilePerCollection, JobFolder, JobRecord, Note, Obligation, OnDamage, OnRestart,
     OneFile, State, StateDir,
@@ -112,11 +112,9 @@ fn as_obligations(job: &State, all: BTreeMap<String, BorrowedTenants>) -> Vec<Ob
 /// because `status` and `jobs cancel` attend to such a job only while it has obligations.
 pub(super) fn job_records_borrowed_tenants(folder: &JobFolder, client: &Client) -> Result<bool> {
     let state = folder.cached_state()?;
-    let job = &state.spec.identity;
     Ok(client.role() == Role::Target
         && !state.is_done
-        && matches!(job.kind, JobKind::Restore | JobKind::Copy)
-        && !job.is_repair())
+        && RecordedJob::of(&state).kind().fills_collections())
 }
 
 /// Reads the records of the borrowed tenants of a job, by the names of their collections.
@@ -131,7 +129,7 @@ pub(super) fn read_borrowed_tenant_records(
 fn read_legacy_borrowed_tenants(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenants>> {
     let job = &folder.cached_state()?.spec.identity;
     let mut entries = BTreeMap::<_, BorrowedTenants>::new();
-    if job.kind != JobKind::Copy {
+    if !ExactKind::of(job).has_source_server() {
         return Ok(entries);
     }
     for name in job.targets() {

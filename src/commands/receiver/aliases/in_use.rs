@@ -14,7 +14,8 @@ use crate::commands::live::identity::IdentityMarks;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::receiver::target_setup::created_collection::CreatedCollection;
-use crate::commands::session::notes::{CATCH_UP, is_sync_job};
+use crate::commands::recorded::notes::CATCH_UP;
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::commands::session::shares::SHARE;
 use crate::commands::session::{Session, is_missing_permission_error, is_permanent_refusal};
 use crate::error::{Error, Kind, Result};
@@ -128,13 +129,13 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
 ) -> Result<()> {
     let job = &state.spec.identity;
     let owed = folder.obligations()?;
-    if job.is_drill() || SHARE.is_in(state) {
+    if ExactKind::of(job) == ExactKind::Drill || SHARE.is_in(state) {
         return Ok(());
     }
     let listed = list_aliases_if_permitted(&session.context().policy, client).await?;
     let is_listed = listed.is_some();
     let aliases = listed.unwrap_or_default();
-    let follows = CATCH_UP.is_in(state) || is_sync_job(state);
+    let follows = CATCH_UP.is_in(state) || RecordedJob::of(state).kind() == ExactKind::Sync;
     let (mut refusal, mut at_risk) = (None, Vec::new());
     for (member, name) in (0..).zip(job.targets()) {
         let switch = AliasSwitch::from_job_state(state, member)?;
@@ -151,7 +152,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
             is_foreign: true,
             is_created: CreatedCollection::find_creation_obligation(&owed, &name).is_some(),
             is_merge: job.merge,
-            is_sync: is_sync_job(state),
+            is_sync: RecordedJob::of(state).kind() == ExactKind::Sync,
             mirrors_source: follows,
             is_vouched_for: session.is_moved,
         };
@@ -250,7 +251,7 @@ fn alias_in_use_hint(
     is_foreign: bool,
 ) -> String {
     let job = &state.job;
-    let noun = state.spec.identity.noun_for_messages();
+    let noun = RecordedJob::of(state).kind().noun();
     let harm = match action {
         JobAction::Resume => "a resume may undo their writes",
         JobAction::Restart => "a restart would delete it",

@@ -10,9 +10,10 @@ use crate::commands::proof::ReadyForSwitch;
 use crate::commands::receiver::aliases::create::version_supports_aliases;
 use crate::commands::receiver::aliases::locked_out_roles::locked_out_roles_warning;
 use crate::commands::receiver::{Caution, Target, TargetPlan};
+use crate::commands::recorded::{JobSettings, RecordedJob};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::job::{JobId, JobKind, Member};
+use crate::job::{JobId, Member};
 use crate::journal::{Note, State};
 use crate::model::CollectionName;
 use crate::printed;
@@ -27,10 +28,6 @@ pub(in crate::commands) const COPY_SWITCH_ALIAS: Note<String> = Note::named("ali
 /// other aliases still lead to the source.
 const NEW_ALIAS_WARNING: Note<String> = Note::named("new alias");
 
-/// The prefix of the name of the restore setting that holds a target's `--switch-alias`. The target's name follows the
-/// prefix.
-const ALIAS_SETTING: &str = "alias of ";
-
 /// What a job has recorded about the alias that `--switch-alias` is to point at one of its targets.
 pub(in crate::commands) struct AliasSwitch {
     pub alias: CollectionName,
@@ -44,7 +41,7 @@ pub(in crate::commands) struct AliasSwitch {
 /// The key in the job's state for the collection that a target's alias led to before the job. Restore and copy store it
 /// under different names.
 fn previous_alias_target_note(state: &State, member: Member) -> Note<String> {
-    let is_copy = state.spec.identity.kind == JobKind::Copy;
+    let is_copy = RecordedJob::of(state).kind().has_source_server();
     Note::named(if is_copy { "aliased" } else { "alias led to" }).of_member(member)
 }
 
@@ -53,9 +50,7 @@ impl AliasSwitch {
     pub(in crate::commands::receiver) fn job_switches_any_alias(state: &State) -> bool {
         let job = &state.spec.identity;
         let mut members = (0..).zip(job.targets());
-        job.settings
-            .iter()
-            .any(|it| it.0.starts_with(ALIAS_SETTING))
+        JobSettings::of(job).switches_alias()
             || members.any(|(member, _)| COPY_SWITCH_ALIAS.of_member(member).is_in(state))
     }
 
@@ -67,12 +62,9 @@ impl AliasSwitch {
     ) -> Result<Option<Self>> {
         let job = &state.spec.identity;
         let at = member as usize;
-        let setting = format!(
-            "{ALIAS_SETTING}{}",
-            job.targets().nth(at).unwrap_or_default()
-        );
+        let target = job.targets().nth(at).unwrap_or_default();
         let noted = COPY_SWITCH_ALIAS.of_member(member).of(state)?;
-        let Some(alias) = noted.as_deref().or(job.setting_value(&setting)) else {
+        let Some(alias) = noted.as_deref().or(JobSettings::of(job).alias_of(target)) else {
             return Ok(None);
         };
         let source = job.collections.get(at).unwrap_or(&job.source);

@@ -24,7 +24,7 @@ use crate::commands::receiver::conflicts::policy::{
     self, ConflictDecision, ConflictFacts, STAYS_DELETED,
 };
 use crate::commands::receiver::{Target, TargetRules};
-use crate::commands::session::notes::{self, RECORDS_WRITES};
+use crate::commands::recorded::notes::{self, RECORDS_WRITES};
 use crate::error::Result;
 use crate::job::ConflictPolicy;
 use crate::model::{Key, Tenant};

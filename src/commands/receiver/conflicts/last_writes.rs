@@ -11,7 +11,7 @@ use std::sync::Arc;
 use super::lookup::TargetObjectReader;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::receiver::{Target, TargetPlan};
-use crate::commands::session::notes::job_start_millis;
+use crate::commands::recorded::notes::job_start_millis;
 use crate::error::Result;
 use crate::job::ConflictPolicy;
 use crate::journal::JobFolder;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::commands::live::indexes::Miss;
 use crate::commands::receiver::indexes::searchable::MakeSearchableStage;
 use crate::commands::receiver::{Receiver, Supplier, Target};
-use crate::commands::session::notes::SKIPS_INDEX_WAIT;
+use crate::commands::recorded::notes::SKIPS_INDEX_WAIT;
 use crate::error::Result;
 use crate::job::Member;
 use crate::journal::{Note, Obligation};

@@ -25,8 +25,8 @@ use crate::commands::receiver::indexes::findability::SearchCheckResult;
 use crate::commands::receiver::indexes::search_progress::{CountProgress, SearchProgress};
 use crate::commands::receiver::indexes::state::RecentWrites;
 use crate::commands::receiver::indexes::written_keys::WrittenKeysToSearchFor;
+use crate::commands::recorded::notes::SKIPS_INDEX_WAIT;
 use crate::commands::session::OperationFuture;
-use crate::commands::session::notes::SKIPS_INDEX_WAIT;
 use crate::error::Result;
 use crate::model::{Key, Tenant};
 

@@ -14,7 +14,7 @@ use crate::commands::live::indexes::{
 };
 use crate::commands::receiver::indexes::early_results::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
-use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
+use crate::commands::recorded::notes::{REPLACES_A_JOB, RESUME_COUNT};
 use crate::error::Result;
 use crate::journal::{JobFolder, Note};
 use crate::model::{Definition, Key, Tenant};

@@ -20,7 +20,8 @@ use crate::commands::receiver::target_setup::created_collection::{
     has_only_active_tenants, hint_for_replaced_collection, verify_job_target_identity,
 };
 use crate::commands::receiver::{CreatedCollection, TargetPlan};
-use crate::commands::session::notes::{CATCH_UP, LOCAL_START_TIME};
+use crate::commands::recorded::notes::{CATCH_UP, LOCAL_START_TIME};
+use crate::commands::recorded::{JobSettings, RecordedJob};
 use crate::commands::session::shares::PLANNED;
 use crate::commands::session::{Session, advise_cancelling_first};
 use crate::count::counted;
@@ -101,7 +102,7 @@ impl TargetPlan {
                             format!(
                                 "job {} created it from {} and is unfinished; run `{}`, or `{}`{}",
                                 job.job,
-                                job.spec.identity.quote_end(&job.spec.identity.source),
+                                JobSettings::of(&job.spec.identity).quoted_source(),
                                 printed::jobs_resume(&job.job),
                                 printed::jobs_cancel(&job.job).with([Flag::RemoveTarget]),
                                 clause_for_moved_archive(&job)
@@ -134,7 +135,7 @@ impl TargetPlan {
         let name = &self.name;
         for state in unfinished_jobs_writing_to(session, &self.client, name, own).await? {
             let job = &state.job;
-            let source = state.spec.identity.quote_end(&state.spec.identity.source);
+            let source = JobSettings::of(&state.spec.identity).quoted_source();
             if !self.was_created_by_job(session, job)? {
                 let warning = format!(
                     "job {job} is unfinished and merges {source} into `{name}`, too; \
@@ -328,7 +329,8 @@ impl TargetPlan {
         let policy = session.context().policy;
         let is_claimed =
             CreatedCollection::find_creation_obligation(&folder.obligations()?, name).is_some();
-        let is_own = is_claimed || !self.rules.merge || state.spec.identity.kind == JobKind::Copy;
+        let is_own =
+            is_claimed || !self.rules.merge || RecordedJob::of(state).kind().has_source_server();
         let same = if is_own && marks.left.is_some() {
             let same = verify_job_target_identity(session, client, name, &marks, folder).await?;
             if same == IsSameCollection::Yes(Proof::Witness) {

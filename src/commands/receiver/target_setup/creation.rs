@@ -21,8 +21,9 @@ use crate::commands::proof::Deletion;
 use crate::commands::receiver::schema::merge_compatibility::refuse_schema_differences_unless_forced;
 use crate::commands::receiver::target_setup::created_collection::has_only_active_tenants;
 use crate::commands::receiver::{MissingProperties, Target};
+use crate::commands::recorded::JobSettings;
+use crate::commands::recorded::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS};
 use crate::commands::session;
-use crate::commands::session::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::ConflictPolicy;
@@ -181,13 +182,7 @@ impl Target<'_> {
             .shards;
         marks.definition = Some(made.clone());
         // Only a plain overwrite would erase the values of a new property without the user's consent.
-        let is_replace = self
-            .folder
-            .cached_state()?
-            .spec
-            .identity
-            .setting_value("replace")
-            .is_some();
+        let is_replace = JobSettings::of(&self.folder.cached_state()?.spec.identity).replaces();
         let erases = rules.on_conflict == ConflictPolicy::Overwrite && !is_replace;
         marks.may_gain_properties = rules.merge && (!erases || rules.force_schema);
         if rules.merge && marks.relies_on_witnesses() && marks.witnesses.is_empty() {

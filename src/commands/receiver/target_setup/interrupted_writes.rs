@@ -14,8 +14,9 @@ use crate::commands::live::indexes::{IndexCheck, mender_with_recorded_doubts};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::receiver::conflicts::pending_references::write_pending_references;
+use crate::commands::recorded::{RecordedJob, notes};
+use crate::commands::session::Session;
 use crate::commands::session::server::Server;
-use crate::commands::session::{Session, notes};
 use crate::count::counted;
 use crate::error::{Kind, Result};
 use crate::job::{Job, JobKind, Lane, Pass};
@@ -55,7 +56,7 @@ async fn reindex_interrupted_batches(
 ) -> Result<()> {
     let state = folder.state()?;
     let client = server.new_client(Role::Target)?;
-    if state.address.as_deref() != Some(client.address()) {
+    if !RecordedJob::of(&state).is_at(client.address()) {
         return Ok(());
     }
     let Opened { job, ids, .. } = folder.open_store()?;

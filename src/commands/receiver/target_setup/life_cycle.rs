@@ -27,8 +27,9 @@ use crate::commands::receiver::target_setup::created_collection::{
 };
 use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
 use crate::commands::receiver::{LastWrites, Target, TargetPlan};
+use crate::commands::recorded::RecordedJob;
+use crate::commands::recorded::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS, RECORDS_WRITES};
 use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
-use crate::commands::session::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS, RECORDS_WRITES};
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::SHARES;
@@ -85,7 +86,7 @@ pub(in crate::commands) async fn restart_confirmation_questions(
     let version = lookup::connect_and_check_version(session, client).await?;
     refuse_targets_used_through_alias(session, client, Some(earlier)).await?;
     let job = &state.job;
-    let noun = state.spec.identity.noun_for_messages();
+    let noun = RecordedJob::of(state).kind().noun();
     let mut questions = Vec::new();
     for created in CreatedCollection::all_of_job(folder, state)? {
         let definition = match created.determine_ownership(session, client, folder).await? {
@@ -164,7 +165,7 @@ pub(in crate::commands) async fn are_all_written_targets_gone(
     job: &State,
 ) -> Result<bool> {
     let identity = &job.spec.identity;
-    if job.address.as_deref() != Some(client.address()) || SHARES.is_in(job) {
+    if !RecordedJob::of(job).is_at(client.address()) || SHARES.is_in(job) {
         return Ok(false);
     }
     let mut has_written = false;

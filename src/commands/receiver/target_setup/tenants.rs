@@ -10,6 +10,7 @@ use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
 use crate::commands::live::tenants::{change, presence};
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{PreparedCollection, Target};
+use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session;
 use crate::count::some_of;
 use crate::error::{Error, Result};
@@ -31,7 +32,7 @@ impl Target<'_> {
             .filter(|it| !self.was_tenant_already_active(made, it))
             .collect();
         // The target of a live migration is meant for applications, also after a cancellation.
-        let is_in_use = self.rules.merge || session::notes::CATCH_UP.is_in(&self.folder.state()?);
+        let is_in_use = self.rules.merge || CATCH_UP.is_in(&self.folder.state()?);
         self.inactive
             .record_tenants_to_create(unused, is_in_use)
             .await?;

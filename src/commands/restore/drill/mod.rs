@@ -30,6 +30,7 @@ use crate::commands::live::identity::{
 use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::receiver::{Reshape, non_vectorizer_modules, patch_removing_module_settings};
+use crate::commands::recorded::{RecordedJob, past};
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
 use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_have_unfinished_job};
 use crate::commands::session::server::Server;
@@ -82,8 +83,7 @@ pub(in crate::commands) fn run_drill<'a>(
         restore.destinations = driver.new_archives.map(|it| it.destinations.clone());
         let (identity, key) = (&mut restore.group.identity, drill_job_key(options)?);
         (identity.source, identity.target) = (key.source, key.target);
-        let setting = (Identity::DRILL.to_owned(), "yes".to_owned());
-        identity.settings.push(setting);
+        identity.add_setting(Identity::DRILL, "yes");
         let mut operation = DrillOperation { restore, options };
         let outcome = driver.plan_and_run(&mut operation).await;
         let RestoreOperation { group, in_use, .. } = &mut operation.restore;
@@ -157,11 +157,8 @@ pub(in crate::commands) fn last_drill_results(
     options: &DrillOptions,
 ) -> Result<Vec<DrillResult>> {
     let (key, mut all) = (drill_job_key(options)?, Vec::new());
-    for listed in session.state.candidate_jobs_for_identity(&key)? {
-        let is_it = |job: &State| job.is_done && job.spec.identity.is_about_the_same(&key);
-        if listed.state.as_ref().is_ok_and(is_it) {
-            all.extend(RESULTS.read_unlocked(&session.state, &listed.id)?);
-        }
+    for job in past::finished_with_same_ends(&session.state, &key)? {
+        all.extend(RESULTS.read_unlocked(&session.state, &job.job)?);
     }
     let last = all
         .into_iter()
@@ -274,7 +271,7 @@ impl Operation for DrillOperation<'_> {
         if earlier.will_be_resumed() && (is_outdated || ABANDONED.is_in(state)) {
             earlier.fate = start_over_decision(state);
         }
-        let spent = seconds_in_all_attempts(state, state.updated.parse().ok())?;
+        let spent = seconds_in_all_attempts(state, RecordedJob::of(state).updated_at())?;
         let noted = earlier.folder.update_state(|state| {
             SPENT.set(state, &spent);
             SINCE.set(state, &Timestamp::now());

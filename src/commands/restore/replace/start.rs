@@ -14,6 +14,7 @@ use crate::commands::live::lookup::absolute_path;
 use crate::commands::live::source::Inactive;
 use crate::commands::proof::SafetyPromise;
 use crate::commands::receiver::{compared_update_times_path, seen_keys_path};
+use crate::commands::recorded::past;
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
@@ -226,13 +227,9 @@ impl ArchivePlan {
                 Request::load(&jobs.folder(&it.job), |file| jobs.read_about(&it.job, file));
             request.is_ok_and(|it| it.is_some_and(|it| matches!(it.work, Work::Restore(_))))
         };
-        let earlier = jobs.candidate_jobs_for_identity(&backup)?.into_iter();
-        let last = earlier.rev().flat_map(|it| it.state).find(|it| {
-            it.spec.identity.is_about_the_same(&backup)
-                && it.exit_code == Some(0)
-                && it.started <= job.started
-                && is_step_of_restore(it)
-        });
+        let last = past::successes_before(jobs, &backup, job)?
+            .into_iter()
+            .find(is_step_of_restore);
         let file = last
             .as_ref()
             .and_then(|it| Path::new(it.archives.first()?).file_name());

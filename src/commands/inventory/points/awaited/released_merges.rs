@@ -12,7 +12,8 @@ use super::AwaitedTenants;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::points::record::TenantSources;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::job::{JobKind, Verdict};
+use crate::commands::recorded::{JobSettings, past};
+use crate::job::Verdict;
 use crate::journal::{State, StateDir};
 use crate::model::matches_glob;
 
@@ -46,12 +47,7 @@ pub(super) fn legacy_awaited_tenants(
     stock: &DestinationContents,
     jobs: &StateDir,
 ) -> Vec<AwaitedTenants> {
-    let codes = [Verdict::Complete, Verdict::Incomplete].map(|it| Some(it.exit_code()));
-    let all = jobs.jobs().into_iter().flatten().flat_map(|it| it.state);
-    let restores = Vec::from_iter(all.filter(|job| {
-        let identity = &job.spec.identity;
-        identity.kind == JobKind::Restore && identity.with_data && codes.contains(&job.exit_code)
-    }));
+    let restores = past::restores_and_repairs_without_difference(jobs);
     let place_of = |path: &Path| {
         let mut archives = stock.holdings.archives.iter();
         archives.position(|it| it.could_be_opened() && path.ends_with(&it.entry.file))
@@ -118,9 +114,8 @@ fn predicate_for_restored_tenants<'a>(
     let identity = &job.spec.identity;
     let is_about_target = identity.targets().any(|it| it == target);
     let file = holder.file_name().unwrap_or_default();
-    let reads_holder = identity
-        .source
-        .split(", ")
+    let reads_holder = JobSettings::of(identity)
+        .sources()
         .any(|it| Path::new(it).ends_with(file));
     let sources = TenantSources::read(jobs, &job.job, target).ok().flatten();
     let has_gaps = sources.as_ref().is_some_and(|it| !it.gaps.is_empty());

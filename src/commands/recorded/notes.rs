@@ -66,14 +66,6 @@ pub(in crate::commands) const IMPORT: Flag = Flag::named("import");
 /// Set if any attempt of a copy was started with `--catch-up`, or with `--block-writes`, which implies it.
 pub(in crate::commands) const CATCH_UP: Flag = Flag::named("catch up");
 
-/// The name of the setting that `--sync` adds to the identity of a copy job.
-pub(in crate::commands) const SYNC: &str = "sync";
-
-/// True if the job is a copy with `--sync`, whose targets are standbys.
-pub(in crate::commands) fn is_sync_job(state: &State) -> bool {
-    state.spec.identity.setting_value(SYNC).is_some()
-}
-
 /// Set if a merging job has recorded every object that it has written, in all its attempts, so that it can tell its own
 /// writes from those of others.
 pub(in crate::commands) const RECORDS_WRITES: Flag = Flag::named("records writes");
@@ -81,3 +73,9 @@ pub(in crate::commands) const RECORDS_WRITES: Flag = Flag::named("records writes
 /// Set in the state of a backup once the deletion of its unfinished archive has begun, so that the job cannot be
 /// continued if it survives that deletion.
 pub(in crate::commands) const DISCARDED: Flag = Flag::named("discarded");
+
+/// The note in a partitioned job's state that holds the value of `--run-id`.
+pub(in crate::commands) const RUN_ID: Note<String> = Note::named("run id");
+
+/// The note for each collection of a restore that is true while its archive fails its check, so that nothing of it is written.
+pub(in crate::commands) const DAMAGED: Note<bool> = Note::named("damaged archive");

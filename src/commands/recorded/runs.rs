@@ -5,9 +5,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::commands::backup::alias::requested_alias_or_collection;
-use crate::commands::run::outcomes::is_resumable_exit_code;
-use crate::commands::session::notes::{RUN, time_since};
+use super::job::RecordedJob;
+use super::list::JobList;
+use super::notes::{RUN, time_since};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Verdict};
 use crate::journal::{Listed, Reached, RunFolder, State, StateDir};
@@ -73,7 +73,27 @@ impl RunState {
         Ok(all)
     }
 
-    pub(super) fn write(&self, folder: &RunFolder) -> Result<()> {
+    /// The runs of this `kind`, or of any, that were interrupted between two of their jobs, so that no unfinished job
+    /// stands for them.
+    pub fn between_jobs(
+        jobs: &StateDir,
+        listed: &JobList,
+        kind: Option<JobKind>,
+    ) -> Result<Vec<Self>> {
+        // A restore is one job. The runs of its kind are drills and repairs.
+        if kind == Some(JobKind::Restore) {
+            return Ok(Vec::new());
+        }
+        let mut runs = RunState::all(jobs)?;
+        runs.retain(|run| {
+            kind.is_none_or(|kind| run.kind == kind)
+                && run.status(listed) == RunStatus::Unfinished
+                && run.members(listed).all(|job| job.is_done)
+        });
+        Ok(runs)
+    }
+
+    pub fn write(&self, folder: &RunFolder) -> Result<()> {
         let text = serde_json::to_vec_pretty(self)
             .map_err(|cause| Error::new(Kind::Failed, "cannot record the run").with_cause(cause))?;
         folder.save(FILE, &text)
@@ -81,42 +101,54 @@ impl RunState {
 
     /// True if the job belongs to this run.
     pub fn has(&self, job: &State) -> bool {
-        let own = requested_alias_or_collection(job);
+        let own = RecordedJob::of(job).requested_name();
         self.has_started_job(job) && self.collections.iter().any(|name| name == own)
     }
 
     /// True if this run has started the job, even if its pattern no longer matches the job's collection.
-    pub(super) fn has_started_job(&self, job: &State) -> bool {
+    fn has_started_job(&self, job: &State) -> bool {
         RUN.of(job)
             .is_ok_and(|id| id.as_deref() == Some(self.id.as_str()))
     }
 
     /// The jobs of this run among `jobs`, in their order.
-    pub fn members<'a>(&'a self, jobs: &'a [Listed]) -> impl Iterator<Item = &'a State> {
-        let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());
-        states.filter(|job| self.has(job))
+    pub fn members<'a>(&'a self, jobs: &'a JobList) -> impl Iterator<Item = &'a State> {
+        jobs.states().filter(|job| self.has(job))
+    }
+
+    /// The unfinished `jobs` that this run has started for collections which its pattern no longer matches.
+    pub fn deselected_jobs<'a>(&'a self, jobs: &'a JobList) -> impl Iterator<Item = &'a State> {
+        jobs.states()
+            .filter(|job| !job.is_done && self.has_started_job(job) && !self.has(job))
+    }
+
+    /// The `jobs` that belong to none of these `runs`, including those that cannot be read.
+    pub fn jobs_outside(runs: &[Self], jobs: JobList) -> Vec<Listed> {
+        let is_in_a_run = |job: &State| runs.iter().any(|run| run.has(job));
+        jobs.into_entries()
+            .filter(|job| !job.state.as_ref().is_ok_and(is_in_a_run))
+            .collect()
     }
 
     /// The job that is to do the work for a collection: the unfinished one, or else the last one.
     pub fn job_for_collection<'a>(
         &'a self,
-        jobs: &'a [Listed],
+        jobs: &'a JobList,
         collection: &str,
     ) -> Option<&'a State> {
         let is_for = |job: &&State| {
-            job.spec.identity.kind == self.kind && requested_alias_or_collection(job) == collection
+            job.spec.identity.kind == self.kind
+                && RecordedJob::of(job).requested_name() == collection
         };
-        let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());
-        states
+        self.members(jobs)
             .filter(is_for)
-            .filter(|job| self.has(job))
             .max_by_key(|job| !job.is_done)
     }
 
     /// True for a backup run that has ended with a failure that no resume repairs, and that started more than
     /// [`RESTARTS_WITHIN`] ago. Such a run is not continued: the cause may last, and must not keep the next backup from
     /// saving the other collections.
-    pub(super) fn is_old_failed_backup(&self) -> bool {
+    pub fn is_old_failed_backup(&self) -> bool {
         self.kind == JobKind::Backup
             && self
                 .exit_code
@@ -126,7 +158,7 @@ impl RunState {
 
     /// The time since the start of the first run of a restart loop, if a command that starts now counts as a restart of
     /// this outdated run. A restart loop is a series of runs that a scheduler starts again after each failure.
-    pub(super) fn age_of_restart_loop(&self) -> Option<Duration> {
+    pub fn age_of_restart_loop(&self) -> Option<Duration> {
         let age = time_since(self.started);
         let is_restart =
             self.is_old_failed_backup() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
@@ -134,7 +166,7 @@ impl RunState {
     }
 
     /// How far the run has come according to its `jobs`. It assumes that no process works on the run.
-    pub fn status(&self, jobs: &[Listed]) -> RunStatus {
+    pub fn status(&self, jobs: &JobList) -> RunStatus {
         match self.exit_code {
             _ if self.members(jobs).any(|job| !job.is_done) => RunStatus::Unfinished,
             Some(code) if is_verdict_exit_code(code) => RunStatus::Done,
@@ -158,4 +190,10 @@ pub(crate) enum RunStatus {
 pub(crate) fn is_verdict_exit_code(code: u8) -> bool {
     let verdicts = [Verdict::Complete, Verdict::Incomplete, Verdict::Different];
     verdicts.iter().any(|verdict| verdict.exit_code() == code)
+}
+
+/// True for the exit codes of a command that was interrupted or has run out of retries or resources, so that a resume
+/// can continue it.
+pub(crate) fn is_resumable_exit_code(code: u8) -> bool {
+    code == Kind::Interrupted.exit_code() || code == Kind::Exhausted.exit_code()
 }
