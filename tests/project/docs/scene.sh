@@ -58,7 +58,6 @@ duplicates() {
 
 llamaindex_storage() {
   local id=00000000-0000-4000-8000-000000000001
-  elysiactl col rm Note --force
   mkdir storage
   cat > storage/default__vector_store.json << END
 {"embedding_dict": {"$id": [0.5, 1]}}
