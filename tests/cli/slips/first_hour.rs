@@ -245,6 +245,6 @@ fn a_merge_that_writes_nothing_does_not_speak_of_what_it_has_undone() {
     ] {
         let words = format!("col restore {} {flag} --force", older.display());
         let said = world.run(&words).with(0).stderr;
-        assert_eq!(said.contains("has undone"), has_undone, "{said}");
+        assert_eq!(said.contains("before this restore"), has_undone, "{said}");
     }
 }

@@ -63,6 +63,10 @@ fn a_merge_whose_texts_the_server_respells_names_a_patch_that_verifies() {
         "objects",
         &json!({"class": "Log", "properties": properties}),
     );
+    // A copy takes an object of the second in which it starts for a later change.
+    world
+        .store()
+        .advance_clock(std::time::Duration::from_secs(5));
     world.run("col backup Log").with(0);
     for (verb, name, other_way) in [
         ("restore --latest Log --name", "Restored", "--name <NEW>"),
