@@ -129,7 +129,7 @@ impl ClearFixture {
     }
 
     pub fn jobs(&self) -> Vec<Listed> {
-        self.state().jobs().unwrap()
+        commands::list_jobs(&self.state()).unwrap()
     }
 
     pub fn state(&self) -> StateDir {

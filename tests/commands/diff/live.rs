@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{Comparison, Inactive, Outcome, backup, restore, verify_live};
+use elysiactl::commands::{Comparison, Inactive, Outcome, backup, list_jobs, restore, verify_live};
 use elysiactl::format::Codec;
 use elysiactl::sandbox::{Activity, ObjectFault, RequestInfo, Snapshot};
 use serde_json::{Value, json};
@@ -41,8 +41,7 @@ fn report(fixture: &DiffFixture) -> Value {
         let text = std::fs::read(state.folder(id).join("report.json")).unwrap();
         serde_json::from_slice::<Value>(&text).unwrap()
     };
-    let mut reports = state
-        .jobs()
+    let mut reports = list_jobs(&state)
         .unwrap()
         .into_iter()
         .map(|listed| read(&listed.id));

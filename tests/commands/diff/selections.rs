@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use elysiactl::archive::Format;
 use elysiactl::commands::{
-    Comparison, Difference, Inactive, Outcome, backup, restore, verify_live,
+    Comparison, Difference, Inactive, Outcome, backup, list_jobs, restore, verify_live,
 };
 use elysiactl::error::{Kind, Result};
 use elysiactl::format::Codec;
@@ -125,7 +125,7 @@ async fn restored(
 /// The number of compared objects in the report of the only restore.
 fn compared(fixture: &DiffFixture) -> u64 {
     let state = fixture.session().state;
-    let reports = state.jobs().unwrap().into_iter().map(|listed| {
+    let reports = list_jobs(&state).unwrap().into_iter().map(|listed| {
         let text = std::fs::read(state.folder(&listed.id).join("report.json")).unwrap();
         serde_json::from_slice::<Value>(&text).unwrap()
     });
@@ -258,7 +258,7 @@ async fn a_pattern_that_selects_no_tenant_is_refused_before_anything_is_created(
         assert_eq!(error.kind(), Kind::NotFound);
     }
     assert!(!fixture.path().join("none").exists());
-    assert_eq!(fixture.session().state.jobs().unwrap().len(), 0);
+    assert_eq!(list_jobs(&fixture.session().state).unwrap().len(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -369,7 +369,7 @@ async fn a_resumed_backup_reads_the_tenants_that_its_pattern_selected_at_the_sta
         backup(&session, &request).await.unwrap_err().kind(),
         Kind::Exhausted
     );
-    assert_eq!(session.state.jobs().unwrap().len(), 1);
+    assert_eq!(list_jobs(&session.state).unwrap().len(), 1);
     fixture.sandbox.faults().clear();
     fixture.store().add_tenant("One", "also", Activity::Hot);
     let saved = backup(&fixture.session(), &request).await.unwrap();

@@ -108,7 +108,7 @@ async fn a_second_run_exits_with_11_and_changes_nothing() {
     for verb in VERBS {
         let world = world_for(verb).await;
         let jobs = world.session(Unfinished::Resume).state;
-        let before = jobs.jobs().unwrap().len();
+        let before = commands::list_jobs(&jobs).unwrap().len();
         refused(&world, verb, |request| {
             let path = &request.path;
             match request.method.as_str() {
@@ -117,7 +117,11 @@ async fn a_second_run_exits_with_11_and_changes_nothing() {
             }
         })
         .await;
-        assert_eq!(jobs.jobs().unwrap().len(), before + 1, "{verb:?}");
+        assert_eq!(
+            commands::list_jobs(&jobs).unwrap().len(),
+            before + 1,
+            "{verb:?}"
+        );
     }
 }
 
@@ -132,9 +136,9 @@ async fn a_second_run_exits_with_11_before_the_job_of_the_first_one_exists() {
             world.session(Unfinished::Resume).state,
             Arc::new(AtomicUsize::new(0)),
         );
-        let (before, counted) = (jobs.jobs().unwrap().len(), count.clone());
+        let (before, counted) = (commands::list_jobs(&jobs).unwrap().len(), count.clone());
         world.here.on_request(move |request: &RequestInfo| {
-            if request.status.is_none() && jobs.jobs().unwrap().len() == before {
+            if request.status.is_none() && commands::list_jobs(&jobs).unwrap().len() == before {
                 counted.fetch_add(1, Ordering::SeqCst);
             }
         });

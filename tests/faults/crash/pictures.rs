@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{Outcome, verify};
+use elysiactl::commands::{Outcome, list_jobs, verify};
 use elysiactl::format::{Codec, Digest};
 use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Dumped, ObjectFault, Sandbox, sample_id};
@@ -260,7 +260,7 @@ impl Picture {
     /// True if the summary of the job says that it is finished. Another backup then starts a new job.
     fn is_done(&self) -> bool {
         let state = elysiactl::journal::StateDir::open(&self.folder.join("state")).unwrap();
-        let jobs = state.jobs().unwrap();
+        let jobs = list_jobs(&state).unwrap();
         jobs.iter()
             .any(|job| job.state.as_ref().is_ok_and(|state| state.is_done))
     }

@@ -315,7 +315,7 @@ impl Scene {
     }
 
     pub fn jobs(&self) -> Vec<Listed> {
-        StateDir::open(&self.state()).unwrap().jobs().unwrap()
+        commands::list_jobs(&StateDir::open(&self.state()).unwrap()).unwrap()
     }
 
     /// The folder of the only job.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use elysiactl::archive;
+use elysiactl::commands::list_jobs;
 use elysiactl::format::Digest;
 use elysiactl::journal::StateDir;
 use elysiactl::sandbox::{Activity, Dumped, Settings, Store, sample_definition};
@@ -137,7 +138,7 @@ impl Trial {
 
     /// The id of the unfinished job. The state of every job must be readable.
     pub fn unfinished(&self) -> Result<Option<String>, String> {
-        let jobs = StateDir::look(&self.machine.world.state_dir()).jobs();
+        let jobs = list_jobs(&StateDir::look(&self.machine.world.state_dir()));
         let mut unfinished = None;
         for job in jobs.unwrap() {
             if !job.state.map_err(|error| error.to_string())?.is_done {

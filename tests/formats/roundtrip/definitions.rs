@@ -1,7 +1,7 @@
 //! Restores with a changed definition, and definitions with settings that the target does not know.
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{Outcome, Reshape, backup, restore};
+use elysiactl::commands::{Outcome, Reshape, backup, list_jobs, restore};
 use elysiactl::error::{Error, Kind};
 use elysiactl::model::Definition;
 use elysiactl::sandbox::{Sandbox, Settings};
@@ -73,7 +73,7 @@ async fn data_that_do_not_fit_the_changed_definition_are_refused_before_anything
         assert_eq!(error.kind(), Kind::Incompatible, "{error}");
         assert!(error.message().contains(word), "{error}");
         assert!(target.store().collections().is_empty());
-        let jobs = session(&folder.path().join("state")).state.jobs().unwrap();
+        let jobs = list_jobs(&session(&folder.path().join("state")).state).unwrap();
         assert!(
             jobs.iter().all(|job| job.state.as_ref().unwrap().is_done),
             "a job is left"
@@ -160,9 +160,7 @@ async fn a_restore_with_a_changed_definition_is_resumed_by_its_id() {
     let error = restore(&session, &request).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Exhausted, "{error}");
     source.faults().clear();
-    let job = session
-        .state
-        .jobs()
+    let job = list_jobs(&session.state)
         .unwrap()
         .into_iter()
         .find(|job| !job.state.as_ref().unwrap().is_done);

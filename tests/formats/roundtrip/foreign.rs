@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use elysiactl::commands::{backup, restore};
+use elysiactl::commands::{backup, list_jobs, restore};
 use elysiactl::sandbox::Sandbox;
 use serde_json::{Value, json};
 use support::{backup_request, rest, restore_request, sandbox_with, session};
@@ -116,7 +116,7 @@ async fn an_object_with_nan_in_its_vector_is_rejected_over_rest() {
     let mut expected = sandbox.store().dump("Article");
     let gone = expected.remove(100);
     assert!(sandbox.store().dump("Copy") == expected);
-    let job = &session.state.jobs().unwrap()[0];
+    let job = &list_jobs(&session.state).unwrap()[0];
     let rejects = folder
         .path()
         .join("state")

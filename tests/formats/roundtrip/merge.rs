@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use elysiactl::commands::{Outcome, Session, restore};
+use elysiactl::commands::{Outcome, Session, list_jobs, restore};
 use elysiactl::error::{Error, Kind};
 use elysiactl::sandbox::{Fault, Rule, Sandbox, Settings, When};
 use serde_json::{Value, json};
@@ -72,7 +72,7 @@ impl Scene {
     }
 
     fn jobs(&self) -> usize {
-        let jobs = self.session.state.jobs().unwrap();
+        let jobs = list_jobs(&self.session.state).unwrap();
         let open = jobs
             .iter()
             .filter(|job| !job.state.as_ref().unwrap().is_done);

@@ -205,7 +205,7 @@ async fn a_restore_whose_key_may_not_create_tenants_leaves_nothing_behind() {
     let error = restore(&session, &back).await.unwrap_err();
     assert_eq!(error.kind(), Kind::TargetRefused, "{error}");
     assert_eq!(sandbox.store().collections(), [NAME]);
-    let unfinished = session.state.jobs().unwrap();
+    let unfinished = commands::list_jobs(&session.state).unwrap();
     assert!(
         unfinished
             .iter()

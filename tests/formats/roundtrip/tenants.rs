@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use elysiactl::commands::{Inactive, Session, backup, cancel_job, restore};
+use elysiactl::commands::{Inactive, Session, backup, cancel_job, list_jobs, restore};
 use elysiactl::error::Kind;
 use elysiactl::job::{Bounds, Lane};
 use elysiactl::model::{CollectionName, Tenant};
@@ -36,7 +36,7 @@ async fn with_tenants(count: usize) -> Sandbox {
 }
 
 fn owed(session: &Session) -> usize {
-    let jobs = session.state.jobs().unwrap();
+    let jobs = list_jobs(&session.state).unwrap();
     let owed = jobs.iter().map(|job| {
         let path = session.state.folder(&job.id).join("obligations.json");
         let text = std::fs::read_to_string(path).unwrap_or_else(|_| r#"{"obligations":[]}"#.into());
@@ -131,7 +131,7 @@ async fn tenants_are_read_and_deactivated_even_if_a_reply_about_their_state_is_l
 
 /// The number of objects that the comparison of the only job has read.
 fn verified(session: &Session) -> u64 {
-    let job = session.state.jobs().unwrap().remove(0).id;
+    let job = list_jobs(&session.state).unwrap().remove(0).id;
     let report = std::fs::read(session.state.folder(&job).join("report.json")).unwrap();
     let report: Value = serde_json::from_slice(&report).unwrap();
     report["verification"]["objects"].as_u64().unwrap()
@@ -193,12 +193,12 @@ async fn tenants_that_a_failed_backup_left_active_are_deactivated_when_it_is_can
     let folder = tempfile::tempdir().unwrap();
     let mut session = session(&folder.path().join("state"));
     let request = broken_backup(&sandbox, &mut session, &folder.path().join("out")).await;
-    let job = session.state.jobs().unwrap().remove(0).id;
+    let job = list_jobs(&session.state).unwrap().remove(0).id;
     cancel_job(&session, &job, &request.connection, false)
         .await
         .unwrap();
     assert_eq!(sandbox.store().tenants("Kind"), before);
-    assert!(session.state.jobs().unwrap().is_empty());
+    assert!(list_jobs(&session.state).unwrap().is_empty());
     sandbox.stop().await;
 }
 
@@ -234,7 +234,7 @@ async fn offloaded_tenants_are_reported_and_the_others_are_backed_up_and_restore
     .unwrap();
     assert_eq!((back.exit_code, back.tally.accepted), (3, 15), "{back:?}");
     assert!(!sandbox.store().tenants("Copy").contains_key("t001"));
-    for job in session.state.jobs().unwrap() {
+    for job in list_jobs(&session.state).unwrap() {
         let path = session.state.folder(&job.id).join("report.json");
         let report: Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
         let lost = report["not_restored"].as_array().unwrap();

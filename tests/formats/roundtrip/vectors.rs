@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::commands::{backup, restore, vectorize_questions};
+use elysiactl::commands::{backup, list_jobs, restore, vectorize_questions};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
@@ -67,7 +67,7 @@ async fn only_objects_with_vectors_of_another_length_are_rejected() {
     );
     assert_eq!(end, (3, 247, 3), "{outcome:?}");
     assert_eq!(sandbox.store().count("Mixed"), 247);
-    let job = session.state.jobs().unwrap().remove(0).id;
+    let job = list_jobs(&session.state).unwrap().remove(0).id;
     let rejects =
         std::fs::read_to_string(session.state.folder(&job).join("rejects.jsonl")).unwrap();
     assert!(

@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::sync::Arc;
 
+use elysiactl::commands::list_jobs;
 use elysiactl::journal::{State, StateDir};
 use elysiactl::sandbox::Store;
 use elysiactl::weaviate::Connection;
@@ -118,7 +119,7 @@ impl<'a> Shell<'a> {
         let folder = self.world.state_dir();
         let jobs = folder
             .exists()
-            .then(|| StateDir::open(&folder).unwrap().jobs().unwrap());
+            .then(|| list_jobs(&StateDir::open(&folder).unwrap()).unwrap());
         jobs.into_iter().flatten().flat_map(|it| it.state).collect()
     }
 

@@ -1,6 +1,6 @@
 //! What a refused restore leaves on the server.
 
-use elysiactl::commands::restore;
+use elysiactl::commands::{list_jobs, restore};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Rule, Settings, When};
 use serde_json::json;
@@ -36,7 +36,10 @@ async fn a_refusal_before_the_first_batch_deletes_what_this_job_created() {
         let error = restore(&scene.session, &request).await.unwrap_err();
         assert_eq!(error.kind(), kind, "{error:?}");
         assert!(scene.sandbox.store().collections().is_empty(), "{error:?}");
-        assert!(scene.session.state.jobs().unwrap().is_empty(), "{error:?}");
+        assert!(
+            list_jobs(&scene.session.state).unwrap().is_empty(),
+            "{error:?}"
+        );
         scene.sandbox.stop().await;
     }
 }
@@ -50,7 +53,7 @@ async fn a_refusal_after_a_committed_batch_keeps_the_collection_and_the_job() {
     let error = restore(&scene.session, &request).await.unwrap_err();
     assert_eq!(error.kind(), Kind::TargetRefused, "{error:?}");
     assert_eq!(scene.sandbox.store().count("TryArt"), 1);
-    assert_eq!(scene.session.state.jobs().unwrap().len(), 1);
+    assert_eq!(list_jobs(&scene.session.state).unwrap().len(), 1);
     assert_eq!(
         restore(&scene.session, &request).await.unwrap().exit_code,
         0
@@ -83,7 +86,7 @@ async fn a_restore_that_the_key_does_not_allow_leaves_nothing() {
         assert_eq!(error.kind(), Kind::Unauthorised, "{error:?}");
         // What could not be taken back stays with its job.
         let left = usize::from(!is_deletion_allowed);
-        assert_eq!(scene.session.state.jobs().unwrap().len(), left);
+        assert_eq!(list_jobs(&scene.session.state).unwrap().len(), left);
         assert_eq!(scene.sandbox.store().collections().len(), left);
         scene.sandbox.faults().clear();
         if is_deletion_allowed {

@@ -6,7 +6,7 @@ mod vectorizers;
 
 use std::path::PathBuf;
 
-use elysiactl::commands::{Outcome, Session, restore};
+use elysiactl::commands::{Outcome, Session, list_jobs, restore};
 use elysiactl::error::{Error, Kind};
 use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ impl Scene {
             assert!(hint.contains(help), "{hint}");
         }
         assert!(self.sandbox.store().collections().is_empty(), "{words}");
-        let jobs = self.session.state.jobs().unwrap();
+        let jobs = list_jobs(&self.session.state).unwrap();
         assert!(jobs.is_empty(), "{words}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::commands::restore;
+use elysiactl::commands::{list_jobs, restore};
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
 use support::{rest, restore_request};
@@ -139,7 +139,7 @@ async fn a_partly_stored_batch_or_one_rejected_for_several_reasons_does_not_stop
             outcome.notes.iter().any(|note| note.starts_with(&said)),
             "{said}: {outcome:?}"
         );
-        let job = &scene.session.state.jobs().unwrap()[0];
+        let job = &list_jobs(&scene.session.state).unwrap()[0];
         let report =
             std::fs::read_to_string(job_folder(&scene.folder, job.id.as_str()).join("report.json"));
         let report: Value = serde_json::from_str(&report.unwrap()).unwrap();

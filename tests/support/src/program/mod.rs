@@ -15,6 +15,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use elysiactl::commands::list_jobs;
 use elysiactl::journal::{State, StateDir};
 use elysiactl::sandbox::{Fault, RequestInfo, Rule, Sandbox, Settings, Snapshot, Store, When};
 use serde_json::Value;
@@ -133,7 +134,7 @@ impl World {
         if !self.state_dir().exists() {
             return Vec::new();
         }
-        let jobs = StateDir::open(&self.state_dir()).unwrap().jobs().unwrap();
+        let jobs = list_jobs(&StateDir::open(&self.state_dir()).unwrap()).unwrap();
         jobs.into_iter().map(|job| job.state.unwrap()).collect()
     }
 
