@@ -140,8 +140,10 @@ impl RunState {
             job.spec.identity.kind == self.kind
                 && RecordedJob::of(job).requested_name() == collection
         };
-        self.members(jobs)
+        // The name is compared first, because `has` walks through all collections of the run.
+        jobs.states()
             .filter(is_for)
+            .filter(|job| self.has(job))
             .max_by_key(|job| !job.is_done)
     }
 
