@@ -8,10 +8,9 @@ use crate::cli::numbers;
 use crate::cli::render::size_of_result;
 use crate::cli::report::account;
 use crate::commands;
-use crate::commands::recorded::RecordedJob;
+use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::{counted, counted_of, grouped};
 use crate::event::Plan;
-use crate::job::JobKind;
 use crate::journal::history::History;
 use crate::journal::{Listed, Obligation, State, StateDir};
 use crate::printed;
@@ -40,11 +39,18 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     }
     account::describe(plan, &history, listed.is_running);
     let identity = &state.spec.identity;
-    match identity.kind {
-        JobKind::Copy => keep(plan, &["source"]),
-        JobKind::Backup if state.archives.is_empty() => keep(plan, &["target"]),
-        JobKind::Restore if state.archives.is_empty() => keep(plan, &["source"]),
-        _ => {}
+    match ExactKind::of(identity) {
+        ExactKind::Copy | ExactKind::Sync => keep(plan, &["source"]),
+        ExactKind::Backup if state.archives.is_empty() => keep(plan, &["target"]),
+        ExactKind::Restore | ExactKind::Drill | ExactKind::Repair if state.archives.is_empty() => {
+            keep(plan, &["source"])
+        }
+        ExactKind::Backup
+        | ExactKind::Restore
+        | ExactKind::Drill
+        | ExactKind::Repair
+        | ExactKind::Clear
+        | ExactKind::Deletion => {}
     }
     keep(
         plan,

@@ -25,7 +25,6 @@ use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand, Servers, Sessio
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::Plan;
-use crate::job::JobKind;
 use crate::journal::{Listed, State, StateDir};
 use crate::printed::{self, Flag, PrintedCommand};
 
@@ -43,10 +42,8 @@ pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
 
 fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     let state = run.jobs_with_shares()?;
-    let (all, mut runs) = (
-        JobList::all(&state)?.with_latest_counts(&state),
-        RunState::all(&state)?,
-    );
+    let all = JobList::all(&state)?.with_latest_counts(&state);
+    let mut runs = RunState::all(&state)?;
     let jobs = all.shown(args.unfinished);
     runs.retain(|it| !args.unfinished || it.status(&all) == RunStatus::Unfinished);
     if run.line.output.json {
@@ -404,10 +401,12 @@ async fn connect_to_cancel(
     job: &State,
 ) -> Result<Servers> {
     let id = &job.job;
-    let purpose = match job.spec.identity.kind {
-        _ if args.remove_target => Purpose::Destroy,
-        JobKind::Backup => Purpose::Read,
-        _ => Purpose::Write,
+    let purpose = if args.remove_target {
+        Purpose::Destroy
+    } else if RecordedJob::of(job).kind().only_reads() {
+        Purpose::Read
+    } else {
+        Purpose::Write
     };
     let source = Endpoint::of_copy_source(job)?;
     let source = source.as_ref().map(|source| (source, Purpose::Read));

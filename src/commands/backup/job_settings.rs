@@ -11,10 +11,10 @@ use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::{BackupOptions, BlockedUntil, KEEP_LAST};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
-use crate::commands::recorded::JobSettings;
 use crate::commands::recorded::setting_names::{
     APPEND_ONLY, CLUSTER_LABEL, NOTE, OUTPUT, READERS, TAGS, WRITES,
 };
+use crate::commands::recorded::{ExactKind, JobSettings};
 use crate::commands::request::{EncryptTo, Labels};
 use crate::error::Result;
 use crate::job::{Identity, JobKind};
@@ -106,7 +106,7 @@ pub(super) fn open_job_destination(
 /// lies. Returns the path of the file, or `None` if the job has no such archive.
 pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Option<PathBuf>> {
     let identity = &state.spec.identity;
-    if identity.kind != JobKind::Backup || !state.is_done {
+    if ExactKind::of(identity) != ExactKind::Backup || !state.is_done {
         return Ok(None);
     }
     let archive = state.archives.first().map(Path::new);

@@ -10,13 +10,12 @@ use std::sync::Arc;
 use crate::archive::encryption::{encrypt_for, keyring};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
-use crate::commands::recorded::unfinished;
+use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::request::{Request, Work};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::{PLANNED, SHARES};
 use crate::error::{Error, Kind, Result};
-use crate::job::JobKind;
 use crate::journal::checkpoint::{Cipher, KeyName, Keys, LogOwnership, is_single_log_error};
 use crate::journal::{Checkpoint, Holder};
 use crate::printed;
@@ -186,13 +185,13 @@ pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &LogOwnersh
         let Some(state) = session.state.job(&id).and_then(|it| it.state.ok()) else {
             continue;
         };
-        let kind = state.spec.identity.kind;
-        may_write |= !state.is_done && kind != JobKind::Backup
-            || !session.state.obligations_of(&id)?.is_empty();
+        let kind = RecordedJob::of(&state).kind();
+        may_write |=
+            !state.is_done && !kind.only_reads() || !session.state.obligations_of(&id)?.is_empty();
         // A process that was frozen between its lease check and its write may still write at any time, so the restore
         // is verified.
         let has_lanes = PLANNED.is_in(&state) || !SHARES.is_in(&state);
-        if kind == JobKind::Restore && !state.is_done && has_lanes {
+        if kind.is_stored_as_restore() && !state.is_done && has_lanes {
             let folder = session.state.open_job(&id)?;
             folder.update_state(|state| stage::WANTED.set(state))?;
         }

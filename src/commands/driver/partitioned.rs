@@ -16,15 +16,15 @@ use crate::archive::Workspace;
 use crate::commands::driver::checkpoint::take_over_log;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::{indexes, obligations};
-use crate::commands::recorded::named;
 use crate::commands::recorded::notes::{RESUME_COUNT, RUN_ID};
+use crate::commands::recorded::{ExactKind, named};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::{
     JOINED, PLANNED, PartOfPartitionedJob, SHARE, SHARE_DONE, SHARES,
 };
 use crate::error::{Error, Kind, Result};
-use crate::job::{JobId, JobKind, Lane, Tally};
+use crate::job::{JobId, Lane, Tally};
 use crate::journal::checkpoint::{JobSnapshot, ShareRecord};
 use crate::journal::{Checkpoint, JobFolder, State, StateDir};
 use crate::model::CollectionName;
@@ -275,10 +275,10 @@ impl<'a> PartitionedJobShares<'a> {
 /// The collections that a restore job writes to. Empty for every other kind of job.
 fn restore_target_collections(state: &State) -> Result<Vec<CollectionName>> {
     let identity = &state.spec.identity;
-    let names = identity
-        .targets()
-        .filter(|_| identity.kind == JobKind::Restore);
-    names.map(CollectionName::parse).collect()
+    if !ExactKind::of(identity).is_stored_as_restore() {
+        return Ok(Vec::new());
+    }
+    identity.targets().map(CollectionName::parse).collect()
 }
 
 /// Adds up the progress of the shares of each partitioned job (or `only` of one), and writes the sums into the local

@@ -2,10 +2,10 @@
 
 use super::{Driver, NewJob, Operation, inheritance, unwrap_job_folder_arc};
 use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::recorded::ExactKind;
 use crate::commands::session::ClaimedJob;
 use crate::commands::session::shares::PLANNED;
 use crate::error::Result;
-use crate::job::JobKind;
 use crate::journal::Obligation;
 
 impl Driver<'_> {
@@ -41,10 +41,7 @@ impl Driver<'_> {
         };
         // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
         // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
-        let writes = matches!(
-            operation.unfinished_job_lookup_key().kind,
-            JobKind::Restore | JobKind::Copy
-        );
+        let writes = ExactKind::of(operation.unfinished_job_lookup_key()).writes_objects();
         let is_undone = |it: &Earlier| {
             it.fate == Fate::Restarts
                 || it

@@ -77,7 +77,11 @@ pub(crate) fn without_arguments(
         .flat_map(|job| &job.state)
         .partition(|job| RecordedJob::of(job).is_at_host_and_port(server));
     let has_others = !elsewhere.is_empty() || !runs.is_empty();
-    if matches!(kind, Some(JobKind::Clear | JobKind::Copy)) {
+    let may_guess = match kind {
+        None | Some(JobKind::Backup | JobKind::Restore) => true,
+        Some(JobKind::Clear | JobKind::Copy) => false,
+    };
+    if !may_guess {
         if found.is_empty() && !has_others {
             return Ok(Err(NotContinued::NoneAnywhere));
         }

@@ -77,6 +77,28 @@ impl ExactKind {
         }
     }
 
+    /// True if the job is stored as a restore. Unlike [`Self::reads_archives`], this includes a repair.
+    pub fn is_stored_as_restore(self) -> bool {
+        match self {
+            Self::Restore | Self::Drill | Self::Repair => true,
+            Self::Backup | Self::Copy | Self::Sync | Self::Clear | Self::Deletion => false,
+        }
+    }
+
+    /// True if the job neither writes nor deletes objects.
+    pub fn only_reads(self) -> bool {
+        match self {
+            Self::Backup => true,
+            Self::Restore
+            | Self::Drill
+            | Self::Repair
+            | Self::Copy
+            | Self::Sync
+            | Self::Clear
+            | Self::Deletion => false,
+        }
+    }
+
     /// True if both ends of the job are collections, so that it has a source server beside its target's.
     pub fn has_source_server(self) -> bool {
         match self {

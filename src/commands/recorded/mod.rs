@@ -11,8 +11,8 @@
 //! | Which job does a `jobs` command mean? | [`named`] |
 //! | Which jobs belong to a run, and which are shown? | [`RunState`], [`JobList`] |
 //!
-//! A query skips a job whose state cannot be read, unless its comment says otherwise. It sends no request and changes
-//! no job. `clippy.toml` keeps the raw lists and settings out of the other modules.
+//! A query skips a job whose state cannot be read, unless its comment says otherwise. It sends no request to Weaviate
+//! and changes no job. `clippy.toml` keeps the raw lists and settings out of the other modules.
 
 #![allow(
     clippy::disallowed_methods,

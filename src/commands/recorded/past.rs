@@ -10,7 +10,7 @@ use super::list::readable;
 use super::notes::HAS_ITS_ARCHIVE;
 use super::runs::is_verdict_exit_code;
 use crate::error::Result;
-use crate::job::{Identity, JobId, JobKind, Verdict};
+use crate::job::{Identity, JobId, Verdict};
 use crate::journal::{State, StateDir, VERIFY};
 
 /// The finished job whose outcome a repeated command may report: the last with exactly this identity. A backup has
@@ -84,7 +84,9 @@ pub(crate) fn restores_and_repairs_without_difference(jobs: &StateDir) -> Vec<St
     let codes = [Verdict::Complete, Verdict::Incomplete].map(|verdict| Some(verdict.exit_code()));
     let is_wanted = |job: &State| {
         let identity = &job.spec.identity;
-        identity.kind == JobKind::Restore && identity.with_data && codes.contains(&job.exit_code)
+        ExactKind::of(identity).is_stored_as_restore()
+            && identity.with_data
+            && codes.contains(&job.exit_code)
     };
     readable(jobs.jobs().unwrap_or_default())
         .filter(is_wanted)

@@ -7,6 +7,7 @@ use crate::archive::{Archive, ColumnOptions, Reading, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
+use crate::commands::recorded::RecordedJob;
 use crate::commands::recorded::setting_names::{
     ALIAS_OF, BACKUP_FIRST, MOVED_TENANT, READING, REFERENCES, REPLACE, SCHEMA,
 };
@@ -301,5 +302,6 @@ fn settings_for_foreign_files(
 /// Turns on `--verify` in `request` if any attempt of the job with this `state` has asked for it.
 pub(in crate::commands) fn inherit_verify_flag(request: &mut RestoreOptions, state: &State) {
     // The backup of `--backup-to` records the restore as its request, and always verifies.
-    request.verify |= state.spec.identity.kind == JobKind::Restore && stage::WANTED.is_in(state);
+    request.verify |=
+        RecordedJob::of(state).kind().is_stored_as_restore() && stage::WANTED.is_in(state);
 }

@@ -24,7 +24,7 @@ use crate::commands::{backup, restore};
 use crate::count::counted_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::job::{JobId, JobKind, Member, Pass};
+use crate::job::{JobId, Member, Pass};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{Checkpoint, Listed, State, StateDir};
 use crate::printed;
@@ -210,9 +210,10 @@ pub(crate) fn describe_progress_by_collection(
     }
     jobs.read_copy_of_job(&state.job, |folder| {
         let job = folder.open_store()?.job;
-        let totals = match identity.kind {
-            JobKind::Restore => restore::expected_object_counts(folder, &job)?,
-            _ => vec![None; names.len()],
+        let totals = if RecordedJob::of(state).kind().reads_archives() {
+            restore::expected_object_counts(folder, &job)?
+        } else {
+            vec![None; names.len()]
         };
         // The journal numbers only the collections of which the job restores anything.
         if totals.len() != names.len() {

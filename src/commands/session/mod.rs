@@ -30,7 +30,7 @@ use crate::commands::recorded::{ExactKind, JobSettings, continued};
 use crate::engine::{self, Context, Stop, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
-use crate::job::{Identity, JobId, JobKind, Summary, Tally, Tuning};
+use crate::job::{Identity, JobId, Summary, Tally, Tuning};
 use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKind};
 use crate::printed;
 use crate::retry::Policy;
@@ -355,20 +355,21 @@ impl Session {
         let (Ok(state), Ok(owed)) = (folder.state(), folder.obligations()) else {
             return error;
         };
+        let kind = ExactKind::of(&state.spec.identity);
         // Batches in which every object was rejected have changed nothing.
-        let has_changed = match state.spec.identity.kind {
-            JobKind::Restore | JobKind::Copy => {
-                state.tally.accepted > 0 || MAY_HAVE_STORED_OBJECTS.is_in(&state)
-            }
-            _ => state.tally.batches > 0,
+        let has_changed = if kind.writes_objects() {
+            state.tally.accepted > 0 || MAY_HAVE_STORED_OBJECTS.is_in(&state)
+        } else {
+            state.tally.batches > 0
         };
         let is_needed = has_changed || !owed.is_empty() || PLANNED.is_in(&state);
         if !is_permanent_refusal(&error) && !is_missing_permission_error(&error) || is_needed {
             return error;
         }
-        let done = match state.spec.identity.kind {
-            JobKind::Clear => "deleted",
-            _ => "written",
+        let done = if kind.only_deletes() {
+            "deleted"
+        } else {
+            "written"
         };
         let gone = Arc::into_inner(folder).map(|folder| discard(folder, &state));
         match gone {

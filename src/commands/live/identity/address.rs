@@ -5,9 +5,9 @@
 
 use super::cannot_continue_error;
 use crate::commands::live::server::ServerHandle;
+use crate::commands::recorded::RecordedJob;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
-use crate::job::JobKind;
 use crate::journal::State;
 use crate::retry::Policy;
 use crate::weaviate::Client;
@@ -53,13 +53,14 @@ fn other_server_error(state: &State, began: &str, here: &str) -> Error {
             state.collection()
         ),
     )
-    .with_hint(match state.spec.identity.kind {
-        JobKind::Copy => format!(
+    .with_hint(if RecordedJob::of(state).kind().has_source_server() {
+        format!(
             "name the server at {began}; pass --moved only if the same server now has the \
              address {here}"
-        ),
-        _ => format!(
+        )
+    } else {
+        format!(
             "pass --url {began}; pass --moved only if the same server now has the address {here}"
-        ),
+        )
     })
 }

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::recorded::ExactKind;
 use crate::commands::session::Session;
 use crate::commands::session::progress_counter::ProgressCounter;
 use crate::error::Result;
-use crate::job::JobKind;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Definition, Key};
 use crate::printed::{PrintedCommand, Verb};
@@ -57,10 +57,10 @@ pub(crate) fn mender_with_recorded_doubts(
 fn targets_with_nudged_vectors(folder: &JobFolder) -> Result<Vec<(CollectionName, Doubts)>> {
     let mut all = Vec::new();
     let identity = folder.state()?.spec.identity;
-    for name in identity
-        .targets()
-        .filter(|_| identity.kind != JobKind::Backup)
-    {
+    if ExactKind::of(&identity).only_reads() {
+        return Ok(all);
+    }
+    for name in identity.targets() {
         let doubts = read_recorded_doubts(folder, name)?;
         if !doubts.nudged().is_empty() {
             all.push((CollectionName::parse(name)?, doubts));

@@ -17,8 +17,8 @@ use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::writes::{
     Activation, DetectedWrites, object_counts_or_empty, tenants_written_since_activation,
 };
+use crate::commands::recorded::ExactKind;
 use crate::error::Result;
-use crate::job::JobKind;
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Tenant};
 use crate::sync::erased;
@@ -288,7 +288,7 @@ pub(crate) fn record_use_by_others(
     own: &[String],
 ) -> Result<()> {
     let used = Vec::from_iter(tenants.iter().filter(|it| !own.contains(it)));
-    if used.is_empty() || folder.cached_state()?.spec.identity.kind != JobKind::Backup {
+    if used.is_empty() || !ExactKind::of(&folder.cached_state()?.spec.identity).only_reads() {
         return Ok(());
     }
     let record = |state: &mut State| {
@@ -322,10 +322,10 @@ pub(super) fn split_off_created_tenants(
 /// there then comes from another program.
 fn job_only_reads_at_server(folder: &JobFolder, client: &Client) -> Result<bool> {
     let state = folder.cached_state()?;
-    let kind = state.spec.identity.kind;
+    let kind = ExactKind::of(&state.spec.identity);
     Ok(state.is_done
-        || kind == JobKind::Backup
-        || kind == JobKind::Copy && client.role() == Role::Source)
+        || kind.only_reads()
+        || kind.has_source_server() && client.role() == Role::Source)
 }
 
 /// The obligation to deactivate these tenants of a collection again.

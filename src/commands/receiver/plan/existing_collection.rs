@@ -26,7 +26,7 @@ use crate::commands::session::shares::PLANNED;
 use crate::commands::session::{Session, advise_cancelling_first};
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Restart, Result};
-use crate::job::{JobId, JobKind};
+use crate::job::JobId;
 use crate::journal::{JobFolder, State};
 use crate::model::{Definition, Tenant};
 use crate::printed::{self, Flag};
@@ -35,7 +35,7 @@ use crate::weaviate::{Collection, TenantStatus};
 /// The end of a message about another `job`, which the user may have meant to continue from a new place.
 fn clause_for_moved_archive(job: &State) -> String {
     let is_elsewhere = |path: &String| !std::path::Path::new(path).exists();
-    if job.spec.identity.kind == JobKind::Restore && job.archives.iter().any(is_elsewhere) {
+    if RecordedJob::of(job).kind().reads_archives() && job.archives.iter().any(is_elsewhere) {
         return format!("; {}", printed::hint_for_moved_archive(&job.job));
     }
     String::new()

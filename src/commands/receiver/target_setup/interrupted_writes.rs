@@ -19,7 +19,7 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::count::counted;
 use crate::error::{Kind, Result};
-use crate::job::{Job, JobKind, Lane, Pass};
+use crate::job::{Job, Lane, Pass};
 use crate::journal::{JobFolder, Opened};
 use crate::model::CollectionName;
 use crate::weaviate::{Collection, Role};
@@ -78,9 +78,10 @@ async fn reindex_interrupted_batches(
         };
         let has_references = !definition.references()?.is_empty();
         if has_references && may_objects_lack_references(&job, &lanes) {
-            let remedy = match state.spec.identity.kind {
-                JobKind::Copy => "the same copy with --merge",
-                _ => "a restore of the same archive with --merge",
+            let remedy = if RecordedJob::of(&state).kind().has_source_server() {
+                "the same copy with --merge"
+            } else {
+                "a restore of the same archive with --merge"
             };
             session.warn(&format!(
                 "objects that the job has written to `{name}` may lack their references; {remedy} \

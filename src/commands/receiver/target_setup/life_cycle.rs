@@ -37,7 +37,7 @@ use crate::commands::session::{ClaimedJob, Session};
 use crate::count::some_of;
 use crate::error::Result;
 use crate::event::Plan;
-use crate::job::{Job, JobKind, Phase};
+use crate::job::{Job, Phase};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Collection, Role};
@@ -394,13 +394,14 @@ async fn describe_created_collections(
     all: &[CreatedCollection],
     missing: &[CollectionName],
 ) -> Vec<String> {
-    let (done, verb, flags) = match state.spec.identity.kind {
-        JobKind::Copy => (
+    let (done, verb, flags) = if RecordedJob::of(state).kind().has_source_server() {
+        (
             "copied",
             "copy",
             "--catch-up, --block-writes, --block-writes-at-most, --leave-blocked, --drain and flags",
-        ),
-        _ => ("restored", "restore", "flags"),
+        )
+    } else {
+        ("restored", "restore", "flags")
     };
     let (mut notes, mut kept) = (Vec::new(), Vec::new());
     for CreatedCollection { name, .. } in all {
