@@ -67,7 +67,7 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
 pub fn render(facts: &Facts<'_>) -> String {
     let (state, history) = (facts.state, facts.history);
     let kind = RecordedJob::of(state).kind().noun();
-    let title = format!("{} of {}", capitalised(&kind), job_subject_name(state));
+    let title = format!("{} of {}", capitalised(kind), job_subject_name(state));
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -81,7 +81,7 @@ pub fn render(facts: &Facts<'_>) -> String {
             }
             body {
                 header {
-                    h1 { (capitalised(&kind)) " of " span.name { (job_subject_name(state)) } }
+                    h1 { (capitalised(kind)) " of " span.name { (job_subject_name(state)) } }
                     (render_verdict(facts))
                 }
                 main {
@@ -265,7 +265,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::job::{Identity, JobId, Spec, Tuning};
+    use crate::job::{Identity, JobId, JobKind, Spec, Tuning};
     use crate::journal::StoreKind;
     use crate::journal::history::{AttemptEnd, AttemptRecord, ShownPlan};
 
