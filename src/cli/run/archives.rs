@@ -28,13 +28,14 @@ pub(super) fn hint_for_latest(word: &str, from: Option<&str>) -> Option<&'static
         .then_some("`latest` needs --from with the folder or the address of the archives")
 }
 
-/// True if a word among archives is none, but would be accepted by `--name`. With `from`, hexadecimal digits are an id.
+/// True if a word among archives is none, and may be meant for `--name`, even if it is no valid name. With `from`,
+/// invalid names and hexadecimal digits count as ids, which are looked up before any write.
 fn may_be_collection(word: &str, from: Option<&str>) -> bool {
-    let is_id = from.is_some() && word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
-    !is_id
-        && !looks_like_archive(word)
-        && !Path::new(word).exists()
-        && CollectionName::parse(word).is_ok()
+    let is_hexadecimal = word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
+    let is_id = from.is_some() && (is_hexadecimal || CollectionName::parse(word).is_err());
+    // A shell passes on a pattern that matches no file.
+    let is_file = word == "-" || is_path(word) || word.contains(['*', '?', '[']);
+    !(is_id || is_file || looks_like_archive(word) || Path::new(word).exists())
 }
 
 /// True for a path, the name of an archive or of another file, `latest` and `latest:COLLECTION`.
@@ -111,7 +112,13 @@ impl Run {
                 let is_name = |word: &String| may_be_collection(word, from);
                 if !words.iter().all(is_name) && args.names.is_empty() {
                     let name = words.iter().find(|it| is_name(it))?;
-                    let hint = format!("to restore into that collection, write --name {name}");
+                    let hint = if CollectionName::parse(name).is_ok() {
+                        format!("to restore into that collection, write --name {name}")
+                    } else {
+                        "correct the name of the archive; to restore into another collection, \
+                         pass --name <NEW>, with only letters, digits and `_`"
+                            .to_owned()
+                    };
                     return Some((name, hint));
                 }
                 "for the last archive of a collection, add --latest".to_owned()

@@ -23,6 +23,11 @@ fn a_target_after_an_archive_is_refused_in_any_spelling_before_a_write() {
         assert!(hint.contains(&format!("--name {name}")), "{hint}");
         assert_eq!(world.writes(), [""; 0]);
     }
+    for invalid in ["my-copy", "2nd"] {
+        let hint = hint(&world, &format!("{merge} {invalid}"), 10);
+        assert!(hint.contains("--name <NEW>"), "{hint}");
+        assert_eq!(world.writes(), [""; 0]);
+    }
     assert!(!hint(&world, &format!("{merge} cafe --from backups"), 10).contains("--name"));
     let others = world.run(&format!("{merge} gone.json")).with(10);
     others.assert_says("done: restore of `Article`");
