@@ -3,7 +3,7 @@
 mod commands;
 
 /// A narrower terminal is left to break lines by itself.
-const MIN_WRAP_COLUMNS: usize = 40;
+pub(super) const MIN_WRAP_COLUMNS: usize = 40;
 
 /// `text` in lines of at most `width` columns. A longer word stays whole.
 ///

@@ -10,6 +10,7 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::StatusArgs;
 use crate::cli::flags::values::{self, expand_list};
 use crate::cli::render::clean;
+use crate::cli::wrap::MIN_WRAP_COLUMNS;
 use crate::commands::{self, Finding, RemedyFlags, StatusRequest};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -113,6 +114,7 @@ impl Run {
         let shows_all = self.line.output.json || self.line.output.verbose > 0;
         let (mut shown, mut hidden) = (BTreeMap::new(), BTreeMap::new());
         let mut above = Vec::new();
+        let width = self.screen.table_width();
         for mut finding in all.iter().cloned() {
             let count = shown
                 .entry((finding.topic, finding.is_problem))
@@ -130,7 +132,8 @@ impl Run {
             let reference = reference_to_same_fix(&finding, &above);
             above.push(finding.clone());
             finding.remedy = reference.or(finding.remedy);
-            self.screen.data_of("finding", || lines(&finding), data)?;
+            self.screen
+                .data_of("finding", || lines(&finding, width), data)?;
         }
         if hidden.is_empty() {
             return Ok(());
@@ -158,7 +161,8 @@ fn reference_to_same_fix(finding: &Finding, above: &[Finding]) -> Option<String>
     })
 }
 
-fn lines(finding: &Finding) -> String {
+/// The text of a finding. `terminal_width` is `None` for a pipe or a file.
+fn lines(finding: &Finding, terminal_width: Option<usize>) -> String {
     let mark = match (finding.is_problem, finding.is_note) {
         (true, _) => "PROBLEM",
         (false, true) => "note",
@@ -175,7 +179,12 @@ fn lines(finding: &Finding) -> String {
         "fix: "
     };
     if let Some(remedy) = &finding.remedy {
-        let steps = one_step_per_line(&clean(remedy), 22 + label.len());
+        // Where the screen wraps the text, it also gives each command a line of its own.
+        let steps = if terminal_width.is_some_and(|it| it >= MIN_WRAP_COLUMNS) {
+            clean(remedy)
+        } else {
+            one_step_per_line(&clean(remedy), 22 + label.len())
+        };
         text += &format!("\n{:22}{label}{steps}", "");
     }
     text
@@ -193,4 +202,20 @@ fn one_step_per_line(remedy: &str, indent: usize) -> String {
         _ => part.replace("; ", &format!(";{gap}")),
     });
     Vec::from_iter(parts).join("`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::wrap::wrapped;
+
+    #[test]
+    fn the_commands_of_a_fix_begin_in_one_column_of_a_terminal() {
+        let remedy = "run `elysiactl jobs resume 7f`; or `elysiactl jobs cancel 7f`";
+        let finding = Finding::problem("jobs", "a job is unfinished", remedy);
+        let text = wrapped(&lines(&finding, Some(80)), 80);
+        let columns: Vec<usize> = text.lines().filter_map(|it| it.find("elysiactl")).collect();
+        assert_eq!(columns, [26, 26], "{text}");
+        assert_eq!(lines(&finding, None).lines().count(), 3);
+    }
 }
