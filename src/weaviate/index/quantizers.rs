@@ -129,7 +129,8 @@ mod tests {
             ),
             (json!({"enabled": false, "centering": true}), None),
         ] {
-            let definition = json!({"class": "A", "vectorIndexConfig": {"rq": rq}});
+            let definition =
+                json!({"class": "A", "vectorIndexType": "hnsw", "vectorIndexConfig": {"rq": rq}});
             let definition = Definition::parse(definition.to_string()).unwrap();
             let quantizers = Quantizers::of(&definition).unwrap();
             assert_eq!(quantizers.map(|it| it.limit()), limit, "{rq}");
