@@ -111,21 +111,20 @@ impl CollectionRestore<'_> {
         notes.extend(self.advice_on_differences(facts));
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let overall = verdict
-            .max(self.verdict_on_archive(notes))
+            .max(self.verdict_on_recorded_difference(notes))
             .max(self.verdict_on_inactive_tenants(group, notes)?)
             .max(verdict_on_shrunken_tenants(&facts.dwindled, notes));
         self.record_object_completeness(verdict, overall)?;
         Ok(overall)
     }
 
-    /// The verdict on the flaws of the archive itself, which no further restore of it can repair. Names them in `notes`.
-    fn verdict_on_archive(&self, notes: &mut Vec<String>) -> Verdict {
-        let doubt = self.archive.doubt();
-        if self.request.retry.is_some() || doubt.is_none() && self.recorded_difference.is_none() {
+    /// The verdict on an archive that differed from its source, which no further restore of it can repair. Says so in
+    /// `notes`.
+    fn verdict_on_recorded_difference(&self, notes: &mut Vec<String>) -> Verdict {
+        let Some(difference) = &self.recorded_difference else {
             return Verdict::Complete;
-        }
-        notes.extend(doubt.map(str::to_owned));
-        notes.extend(self.recorded_difference.clone());
+        };
+        notes.push(difference.clone());
         Verdict::Incomplete
     }
 
@@ -147,7 +146,7 @@ impl CollectionRestore<'_> {
     }
 
     /// Notes in the state of an incomplete merge or `--all` job whether the objects of this collection are complete. A
-    /// later `--all` learns from that whether the collection lacks anything that its archive holds.
+    /// later `--all` learns from that whether the collection needs a merge of its archive.
     fn record_object_completeness(&self, of_objects: Verdict, overall: Verdict) -> Result<()> {
         let request = &self.request;
         if request.everything.is_none() && !request.merge
@@ -360,6 +359,7 @@ impl CollectionRestore<'_> {
         if self.request.retry.is_some() {
             return Ok(left_out);
         }
+        left_out.extend(self.archive.doubt().map(str::to_owned));
         left_out.extend(facts.skipped_aliases()?.describe_for_report());
         Ok(left_out)
     }

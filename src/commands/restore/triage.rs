@@ -42,7 +42,7 @@ pub(crate) enum Triage {
     Fill,
     /// The archive is skipped, because this earlier job has restored the archive, and its collection is still there.
     /// The verdict is that of `--verify`, and is incomplete if that could not compare everything, or if the archive
-    /// itself is flawed.
+    /// differed from its source.
     Done(Box<EarlierRestore>, Option<Verdict>),
     Held(Error),
     /// The collection is held back because it is not empty. In the result of the triage, the error of an earlier `Held`
@@ -85,7 +85,7 @@ impl RestoreOperation<'_> {
                 },
             );
         }
-        repeat_archive_flaws(self.session, &mut group, &mut all);
+        repeat_recorded_differences(self.session, &mut group, &mut all);
         occupied::refuse_together(&group, &mut all)?;
         let lacks_tenants = Box::pin(self.warn_if_tenants_missing(&group, &all)).await?;
         loop {
@@ -429,19 +429,20 @@ pub(super) fn describe_possible_vector_cost(planned: &ArchivePlan) -> Result<Opt
         .describe_computed_vectors("would compute", objects)
 }
 
-/// Warns again of each flawed archive that an earlier job has restored, and makes its verdict incomplete, as that job did.
-fn repeat_archive_flaws(session: &Session, group: &mut [ArchivePlan], results: &mut [Triage]) {
+/// Warns again of each archive that an earlier job has restored although it differed from its source, and makes its
+/// verdict incomplete, as that job did.
+fn repeat_recorded_differences(
+    session: &Session,
+    group: &mut [ArchivePlan],
+    results: &mut [Triage],
+) {
     let places = Places::default();
     for (planned, result) in group.iter_mut().zip(results) {
         let Triage::Done(_, verdict) = result else {
             continue;
         };
         planned.warn_of_recorded_difference(session, &places);
-        let doubt = planned.archive.doubt();
-        if let Some(doubt) = doubt {
-            session.warn(&format!("`{}`: {doubt}", planned.target.name));
-        }
-        if doubt.is_some() || planned.recorded_difference.is_some() {
+        if planned.recorded_difference.is_some() {
             *verdict = Some(Verdict::Incomplete);
         }
     }
