@@ -3,8 +3,8 @@
 use support::program::{Moment, World};
 
 use crate::recovery::shop::{
-    NIGHT, column, contents, counts, damage, flip, follow_hint, lines, listed_runs, new_machine,
-    newest, plain, shop,
+    NIGHT, column, contents, counts, damage, flip, follow, follow_hint, lines, listed_runs,
+    new_machine, newest, plain, shop,
 };
 
 const RESTORE: &str = "col restore --from out --run latest --verify";
@@ -121,7 +121,8 @@ fn objects_of_two_archives_are_never_mixed() {
         .with(8);
     damage(&world, "A");
     let failed = new.run(&resume).with(13);
-    follow_hint(&new, &failed).with(15);
+    // The older archive is much smaller, so the first command lists the others.
+    follow(&new, &failed.stderr, 1, "").with(15);
     new.run(&resume).with(8);
     new.run(&format!(
         "{resume} --use-archive {} --restart --force",

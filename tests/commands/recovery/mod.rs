@@ -18,6 +18,7 @@ mod predictions;
 mod repeats;
 mod runbook;
 mod runs;
+mod screens;
 mod shop;
 mod stopped_backups;
 mod surroundings;

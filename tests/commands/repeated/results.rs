@@ -78,6 +78,53 @@ fn an_archive_that_differed_from_its_collection_restores_as_incomplete() {
 }
 
 #[test]
+fn a_repeated_recovery_from_an_archive_that_differed_stays_incomplete() {
+    let world = scene(None);
+    record_difference(&world);
+    let warning = "differed from its collection";
+    world.store().restore(&Store::new().snapshot());
+    let restore = format!(
+        "col restore --all --from out --verify --resume --use-archive {}",
+        archive(&world)
+    );
+    world.run(&restore).with(3).assert_has_words(warning);
+    let writes = world.writes();
+    let repeated = world.run(&restore).with(3);
+    repeated
+        .assert_has_words(warning)
+        .assert_has("has already restored");
+    assert!(!repeated.has("--merge"), "{repeated:#?}");
+    let summary = world
+        .run(&format!("{restore} --json"))
+        .with(3)
+        .json()
+        .pop()
+        .unwrap();
+    assert_eq!(summary["collections"][0]["exit_code"], 3, "{summary}");
+    assert_eq!(world.writes(), writes);
+}
+
+#[test]
+fn changes_are_said_to_be_undone_only_in_a_tenant_that_was_written_before() {
+    let world = scene(Some(Activity::Hot));
+    for (flags, is_undone) in [
+        ("--tenant a --tenant-for-all arctic", false),
+        ("--tenant a --tenant-for-all baltic", false),
+        ("", false),
+        ("--tenant a --tenant-for-all celtic", false),
+        ("--tenant b --tenant-for-all arctic", true),
+        ("--tenant a --tenant-for-all b", true),
+    ] {
+        let words = format!(
+            "col restore {} --merge --force --resume {flags}",
+            archive(&world)
+        );
+        let ended = world.run(&words).with(0);
+        assert_eq!(ended.has(UNDONE), is_undone, "{flags}: {ended:#?}");
+    }
+}
+
+#[test]
 fn a_link_to_an_archive_shows_and_clears_its_difference() {
     let world = scene(None);
     record_difference(&world);

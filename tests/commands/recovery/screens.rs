@@ -1,0 +1,260 @@
+//! During a recovery, each message is true and appears once, and its commands work.
+
+use elysiactl::sandbox::{Activity, sample_definition, sample_id};
+use serde_json::json;
+use support::program::World;
+
+use crate::recovery::shop::{
+    NIGHT, archives, contents, counts, damage, follow, lines, new_machine, newest, plain, shop,
+    tenanted,
+};
+
+const ALL: &str = "col restore --all --from out --verify --resume";
+const STATUS: &str = "status --from out";
+
+/// A server with the empty collections `User` and `Doc`, which refers to `User`.
+fn linked(has_tenants: bool) -> World {
+    let world = plain(&[]);
+    for name in ["User", "Doc"] {
+        let mut definition = sample_definition(name);
+        definition["multiTenancyConfig"] = json!({"enabled": has_tenants});
+        if name == "Doc" {
+            let properties = definition["properties"].as_array_mut().unwrap();
+            properties.push(json!({"name": "by", "dataType": ["User"]}));
+        }
+        world.store().create(&definition).unwrap();
+    }
+    world
+}
+
+/// Adds a tenant with one user and one document that refers to that user.
+fn add_customer(world: &World, tenant: &str) {
+    let id = sample_id("User", 1, 0);
+    let reference = json!({"by": [{"beacon": format!("weaviate://localhost/User/{id}")}]});
+    for (name, properties) in [("User", json!({"title": tenant})), ("Doc", reference)] {
+        world.store().add_tenant(name, tenant, Activity::Hot);
+        let object = json!({"class": name, "id": id, "tenant": tenant, "properties": properties});
+        let body = json!({"objects": [object]}).to_string();
+        let reply = support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
+        assert!(reply.contains("SUCCESS"), "{reply}");
+    }
+}
+
+#[test]
+fn tenants_that_vanished_on_different_days_return_with_their_references() {
+    let world = linked(true);
+    for tenant in ["a", "b", "c", "d"] {
+        add_customer(&world, tenant);
+    }
+    for tenant in ["early", "late"] {
+        add_customer(&world, tenant);
+        world.run(NIGHT).with(0);
+        world.store().remove_tenant("Doc", tenant);
+        world.store().remove_tenant("User", tenant);
+    }
+    let findings = lines(&world, STATUS, "finding", 0);
+    let note = findings.iter().find(|it| it["topic"] == "tenants").unwrap();
+    let remedy = note["remedy"].as_str().unwrap();
+    assert_eq!(remedy.matches("`elysiactl ").count(), 2, "{remedy}");
+    for number in 0..2 {
+        follow(&world, remedy, number, "--force").with(0);
+    }
+    assert_eq!(counts(&world), "Doc=6 User=6");
+    for tenant in ["early", "late"] {
+        let document = world.store().object("Doc", tenant, sample_id("User", 1, 0));
+        assert!(document.unwrap().properties.contains("beacon"), "{tenant}");
+    }
+}
+
+/// `Note` has three archives, of which the second is empty. `Tag` has lost nothing.
+fn emptied_and_filled_again() -> World {
+    let world = plain(&["Note", "Tag"]);
+    world.run(NIGHT).with(0);
+    for object in world.store().dump("Note") {
+        world.store().put("Note", "", object.id, None);
+    }
+    world.run(NIGHT).with(0);
+    world.store().fill("Note", 10, 4, 1);
+    world.run(NIGHT).with(0);
+    world
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_summary_of_a_destination_names_what_a_recovery_leaves_out() {
+    let shown = emptied_and_filled_again().run(STATUS).with(13).stdout;
+    let summary = shown
+        .lines()
+        .find(|it| it.contains("can restore Tag"))
+        .unwrap();
+    assert!(summary.starts_with("note "), "{shown}");
+    assert!(
+        summary.ends_with("but not Note, until the loss is accepted"),
+        "{shown}"
+    );
+    assert!(shown.contains("  after a disaster, run"), "{shown}");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_archive_that_has_its_size_again_is_not_advised_against() {
+    let old = emptied_and_filled_again();
+    let ended = new_machine(&old)
+        .run("col restore --latest --from out")
+        .with(0);
+    ended.assert_has("has its size again in the chosen archive: 10 objects");
+    assert!(!ended.has("--use-archive"), "{ended:#?}");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_hint_for_damage_says_that_the_older_archive_is_much_smaller() {
+    for can_be_opened in [true, false] {
+        let old = emptied_and_filled_again();
+        let path = newest(&old, "Note");
+        if can_be_opened {
+            damage(&old, "Note");
+        } else {
+            std::fs::write(path.join("manifest.json"), "{").unwrap();
+        }
+        let new = new_machine(&old);
+        let failed = new.run(&format!("col restore {}", path.display())).with(13);
+        failed.assert_has("holds only 0 objects, and the damaged one held 10");
+        let (_, hint) = failed.stderr.rsplit_once("hint: ").unwrap();
+        assert!(hint.contains("`elysiactl backups ls"), "{hint}");
+        follow(&new, hint, 0, "--json").assert_has(&archives(&old, "Note")[0]);
+    }
+}
+
+#[test]
+fn the_archive_before_a_damaged_one_is_not_called_newer() {
+    let old = plain(&["Note", "Tag"]);
+    old.run(NIGHT).with(0);
+    old.run(NIGHT).with(0);
+    damage(&old, "Tag");
+    let new = new_machine(&old);
+    new.run(ALL).with(13);
+    let ended = new.run(ALL).with(0);
+    assert!(!ended.has("is not used"), "{ended:#?}");
+}
+
+#[test]
+fn collections_with_objects_are_refused_in_one_message() {
+    let world = plain(&["A", "B", "C"]);
+    world.run(NIGHT).with(0);
+    let refused = world.run(&format!("{ALL} --dry-run")).with(7);
+    refused.assert_has("error: collections `A`, `B`, `C` already exist and hold objects\n");
+    assert_eq!(refused.stderr.matches("--merge").count(), 1, "{refused:#?}");
+    assert!(!refused.has("warning:"), "{refused:#?}");
+    let summary = lines(&world, ALL, "summary", 7).remove(0);
+    let results = summary["collections"].as_array().unwrap();
+    assert_eq!(results.len(), 3, "{summary}");
+    assert!(results.iter().all(|it| it["exit_code"] == 7), "{summary}");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn each_choice_for_collections_with_objects_works() {
+    let old = plain(&["A", "B", "C"]);
+    old.run(NIGHT).with(0);
+    for (choice, expected, code) in [
+        (0, "A=11 B=11 C=10", 0),
+        (1, "A=10 B=10 C=10", 0),
+        (2, "A=1 B=1 C=10", 7),
+    ] {
+        let new = new_machine(&old);
+        new.store().fill("A", 1, 4, 2);
+        new.store().fill("B", 1, 4, 2);
+        let refused = new.run(ALL).with(7);
+        follow(&new, &refused.stderr, choice, "--force").with(0);
+        assert_eq!(counts(&new), expected);
+        new.run(ALL).with(code);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn one_merge_settles_collections_with_references_and_inactive_tenants() {
+    let world = shop();
+    world.run(NIGHT).with(0);
+    let before = contents(&world);
+    let of_tenant = world.run(&format!("{ALL} --tenant east")).with(7);
+    assert!(!of_tenant.has("--replace"), "{of_tenant:#?}");
+    let refused = world.run(ALL).with(7);
+    refused.assert_has("already exist and hold objects or inactive tenants");
+    follow(&world, &refused.stderr, 0, "--force").with(0);
+    world.run(ALL).with(0);
+    assert_eq!(contents(&world), before);
+}
+
+#[test]
+fn a_restore_names_an_alias_only_if_it_creates_it() {
+    let old = plain(&["Note"]);
+    old.store().add_alias("Notes", "Note");
+    old.run(NIGHT).with(0);
+    let new = new_machine(&old);
+    new.run(ALL)
+        .with(0)
+        .assert_has("note: created alias `Notes` for `Note`");
+    let merged = new
+        .run("col restore --all --from out --merge --force")
+        .with(0);
+    assert!(!merged.has("created alias"), "{merged:#?}");
+}
+
+#[test]
+fn status_prints_a_fix_once_and_json_has_it_for_each_problem() {
+    let world = plain(&["Missing", "Unverified"]);
+    world.run("col backup Unverified -o out").with(0);
+    let shown = world.run(STATUS).with(13).stdout;
+    assert_eq!(shown.matches("col backup").count(), 1, "{shown}");
+    assert!(shown.contains("fix: the same as above\n"), "{shown}");
+    let data = world.run(&format!("{STATUS} --json")).with(13).stdout;
+    assert_eq!(data.matches("col backup").count(), 2, "{data}");
+}
+
+#[test]
+fn one_note_names_all_collections_without_tenants() {
+    let world = tenanted(&["north"]);
+    world.store().fill("A", 1, 4, 1);
+    world.store().fill("B", 1, 4, 1);
+    world.run(NIGHT).with(0);
+    let ended = world
+        .run("col restore --all --from out --tenant north --merge --force")
+        .with(0);
+    ended.assert_has("note: `A`, `B` have no tenants, and stay as they are\n");
+    assert_eq!(ended.stderr.matches("no tenants").count(), 1, "{ended:#?}");
+}
+
+#[test]
+fn a_second_recovery_with_resume_is_told_that_the_merge_has_finished() {
+    let world = tenanted(&["north", "south"]);
+    world.run(NIGHT).with(0);
+    let merge = "col restore --all --from out --tenant north --merge --on-conflict skip --force";
+    world.run(&format!("{merge} --resume")).with(0);
+    world.store().remove_tenant("Doc", "north");
+    world
+        .run(&format!("{merge} --resume"))
+        .with(8)
+        .assert_has("error: this merge has already finished")
+        .assert_has("hint: to merge again, leave out --resume");
+    world.run(merge).with(0);
+    assert_eq!(counts(&world), "Doc=20");
+}
+
+#[test]
+fn an_alias_names_a_referenced_collection_for_a_backup() {
+    let world = linked(false);
+    world.store().fill("Tag", 1, 4, 1);
+    world.store().add_alias("Docs", "Doc");
+    world.store().add_alias("Users", "User");
+    for (names, is_forgotten) in [
+        ("Docs,Users", false),
+        ("Doc,users", false),
+        ("Docs,Tag", true),
+        ("Docs", true),
+    ] {
+        let ended = world.run(&format!("col backup {names} --dry-run")).with(0);
+        assert_eq!(ended.has("does not name"), is_forgotten, "{ended:#?}");
+    }
+}
