@@ -239,8 +239,18 @@ fn skipped_newer_archive_message(holdings: &Holdings, taken: usize, place: usize
             return format!("`{file}` is used, although `{}` is newer", newer.entry.file);
         }
     };
-    format!(
+    let mut message = format!(
         "`{file}` is used, because the newer `{}` {why}",
         newer.entry.file
-    )
+    );
+    if matches!(newer.condition, Condition::Damaged | Condition::Unreadable) {
+        let size = holdings.point_size(taken);
+        // The size of an unreadable archive is not known.
+        if size.exact() == Some(0) || holdings.point_size(place).halving(&size).is_some() {
+            message += &format!(
+                "; the older archive holds only {size}, and `backups ls` lists the others"
+            );
+        }
+    }
+    message
 }

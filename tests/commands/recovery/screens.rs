@@ -123,6 +123,8 @@ fn the_hint_for_damage_says_that_the_older_archive_is_much_smaller() {
         let (_, hint) = failed.stderr.rsplit_once("hint: ").unwrap();
         assert!(hint.contains("`elysiactl backups ls"), "{hint}");
         follow(&new, hint, 0, "--json").assert_has(&archives(&old, "Note")[0]);
+        let fallback = new_machine(&old).run("col restore --latest Note --from out");
+        fallback.assert_has("is damaged; the older archive holds only 0 objects");
     }
 }
 
