@@ -385,3 +385,15 @@ fn a_finished_merge_is_not_repeated_because_of_absent_columns() {
     merge(&world, "a.csv", "id,shelf\n@,top", "--resume").with(0);
     assert_eq!(world.jobs().len(), jobs);
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_kept_object_gets_no_advice_about_missing_references() {
+    let mut schema = schema(&["name", "shelf", "parent"]);
+    schema["properties"][2]["dataType"] = json!(["Seed"]);
+    let world = world_with(&schema, &poppy());
+    let table = format!("id,shelf,lastUpdateTimeUnix\n@,low,{LATER}");
+    let ended = merge(&world, "a.csv", &table, "--on-conflict newer").with(3);
+    ended.assert_says("it is kept, because it would lose");
+    assert!(!ended.has("to add missing references"), "{ended:#?}");
+}

@@ -81,7 +81,7 @@ pub(super) use conflicts::content_hashes::{ContentHasher, Contents, HashedConten
 use conflicts::last_writes::LastWrites;
 pub(super) use conflicts::last_writes::REWRITE_BY_IDS;
 pub(super) use conflicts::lookup::TargetObjectReader;
-pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED};
+pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED, reports_prevented_loss};
 pub(super) use conflicts::{
     ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, compared_update_times_path,
     conflict_error, seen_keys_path,

@@ -5,7 +5,7 @@ use crate::commands::compare::verify::stage;
 use crate::commands::live::identity::replicas;
 use crate::commands::receiver::{
     MergeOutcomeCounts, REWRITE_BY_IDS, STAYS_DELETED, Supplier, TargetFacts,
-    dangling_references_note,
+    dangling_references_note, reports_prevented_loss,
 };
 use crate::commands::recorded::notes::{HAS_ITS_ARCHIVE, RESUME_COUNT};
 use crate::commands::restore::collection_restore::CollectionRestore;
@@ -299,7 +299,10 @@ impl CollectionRestore<'_> {
         let mut sentences: Vec<String> = reasons.iter().map(|some| some.to_sentence()).collect();
         // `--retry-rejects` is not advised if it would bring deleted objects back.
         let has_deleted = sentences.iter().any(|it| it.contains(STAYS_DELETED));
+        // An object that was kept to prevent a loss would only be rejected again.
+        let may_lack_references = sentences.iter().any(|it| !reports_prevented_loss(it));
         if !has_deleted
+            && may_lack_references
             && self.target.rules.may_keep_existing()
             && self.request.retry.is_none()
             && self.has_references()

@@ -32,6 +32,11 @@ const WOULD_LOSE_COLUMN: &str = "it is kept, because it would lose the value of 
     vector that the file lacks; to change it, merge a file with all columns, such as the edited \
     table of a Parquet archive";
 
+/// True if a sentence about rejects says that they were kept whole, because overwriting them would erase a value.
+pub(in crate::commands) fn reports_prevented_loss(sentence: &str) -> bool {
+    sentence.contains(WOULD_LOSE_PROPERTY) || sentence.contains(WOULD_LOSE_COLUMN)
+}
+
 /// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConflictDecision {
