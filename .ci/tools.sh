@@ -27,3 +27,14 @@ cargo_tool() {
   done
   cargo install --locked --debug --root "$tools/$name" "$name@$version"
 }
+
+# Unpacks jq and its two libraries unless jq exists. A script takes its place, and tells it where the libraries are.
+unpack_jq() {
+  command -v jq > /dev/null && return
+  local package libraries
+  for package in libonig5 libjq1 jq; do unpack "$package" "$package"; done
+  libraries=("$tools"/usr/lib/*/libjq.so.1)
+  mv "$tools/usr/bin/jq" "$tools/usr/lib/jq"
+  printf '#!/bin/bash\nLD_LIBRARY_PATH=%q exec %q "$@"\n' "${libraries[0]%/*}" "$tools/usr/lib/jq" > "$tools/usr/bin/jq"
+  chmod 755 "$tools/usr/bin/jq"
+}
