@@ -208,15 +208,13 @@ impl<'v, 'a> Incoming<'v, 'a> {
             .dimensions
             .retain(|name, _| !skipped.contains(name));
         let old = partition.objects.get(&self.id).cloned();
-        let known = old.as_ref().map(|old| old.indexed.clone());
-        let canonical = self.id.to_string() == self.id_text;
         let mut object = Object {
             created: created.unwrap_or(self.time),
             updated: self.time,
             properties: prepared.stored.into(),
             vector: prepared.vectors.legacy,
             vectors: prepared.vectors.named,
-            indexed: known.unwrap_or_else(|| (!canonical).then(|| self.id_text.as_str().into())),
+            indexed: old.as_ref().and_then(|old| old.indexed.clone()),
             unreadable: prepared.unreadable.map(Into::into),
             holes: old.as_ref().map(|old| old.holes).unwrap_or_default(),
         };
@@ -228,6 +226,8 @@ impl<'v, 'a> Incoming<'v, 'a> {
         let nodes = NodeSet::ALL.without(NodeSet::of(lagging.iter().flatten().copied()));
         let version = fastrand::u64(..);
         if is_changed {
+            let is_canonical = self.id.to_string() == self.id_text;
+            object.indexed = (!is_canonical).then(|| self.id_text.as_str().into());
             object.holes = Holes {
                 vectors: object.holes.vectors.with(nodes),
                 is_cut_off: object.holes.is_cut_off,

@@ -29,7 +29,8 @@ pub struct Object {
     pub vector: Option<Box<[f32]>>,
     /// Named vectors, sorted by name.
     pub vectors: Vec<(Box<str>, NamedVector)>,
-    /// The id as text in the id index, if the first write did not use the canonical form.
+    /// The id as text in the id index, if the write that created the object or last changed its vectors did not use the
+    /// canonical form.
     pub(in crate::sandbox) indexed: Option<Box<str>>,
     /// Why no page with this object can be read: the server mistakes a property for coordinates.
     pub(in crate::sandbox) unreadable: Option<Box<str>>,
