@@ -4,6 +4,7 @@
 //! objects as the server's maximum page size; a batch is a page and therefore smaller. Deletions use REST, which is
 //! as fast as gRPC here. So nothing is ever deleted on another server that gRPC may reach.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
@@ -34,6 +35,8 @@ pub struct CollectionEraser {
     /// Objects that were updated later are kept. Unix milliseconds on the server's clock.
     updated_until: Option<i64>,
     is_thorough: bool,
+    /// True once a filter has missed an id. Until then, filters have only the usual spelling, which is faster.
+    needs_spellings: AtomicBool,
 }
 
 /// True if the whole server accepts no writes at the moment, so that no single object is the cause.
@@ -86,6 +89,7 @@ impl CollectionEraser {
             portion: Mutex::default(),
             updated_until: None,
             is_thorough: false,
+            needs_spellings: AtomicBool::new(false),
         }
     }
 
@@ -191,14 +195,30 @@ impl CollectionEraser {
         Ok(())
     }
 
-    /// Deletes these objects with one filter. Returns false if the filter matched fewer than were asked for.
+    /// Deletes these objects by a filter on their ids. Returns false if it matched fewer than were asked for.
     async fn delete(&self, tenant: &Tenant, keys: &[Key], time: Option<i64>) -> Result<bool> {
         // Replicas store the usual spelling, and `date_deletion` has checked the age of no other.
-        let ids: Vec<String> = if self.client.replication(&self.name).is_some() {
-            keys.iter().map(|key| key.id.to_string()).collect()
-        } else {
-            keys.iter().flat_map(|key| key.id.spellings()).collect()
-        };
+        let has_replicas = self.client.replication(&self.name).is_some();
+        let mut deleted = 0;
+        if has_replicas || !self.needs_spellings.load(Ordering::Relaxed) {
+            let ids = keys.iter().map(|key| key.id.to_string()).collect();
+            deleted = self.delete_ids(tenant, ids, time).await?;
+        }
+        if deleted < keys.len() && !has_replicas {
+            self.needs_spellings.store(true, Ordering::Relaxed);
+            let ids = keys.iter().flat_map(|key| key.id.spellings()).collect();
+            deleted = deleted.saturating_add(self.delete_ids(tenant, ids, time).await?);
+        }
+        Ok(deleted >= keys.len())
+    }
+
+    /// Sends one deletion, and returns how many of the `ids` it matched. In a deleted tenant, all count as matched.
+    async fn delete_ids(
+        &self,
+        tenant: &Tenant,
+        ids: Vec<String>,
+        time: Option<i64>,
+    ) -> Result<usize> {
         let mut body = json!({
             "match": {"class": self.name.as_str(), "where": {"path": ["id"], "operator": "ContainsAny", "valueTextArray": ids}},
             "output": "minimal",
@@ -222,7 +242,7 @@ impl CollectionEraser {
             return if believed.is_transient() {
                 Err(believed)
             } else {
-                Ok(true)
+                Ok(ids.len())
             };
         }
         let reply: DeleteReply = self.client.parse("delete a batch", &reply)?;
@@ -239,7 +259,7 @@ impl CollectionEraser {
             });
             return Err(partial_deletion_error(&why));
         }
-        Ok(results.matches as usize >= keys.len())
+        Ok(results.matches as usize)
     }
 }
 
