@@ -1,6 +1,6 @@
 //! Inspects and checks the source and the target of one collection of a copy, before anything is written.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -438,6 +438,7 @@ impl CollectionPlan {
             Box::pin(self.target.check_merge_keeps_unselected_properties(
                 session,
                 keys,
+                &BTreeMap::new(),
                 self.selection.left_out.clone(),
             ))
             .await?;

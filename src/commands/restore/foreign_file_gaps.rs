@@ -49,7 +49,7 @@ pub(super) async fn refuse_erasing_merge(session: &Session, planned: &ArchivePla
     let lacking = precheck.recomputed_and_absent_vectors(contents, Some(there))?;
     let source = Some(planned.archive.source().only(planned.selection.clone()));
     target
-        .check_merge_keeps_unselected_properties(session, source, lacking)
+        .check_merge_keeps_unselected_properties(session, source, &contents.tenants, lacking)
         .await
 }
 
@@ -76,7 +76,7 @@ pub(super) async fn refuse_loss_of_columns(session: &Session, planned: &ArchiveP
     let hasher = archived_object_hasher(&target.fitted.definition, &target.renames, &selection)?;
     let source = planned.archive.source().only(selection);
     target
-        .check_merge_keeps_absent_columns(session, there, source, contents.count, hasher)
+        .check_merge_keeps_absent_columns(session, there, source, &contents.tenants, hasher)
         .await
 }
 

@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
+use crate::commands::live::lookup::check_grpc_server_via_tenants;
 use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
+use crate::commands::receiver::conflicts::id_listing::IdListing;
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::commands::receiver::schema::computed_vectors;
 use crate::commands::receiver::schema::computed_vectors::vector_names;
@@ -18,9 +20,10 @@ use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::receiver::{Caution, Target, TargetPlan, TargetRules, incompatible_error};
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Result};
+use crate::event::{Event, Notice};
 use crate::format::Shape;
 use crate::job::ConflictPolicy;
-use crate::model::{Definition, Key};
+use crate::model::{Definition, Key, Tenant};
 use crate::pipe::{Budget, Page, Source};
 use crate::weaviate::definitions_match;
 
@@ -29,6 +32,28 @@ const KEY_PAGE_BUDGET: Budget = Budget::of(1_000, 4 << 20);
 
 /// The objects of the target that have the keys of one page of the source.
 type StoredObjects = BTreeMap<Key, HashedContent>;
+
+/// The objects that a merge would write.
+struct MergedObjects<'a, S> {
+    source: S,
+    /// Their number in each tenant; empty if that is not known.
+    counts: &'a BTreeMap<Tenant, u64>,
+}
+
+/// Reports that the check of existing objects has `passed` this many. Fails if the job is to stop.
+fn report_progress_or_stop(session: &Session, passed: u64, total: Option<u64>) -> Result<()> {
+    if !session.is_dry_run {
+        session.reporter.notice(Notice::Counted(passed, total));
+    }
+    session.stop.check()
+}
+
+/// Reports that a step of the check begins.
+fn announce_step(session: &Session, doing: &str) {
+    if !session.is_dry_run {
+        session.reporter.event(&Event::Stage { doing });
+    }
+}
 
 impl TargetRules {
     /// True if the job is a merge that never erases values of properties that only the existing collection has. Such
@@ -117,10 +142,12 @@ impl TargetPlan {
     ///
     /// `source` lists the keys that the job writes. It is `None` if they are not known in advance, and then any
     /// possible loss is refused. Inactive tenants are not read; there the merge keeps and reports such objects.
+    /// `counts` has the number of these keys in each tenant, or is empty.
     pub async fn check_merge_keeps_unselected_properties(
         &self,
         session: &Session,
         source: Option<impl Source>,
+        counts: &BTreeMap<Tenant, u64>,
         lacking: BTreeSet<String>,
     ) -> Result<()> {
         let name = &self.name;
@@ -152,8 +179,9 @@ impl TargetPlan {
                 let mut all = stored.values();
                 Ok(all.any(HashedContent::has_target_only_values).then_some(()))
             };
+            let merged = MergedObjects { source, counts };
             let search =
-                self.find_in_existing(session, found, source, hasher, with_vectors, has_loss);
+                self.find_in_existing(session, found, merged, hasher, with_vectors, has_loss);
             if search.await?.is_none() {
                 return Ok(());
             }
@@ -180,9 +208,10 @@ impl TargetPlan {
         session: &Session,
         found: &Definition,
         source: impl Source,
-        rows: u64,
+        counts: &BTreeMap<Tenant, u64>,
         mut hasher: ContentHasher,
     ) -> Result<()> {
+        let rows = counts.values().sum();
         if self.rules.on_conflict != ConflictPolicy::Overwrite
             || self.are_absent_columns_empty(session, found, rows).await?
         {
@@ -195,7 +224,8 @@ impl TargetPlan {
         hasher.protected = absent.clone();
         let with_vectors = self.rules.with_vectors;
         let find_loss = TargetObjectReader::first_protected_object;
-        let search = self.find_in_existing(session, found, source, hasher, with_vectors, find_loss);
+        let merged = MergedObjects { source, counts };
+        let search = self.find_in_existing(session, found, merged, hasher, with_vectors, find_loss);
         let Some((key, erased)) = search.await? else {
             return Ok(());
         };
@@ -242,10 +272,14 @@ impl TargetPlan {
             objects.lanes(),
             budget,
         );
+        announce_step(
+            session,
+            &format!("check which columns of `{}` have values", self.name),
+        );
         let mut read = 0;
         while let Some(page) = pages.next().await? {
-            session.stop.check()?;
             read += page.keys.len() as u64;
+            report_progress_or_stop(session, read, None)?;
             let stored = hasher.hash_objects(&*page.objects)?;
             if read > rows || stored.values().any(HashedContent::has_target_only_values) {
                 return Ok(false);
@@ -254,21 +288,34 @@ impl TargetPlan {
         Ok(true)
     }
 
-    /// Looks up the objects of `source` in the active tenants of the existing collection (`found`), page by page, and
+    /// Looks up the `merged` objects in the active tenants of the existing collection (`found`), page by page, and
     /// returns the first finding of `judge`. Activates no tenant.
     async fn find_in_existing<T>(
         &self,
         session: &Session,
         found: &Definition,
-        source: impl Source,
+        merged: MergedObjects<'_, impl Source>,
         hasher: ContentHasher,
         with_vectors: bool,
         judge: impl Fn(&TargetObjectReader, &Page, &StoredObjects) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
         let live = self.existing_collection_handle(session, found);
         let policy = live.policy.clone();
-        let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);
-        let existing = TargetObjectReader::new(live, hasher, with_vectors, None)?;
+        let MergedObjects { source, counts } = merged;
+        let name = &self.name;
+        announce_step(
+            session,
+            &format!("check what objects of `{name}` would lose"),
+        );
+        let active = live.fetch_active_tenants().await?;
+        check_grpc_server_via_tenants(session, &self.client, name, &active).await?;
+        let active = BTreeSet::from_iter(active);
+        let listing = IdListing::new(session, None);
+        listing.expect_ids(counts.clone());
+        let existing =
+            TargetObjectReader::new(live, hasher, with_vectors, None)?.with_listing(listing);
+        let total = (!counts.is_empty()).then(|| counts.values().sum());
+        let mut passed = 0;
         let mut pages = Pages::new(
             &policy,
             "list ids",
@@ -277,7 +324,6 @@ impl TargetPlan {
             KEY_PAGE_BUDGET,
         );
         while let Some(page) = pages.next().await? {
-            session.stop.check()?;
             let mut keys = page.keys.clone();
             keys.retain(|key| active.contains(&key.tenant));
             keys.sort();
@@ -288,6 +334,8 @@ impl TargetPlan {
             if let Some(finding) = judge(&existing, &page, &stored)? {
                 return Ok(Some(finding));
             }
+            passed += page.keys.len() as u64;
+            report_progress_or_stop(session, passed, total)?;
         }
         Ok(None)
     }
