@@ -17,6 +17,8 @@ mod reads;
 mod recovery;
 mod repeated;
 mod rollback;
+mod scattered_ids;
 mod situations;
 mod sleeping_tenants;
+mod spellings;
 mod sync;
