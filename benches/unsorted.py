@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""Measures what the order of a file's ids costs: a verified import, and a `skip` merge in which half of the objects exist.
+"""Measures what the order of a file's ids costs: a verified import, and two merges.
 
+In `merge`, which has `--on-conflict skip`, half of the objects exist. In `overwrite`, all are new, and the file lacks a
+column for which the existing objects have values. Both targets have half as many objects as the file.
 Each job runs with a sorted and a shuffled file in turn, at two sizes. At the end, a large merge is killed and resumed.
 Needs GNU time, and a real server on loopback without an API key. It creates and deletes the collection `BenchOrder`, which
 has no vector index. Exits with 1 if a figure is above its limit.
@@ -23,13 +25,22 @@ from statistics import median
 from many import HOST, Relay, send, show
 
 NAME = "BenchOrder"
-SCHEMA = {
+TITLE: dict[str, object] = {"name": "title", "dataType": ["text"], "indexFilterable": False, "indexSearchable": False}
+SCHEMA: dict[str, object] = {
     "class": NAME,
     "vectorizer": "none",
     "vectorIndexConfig": {"skip": True},
-    "properties": [{"name": "title", "dataType": ["text"], "indexFilterable": False, "indexSearchable": False}],
+    "properties": [TITLE],
 }
-JOBS = {"import": "--schema schema.json --verify", "merge": f"--name {NAME} --merge --on-conflict skip --force"}
+WIDE_SCHEMA = SCHEMA | {"properties": [TITLE, TITLE | {"name": "note"}]}
+JOBS = {
+    "import": "--schema schema.json --verify",
+    "merge": f"--name {NAME} --merge --on-conflict skip --force",
+    "overwrite": f"--name {NAME} --merge --on-conflict overwrite --force",
+}
+# The file and the flags that fill the target of each merge.
+TARGETS = {"merge": ("half", "--schema schema.json"), "overwrite": ("others", "--schema wide.json")}
+MAX_REQUESTS_PER_MILLION = 20_000
 ORDERS = ("sorted", "shuffled")
 
 
@@ -55,12 +66,15 @@ class Bench:
         self.write("shuffled", self.ids, "new")
         self.write("sorted", sorted(self.ids), "new")
         self.write("half", sorted(self.ids[::2]), "old")
+        (folder / "wide.json").write_text(json.dumps(WIDE_SCHEMA))
+        others = (str(uuid.UUID(int=numbers.getrandbits(128), version=4)) for _ in range(count // 2))
+        self.write("others", sorted(others), "old", note="kept")
 
-    def write(self, name: str, ids: Sequence[str], title: str) -> None:
+    def write(self, name: str, ids: Sequence[str], title: str, **more: str) -> None:
         with (self.folder / f"{name}.jsonl").open("w") as file:
             for it in ids:
                 vector = list(bytes.fromhex(it[-8:]))
-                print(json.dumps({"id": it, "properties": {"title": f"{title} {it}"}, "vector": vector}), file=file)
+                print(json.dumps({"id": it, "properties": {"title": f"{title} {it}", **more}, "vector": vector}), file=file)
 
     def command(self, file: str, flags: str) -> list[str]:
         return [str(self.program), "col", "restore", f"{file}.jsonl", *flags.split()]
@@ -76,15 +90,15 @@ class Bench:
         return Usage(user + system, wall, kibibytes * 1024 / 1e6, sum(it.requests() for it in self.relays))
 
     def measure(self, job: str, order: str) -> Usage:
-        if job == "merge":
-            self.restore("half", "--schema schema.json")
+        if job in TARGETS:
+            self.restore(*TARGETS[job])
         usage = self.restore(order, JOBS[job])
         send(self.port, "DELETE", f"/v1/schema/{NAME}")
         return usage
 
     def wrong_objects_after_kill(self, requests: int) -> int:
         """Kills a merge after this many requests, resumes it, and counts the objects that are wrong, missing or extra."""
-        requests += self.restore("half", "--schema schema.json").requests
+        requests += self.restore(*TARGETS["merge"]).requests
         with subprocess.Popen(self.command("shuffled", JOBS["merge"] + " -q"), cwd=self.folder, env=self.variables) as job:
             while job.poll() is None and sum(it.requests() for it in self.relays) < requests:
                 time.sleep(0.2)
@@ -128,6 +142,9 @@ def main() -> int:
         results.append(show(f"{job}: CPU, relative to a tenth", cpu[key] / cpu[job, "shuffled", small], 15, ""))
         results.append(show(f"{job}: CPU, relative to the sorted file", cpu[key] / cpu[job, "sorted", large], 2, ""))
         results.append(show(f"{job}: peak memory, MB", max(it.megabytes for it in measured[key]), 300, ""))
+        if job in TARGETS:
+            per_million = max(it.requests for it in measured[key]) * 1e6 / large
+            results.append(show(f"{job}: requests for a million objects", per_million, MAX_REQUESTS_PER_MILLION, ""))
     return 0 if all(results) else 1
 
 
