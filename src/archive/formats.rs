@@ -75,17 +75,19 @@ pub(super) fn folder_layout_of(header: &Header) -> Result<Folder> {
 
 /// The collections of a server's export; `None` if there is none.
 pub(super) fn exported(storage: &dyn Storage, key: &str) -> Result<Option<Vec<String>>> {
-    match storage.is_folder(key)? {
-        true => foreign::exported(storage, key),
-        false => Ok(None),
+    if storage.is_folder(key)? {
+        foreign::exported(storage, key)
+    } else {
+        Ok(None)
     }
 }
 
 /// True for an export of a server, or for one collection in it.
 pub(super) fn is_export(at: &Location) -> Result<bool> {
-    match at.storage.is_folder(&at.key)? {
-        true => at.storage.exists(&at.within(foreign::EXPORT_METADATA)),
-        false => Ok(!at.storage.exists(&at.key)? && at.storage.exists(foreign::EXPORT_METADATA)?),
+    if at.storage.is_folder(&at.key)? {
+        at.storage.exists(&at.within(foreign::EXPORT_METADATA))
+    } else {
+        Ok(!at.storage.exists(&at.key)? && at.storage.exists(foreign::EXPORT_METADATA)?)
     }
 }
 

@@ -229,11 +229,10 @@ impl Header {
             _ => format!(r#""object_count":{:<20},"#, self.object_count),
         };
         let resumed = self.resumed;
-        let end = match self.is_streamed {
-            true => r#""sealed":"trailer""#.to_owned(),
-            false => format!(
-                r#""finished":{finished:<22},"resumed":{resumed:<10},"sealed":{is_sealed:<5}"#
-            ),
+        let end = if self.is_streamed {
+            r#""sealed":"trailer""#.to_owned()
+        } else {
+            format!(r#""finished":{finished:<22},"resumed":{resumed:<10},"sealed":{is_sealed:<5}"#)
         };
         // Serialising strings cannot fail.
         let options = serde_json::to_string(&self.options).unwrap_or_default();
@@ -478,7 +477,9 @@ mod tests {
     fn a_header_is_read_as_written_and_keeps_its_length_and_hash_when_sealed() {
         let one = header();
         let mut two = one.clone();
-        (two.object_count, two.finished, two.resumed) = (u64::MAX, Some(one.started), u32::MAX);
+        two.object_count = u64::MAX;
+        two.finished = Some(one.started);
+        two.resumed = u32::MAX;
         assert_eq!(one.text(false).len(), two.text(true).len());
         assert_eq!(one.hash(), two.hash());
         for (header, is_sealed) in [(&one, false), (&two, true)] {

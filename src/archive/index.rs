@@ -93,7 +93,8 @@ impl Index {
     pub fn after(&self, key: Option<&Key>) -> Entries {
         let is_before = |last: &Key| key.is_some_and(|key| last <= key);
         let first = self.files.partition_point(|file| is_before(&file.last.0));
-        let (index, after) = (self.clone(), key.cloned());
+        let index = self.clone();
+        let after = key.cloned();
         let of_file = move |at: usize| {
             let name = &index.files[at].name;
             let entries = (index.load)(name).and_then(|bytes| {
@@ -123,7 +124,8 @@ impl Iterator for Entries {
 
 /// The entries of two indexes that share no key.
 pub(super) fn merged(one: Entries, two: Entries) -> Entries {
-    let (mut one, mut two) = (one.peekable(), two.peekable());
+    let mut one = one.peekable();
+    let mut two = two.peekable();
     let next = move || match (one.peek(), two.peek()) {
         (Some(Ok(first)), Some(Ok(second))) if second.key < first.key => two.next(),
         (None, _) | (_, Some(Err(_))) => two.next(),
@@ -193,7 +195,8 @@ fn decode(bytes: &[u8]) -> Option<Vec<Indexed>> {
     if blake3::hash(body).as_bytes() != checksum {
         return None;
     }
-    let (mut entries, mut keys) = (Vec::with_capacity(body.len() / 57), PackedKeys::new());
+    let mut entries = Vec::with_capacity(body.len() / 57);
+    let mut keys = PackedKeys::new();
     while !body.is_empty() {
         let (key, rest) = keys.read(body)?;
         let (updated, rest) = rest.split_first_chunk()?;
@@ -224,7 +227,8 @@ mod tests {
             updated: number as i64 - 5,
             hash: [number as u8; 32],
         };
-        let (all, mut stored): (Vec<Indexed>, _) = ((0..45_000).map(entry).collect(), Vec::new());
+        let all: Vec<Indexed> = (0..45_000).map(entry).collect();
+        let mut stored = Vec::new();
         let mut writer = IndexWriter::new(|number, bytes| {
             stored.push(bytes.to_vec());
             Ok(number.to_string())

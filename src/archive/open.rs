@@ -78,9 +78,10 @@ impl Opened {
             return error;
         };
         self.is_damaged.store(true, Ordering::Relaxed);
-        let sort = match frame.path.is_empty() {
-            true => "frame",
-            false => "file",
+        let sort = if frame.path.is_empty() {
+            "frame"
+        } else {
+            "file"
         };
         let path = self.at.path();
         error
@@ -469,13 +470,10 @@ impl Archive {
 
     /// Warnings for the user.
     pub fn warnings(&self) -> Vec<String> {
-        let foreign = match is_part(&self.path()) {
-            true => {
-                "this is one part of an archive; name the archive's folder for all objects and their checksums"
-            }
-            false => {
-                "the document was written by another program and has no checksums; damage cannot be detected"
-            }
+        let foreign = if is_part(&self.path()) {
+            "this is one part of an archive; name the archive's folder for all objects and their checksums"
+        } else {
+            "the document was written by another program and has no checksums; damage cannot be detected"
         };
         let foreign = (!self.is_ours()).then(|| foreign.to_owned());
         let notes = self
@@ -492,9 +490,10 @@ impl Archive {
     /// Why the archive is incomplete or may be: it lacks objects, or it was written by another program and its number
     /// of objects is wrong or some objects belong to another collection.
     pub fn doubt(&self) -> Option<&str> {
-        match self.1.skips_objects {
-            true => self.0.units.doubt_beside_objects(),
-            false => self.0.doubt.as_deref(),
+        if self.1.skips_objects {
+            self.0.units.doubt_beside_objects()
+        } else {
+            self.0.doubt.as_deref()
         }
     }
 

@@ -55,9 +55,10 @@ pub async fn reseal(path: &Path) -> Result<Sealed> {
 
 pub(crate) async fn reseal_in(storage: Arc<dyn Storage>, name: &str) -> Result<Sealed> {
     let at = Location::new(&storage, name);
-    match storage.is_folder(name)? {
-        true => reseal_folder(&at),
-        false => reseal_document(&at).await,
+    if storage.is_folder(name)? {
+        reseal_folder(&at)
+    } else {
+        reseal_document(&at).await
     }
 }
 

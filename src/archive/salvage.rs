@@ -272,7 +272,8 @@ impl DamagedArchive {
 
     /// The new archive. It is encrypted if the damaged one is, with the same key.
     fn draft(&self, target: Arc<dyn Storage>) -> Result<UnfinishedArchive> {
-        let (header, options) = (self.new_header(), &self.header.options);
+        let header = self.new_header();
+        let options = &self.header.options;
         let format = Format::parse(&options.format)?;
         let codec = Codec::parse(&options.compression)?;
         match &self.secret {

@@ -414,9 +414,10 @@ pub(super) fn check_counts(header: &Header, is_sealed: bool, trailer: &Trailer) 
         Contents::Full => header.object_count == trailer.object_count,
         Contents::SchemaOnly => trailer.object_count == 0,
     };
-    match fits && is_sealed {
-        true => Ok(()),
-        false => Err(broken_seal()),
+    if fits && is_sealed {
+        Ok(())
+    } else {
+        Err(broken_seal())
     }
 }
 

@@ -93,9 +93,10 @@ impl UnfinishedArchive {
     /// from [`UnfinishedArchive::header_hash`]; otherwise the error is `Mismatch`.
     pub fn resume(storage: Arc<dyn Storage>, name: &str, header_hash: &str) -> Result<Self> {
         let staging = Staging::of(&*storage, name);
-        let key = match staging.is_unfinished()? {
-            true => staging.key(),
-            false => name.to_owned(),
+        let key = if staging.is_unfinished()? {
+            staging.key()
+        } else {
+            name.to_owned()
         };
         if !storage.exists(&key)? {
             return Err(vanished_error(&Location::new(&storage, staging.key())));
@@ -203,7 +204,8 @@ impl UnfinishedArchive {
 
     /// Creates the archive with its header, durably. Overwrites what an earlier try wrote.
     pub fn create(&self, options: SinkOptions) -> Result<ArchiveSink> {
-        let (staging, is_taken) = (self.staging(), self.is_taken()?);
+        let staging = self.staging();
+        let is_taken = self.is_taken()?;
         if is_taken && staging.is_published()? {
             return Err(name_taken_error(&self.path()));
         }
@@ -281,9 +283,10 @@ impl UnfinishedArchive {
 
     /// The complete archive, published or not.
     pub fn sealed(&self) -> Result<Archive> {
-        match self.staging().is_unfinished()? {
-            true => Archive::open_as(&*self.layout, &self.place()),
-            false => Archive::open_as(&*self.layout, &Location::new(&self.storage, &*self.name)),
+        if self.staging().is_unfinished()? {
+            Archive::open_as(&*self.layout, &self.place())
+        } else {
+            Archive::open_as(&*self.layout, &Location::new(&self.storage, &*self.name))
         }
     }
 

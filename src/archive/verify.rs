@@ -68,12 +68,11 @@ impl Archive {
         let others = (0..self.0.units.count()).filter(|index| !read.contains(index));
         let (mut tallies, _) = self.read_units(others, &AtomicU64::new(u64::MAX))?;
         // The tenants may be very many, so they are copied only if the other units add to them.
-        let found = match tallies.list().is_empty() {
-            true => Cow::Borrowed(tenants),
-            false => {
-                tallies.merge(tenants);
-                Cow::Owned(tallies.into_sorted())
-            }
+        let found = if tallies.list().is_empty() {
+            Cow::Borrowed(tenants)
+        } else {
+            tallies.merge(tenants);
+            Cow::Owned(tallies.into_sorted())
         };
         match self.trailer() {
             Some(trailer) if check_tallies(trailer, &found).is_ok() => self.check_files(),
@@ -126,9 +125,10 @@ impl Archive {
         let units = self.0.units.count();
         let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         // A file of another program may be a single stream.
-        let threads = match self.is_ours() {
-            true => cores.min(MOST_THREADS).min(units).max(1),
-            false => 1,
+        let threads = if self.is_ours() {
+            cores.min(MOST_THREADS).min(units).max(1)
+        } else {
+            1
         };
         let damaged = &AtomicU64::new(u64::MAX);
         let read = |at: u64| {
@@ -156,7 +156,8 @@ impl Archive {
         units: impl Iterator<Item = u64>,
         damaged: &AtomicU64,
     ) -> Result<(Tallies, u64)> {
-        let (mut digester, mut passed) = (Digester::new(Shape::of(self.definition())?), 0);
+        let mut digester = Digester::new(Shape::of(self.definition())?);
+        let mut passed = 0;
         for index in units.take_while(|index| *index < damaged.load(Ordering::Relaxed)) {
             passed += self.read_unit(index, &mut digester).map_err(|error| {
                 damaged.fetch_min(index, Ordering::Relaxed);
@@ -284,8 +285,9 @@ fn check_tallies(trailer: &Trailer, tenants: &[TenantTally]) -> Result<()> {
     let sum = Hex(digests.fold(Digest::default(), Digest::plus).0);
     let count: u64 = tenants.iter().map(|it| it.count).sum();
     let total = trailer.integrity.digest.is_none_or(|digest| digest == sum);
-    match total && tenants.len() == said.len() && count == trailer.object_count {
-        true => Ok(()),
-        false => Err(damaged("the objects differ from the archive's own counts")),
+    if total && tenants.len() == said.len() && count == trailer.object_count {
+        Ok(())
+    } else {
+        Err(damaged("the objects differ from the archive's own counts"))
     }
 }

@@ -38,7 +38,8 @@ impl MovedTenant {
         let tenants = Vec::from_iter(moved.to.name().map(state));
         let mut trailer = stored.cloned();
         if let Some(trailer) = &mut trailer {
-            (trailer.tenants, trailer.other_tenants) = (tenants.clone(), 0);
+            trailer.tenants = tenants.clone();
+            trailer.other_tenants = 0;
             let integrity = &mut trailer.integrity;
             integrity.tenants.retain(|it| it.tenant == moved.from);
             for entry in &mut integrity.tenants {
@@ -73,7 +74,9 @@ fn move_span(frame: &mut Frame, TenantMove { from, to }: &TenantMove) {
         return;
     };
     if first <= last && (*from < first.tenant || last.tenant < *from) {
-        (frame.first, frame.last, frame.count) = (None, None, 0);
+        frame.first = None;
+        frame.last = None;
+        frame.count = 0;
         return;
     }
     for (key, border) in [(first, ObjectId::NIL), (last, ObjectId::MAX)] {

@@ -95,7 +95,9 @@ pub(super) struct WrongClass {
 impl WrongClass {
     /// A warning about such objects, if there are any.
     pub fn doubt(&self) -> Option<String> {
-        let (count, own, words) = (self.count, &self.own, &self.words);
+        let count = self.count;
+        let own = &self.own;
+        let words = &self.words;
         let others = counted(count, "object");
         let words = format!("not restored: {others} of other collections than `{own}`: {words}");
         (count > 0).then_some(words)
@@ -106,7 +108,8 @@ impl WrongClass {
         if self.count == 0 || self.count < objects {
             return Ok(());
         }
-        let (own, words) = (&self.own, &self.words);
+        let own = &self.own;
+        let words = &self.words;
         Err(self.refusal(format!(
             "no object belongs to collection `{own}`; they belong to {words}"
         )))

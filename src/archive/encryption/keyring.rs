@@ -139,17 +139,19 @@ pub(in crate::archive) fn unlock(
         }
     }
     let recipients = &encryption.recipients;
-    Err(locked().with_hint(match recipients.is_passphrase() {
-        true => "pass its passphrase with --passphrase-file FILE".to_owned(),
-        false => format!("pass --decrypt-with FILE, with the private key of {recipients}"),
+    Err(locked().with_hint(if recipients.is_passphrase() {
+        "pass its passphrase with --passphrase-file FILE".to_owned()
+    } else {
+        format!("pass --decrypt-with FILE, with the private key of {recipients}")
     }))
 }
 
 /// The error for something that cannot be decrypted with this keyring.
 pub(crate) fn locked() -> Error {
-    let message = match has_secrets() {
-        true => "it is encrypted, and the key or passphrase that was passed does not open it",
-        false => "it is encrypted, and no key was passed",
+    let message = if has_secrets() {
+        "it is encrypted, and the key or passphrase that was passed does not open it"
+    } else {
+        "it is encrypted, and no key was passed"
     };
     Error::new(Kind::Unauthorised, message)
         .with_hint("pass --decrypt-with FILE or --passphrase-file FILE")

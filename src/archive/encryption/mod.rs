@@ -147,7 +147,8 @@ impl PrivateKey {
 
     /// The text of its file, as `age-keygen` writes it.
     pub fn file(&self) -> secrecy::SecretString {
-        let (public, private) = (self.public(), self.0.to_string());
+        let public = self.public();
+        let private = self.0.to_string();
         format!("# public key: {public}\n{}\n", private.expose_secret()).into()
     }
 

@@ -92,7 +92,8 @@ impl Pieces {
         let passed = self
             .unreadable
             .extract_if(.., |it| left == 0 || it.key <= *last);
-        let (unreadable, end) = (passed.collect(), Cursor::After(last.clone()));
+        let unreadable = passed.collect();
+        let end = Cursor::After(last.clone());
         Ok(Page {
             unreadable,
             ..taken.into_page(end, left == 0)

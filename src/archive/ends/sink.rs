@@ -192,13 +192,15 @@ impl ArchiveSink {
             Some(digester) => page.objects.walk(&mut Both(&mut counted, digester))?,
             None => page.objects.walk(&mut counted)?,
         }
-        let (count, keys) = (counted.count, page.keys.len());
-        match count == keys {
-            true => Ok(()),
-            false => Err(Error::new(
+        let count = counted.count;
+        let keys = page.keys.len();
+        if count == keys {
+            Ok(())
+        } else {
+            Err(Error::new(
                 Kind::Failed,
                 format!("{keys} objects were read, but {count} were encoded"),
-            )),
+            ))
         }
     }
 
@@ -210,7 +212,8 @@ impl ArchiveSink {
             None => &[],
         };
         let is_usual = stored.len() <= LARGEST_KEPT;
-        let (bytes, began) = (stored.len(), Instant::now());
+        let bytes = stored.len();
+        let began = Instant::now();
         let placed = match self.writer.uploads() {
             Some(uploads) if batch.is_divisible && bytes > SMALL_PART => {
                 uploads.offer(batch.lane, batch.seq, stored)
@@ -247,12 +250,13 @@ impl ArchiveSink {
             )
             .with_hint("check the disk, then resume"));
         }
-        match batch.is_broken {
-            true => Err(Error::new(
+        if batch.is_broken {
+            Err(Error::new(
                 Kind::Failed,
                 "a batch was used after an error in it",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }
@@ -289,9 +293,10 @@ impl Sink for ArchiveSink {
         batch.count_page(page)?;
         batch.is_broken = false;
         let encoder = batch.encoder.as_ref();
-        Ok(match encoder.is_some_and(|encoder| encoder.is_full()) {
-            true => Appetite::Full,
-            false => Appetite::More,
+        Ok(if encoder.is_some_and(|encoder| encoder.is_full()) {
+            Appetite::Full
+        } else {
+            Appetite::More
         })
     }
 

@@ -99,7 +99,8 @@ impl ArchiveSource {
         if !self.has_objects {
             return Vec::new();
         }
-        let (units, lanes) = (&self.archive.units, u128::from(lanes));
+        let units = &self.archive.units;
+        let lanes = u128::from(lanes);
         let weight = |at: u64| {
             u128::from(
                 units
@@ -109,7 +110,9 @@ impl ArchiveSource {
             )
         };
         let total: u128 = (0..units.count()).map(weight).sum();
-        let (mut starts, mut before, mut lane) = (vec![0], 0, 0);
+        let mut starts = vec![0];
+        let mut before = 0;
+        let mut lane = 0;
         for at in 0..units.count() {
             // A unit goes to the lane that its middle lies in.
             let own = (2 * before + weight(at)) * lanes / (2 * total).max(1);
@@ -151,9 +154,10 @@ impl ArchiveSource {
         }
         let mut unit = self.unit(lane.id, at)?;
         let taken = unit.take(budget)?;
-        let end = match unit.is_over() {
-            true => (at.0 + 1, 0),
-            false => unit.position(),
+        let end = if unit.is_over() {
+            (at.0 + 1, 0)
+        } else {
+            unit.position()
         };
         if !unit.is_over() {
             self.open.lock().insert(lane.id, unit);
@@ -233,9 +237,12 @@ impl Source for ArchiveSource {
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
-        let (mut cursor, mut all, mut parts, mut bytes) =
-            (lane.cursor.clone(), Vec::new(), Vec::new(), 0);
-        let (mut is_last, mut unreadable) = (false, Vec::new());
+        let mut cursor = lane.cursor.clone();
+        let mut all = Vec::new();
+        let mut parts = Vec::new();
+        let mut bytes = 0;
+        let mut is_last = false;
+        let mut unreadable = Vec::new();
         while cursor != intent.end && !is_last {
             let found = all.len() + unreadable.len();
             // Never more than in the batch: objects that are not selected are read one by one.
@@ -246,7 +253,8 @@ impl Source for ArchiveSource {
             unreadable.extend(page.unreadable);
             parts.push(page.objects);
             bytes += page.bytes;
-            (cursor, is_last) = (page.end, page.is_last);
+            cursor = page.end;
+            is_last = page.is_last;
         }
         let (read, passed) = keys.split_at(keys.len().min(all.len()));
         let is_same = all == read && passed.iter().eq(unreadable.iter().map(|one| &one.key));

@@ -26,7 +26,8 @@ impl Unit {
                 format!("the archive has no frame {index}"),
             )
         })?;
-        let (ordinal, mut reader) = (ordinal.min(count), units.read(index)?);
+        let ordinal = ordinal.min(count);
+        let mut reader = units.read(index)?;
         if ordinal > 0 {
             reader.skip(ordinal)?;
         }
@@ -69,9 +70,10 @@ impl Unit {
     pub fn check_span(&self, frame: &Frame) -> Result<()> {
         let found = self.span.as_ref().map(|(first, last)| (first, last));
         let said = [&frame.first, &frame.last].map(|key| key.as_ref().map(|key| &key.0));
-        match found.unzip() == said.into() {
-            true => Ok(()),
-            false => Err(damaged("its ids differ from the table of contents")),
+        if found.unzip() == said.into() {
+            Ok(())
+        } else {
+            Err(damaged("its ids differ from the table of contents"))
         }
     }
 

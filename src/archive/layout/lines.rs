@@ -87,9 +87,10 @@ impl Visit for LineEncoder {
 
     fn end(&mut self) -> Result<()> {
         self.writer.end()?;
-        match self.writer.text().len() >= CHUNK {
-            true => self.compress(),
-            false => Ok(()),
+        if self.writer.text().len() >= CHUNK {
+            self.compress()
+        } else {
+            Ok(())
         }
     }
 }

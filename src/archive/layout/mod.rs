@@ -67,8 +67,8 @@ impl Location {
     /// Refuses to start a write of `bytes` that would fill the disk.
     pub fn check_space(&self, bytes: u64) -> Result<()> {
         let free = self.storage.free_bytes()?;
-        match free < bytes.saturating_add(DISK_HEADROOM_BYTES) {
-            true => Err(Error::new(
+        if free < bytes.saturating_add(DISK_HEADROOM_BYTES) {
+            Err(Error::new(
                 Kind::Exhausted,
                 format!(
                     "the disk is almost full: `{}` has {} MB left, and a backup leaves {} MB free",
@@ -77,8 +77,9 @@ impl Location {
                     DISK_HEADROOM_BYTES >> 20
                 ),
             )
-            .with_hint("free disk space, then resume")),
-            false => Ok(()),
+            .with_hint("free disk space, then resume"))
+        } else {
+            Ok(())
         }
     }
 }

@@ -47,9 +47,10 @@ impl SealedUnits {
         let frame = self.frame(index)?;
         let stored = self.stored(frame)?;
         let hash = blake3::hash(stored.as_slice());
-        match *hash.as_bytes() == frame.blake3.0 {
-            true => Ok(stored),
-            false => Err(wrong_hash(&hash, frame)),
+        if *hash.as_bytes() == frame.blake3.0 {
+            Ok(stored)
+        } else {
+            Err(wrong_hash(&hash, frame))
         }
     }
 

@@ -29,7 +29,8 @@ pub(super) fn open(
     doubts: &Arc<Mutex<Doubts>>,
 ) -> Result<LayoutContents> {
     let own = envelope(at, head)?;
-    let (base, own) = (own.outline.features.base.clone(), own.unlock()?);
+    let base = own.outline.features.base.clone();
+    let own = own.unlock()?;
     let Some(base) = base else {
         return Ok(own.into_contents(None));
     };
@@ -39,7 +40,8 @@ pub(super) fn open(
     let of_changes = rescue(at.clone(), &own, doubts.clone(), true);
     let doubts = doubts.clone();
     Ok(own.into_contents_with(Some(base), |mut sources: Sources| {
-        (sources.base.rescue, sources.changed.rescue) = (Some(of_base), Some(of_changes));
+        sources.base.rescue = Some(of_base);
+        sources.changed.rescue = Some(of_changes);
         let read_keys = sources.read_keys;
         sources.read_keys = Box::new(move |file| match read_keys(file) {
             Err(error) if error.kind() == Kind::Difference => {
@@ -58,7 +60,8 @@ fn rescue(
     doubts: Arc<Mutex<Doubts>>,
     has_changes: bool,
 ) -> Rescue {
-    let (header, key) = (archive.header().clone(), archive.key().cloned());
+    let header = archive.header().clone();
+    let key = archive.key().cloned();
     Box::new(move |frame| {
         let mut bytes = read_remaining_bytes(&at, frame)?;
         if let Some(key) = &key {

@@ -98,10 +98,8 @@ impl Remains {
 
     /// The same in the order of keys. A key outside of the range of the block is damaged.
     pub fn read_sorted(&mut self, stored: &[u8], frame: &Frame) -> Result<Block> {
-        let (mut found, range) = (
-            self.find(stored)?,
-            frame.first.as_ref().zip(frame.last.as_ref()),
-        );
+        let mut found = self.find(stored)?;
+        let range = frame.first.as_ref().zip(frame.last.as_ref());
         found.retain(|it| range.is_some_and(|(first, last)| first.0 <= it.key && it.key <= last.0));
         found.sort_by(|one, two| one.key.cmp(&two.key));
         block_of(&found)
@@ -109,9 +107,10 @@ impl Remains {
 
     fn find(&mut self, stored: &[u8]) -> Result<Vec<RecoveredObject>> {
         let mut found = Vec::new();
-        match self.header.options.format == "parquet" {
-            true => self.add_rows(stored, &mut found)?,
-            false => self.add_frames(stored, &mut found),
+        if self.header.options.format == "parquet" {
+            self.add_rows(stored, &mut found)?
+        } else {
+            self.add_frames(stored, &mut found)
         }
         Ok(found)
     }
@@ -202,7 +201,9 @@ fn block_of(found: &[RecoveredObject]) -> Result<Block> {
     for name in found.iter().flat_map(|object| &object.undefined) {
         *uses.entry(name).or_default() += 1;
     }
-    let (mut lines, mut keys, mut unchecked) = (Lines::default(), HashSet::new(), 0);
+    let mut lines = Lines::default();
+    let mut keys = HashSet::new();
+    let mut unchecked = 0;
     for object in found {
         let is_damaged = |name: &String| uses.get(name.as_str()) == Some(&1);
         if !object.is_checked && object.undefined.iter().any(is_damaged)
@@ -213,9 +214,10 @@ fn block_of(found: &[RecoveredObject]) -> Result<Block> {
         lines.push(&object.line)?;
         unchecked += u64::from(!object.is_checked);
     }
-    let objects = match lines.is_empty() {
-        true => Vec::new(),
-        false => vec![taken(lines, Vec::new())],
+    let objects = if lines.is_empty() {
+        Vec::new()
+    } else {
+        vec![taken(lines, Vec::new())]
     };
     Ok(Block { objects, unchecked })
 }

@@ -19,9 +19,10 @@ fn objects(count: u64) -> Vec<Object> {
 fn killed_at(memory: &Memory, fatal: usize) -> Arc<dyn Storage> {
     let calls = AtomicUsize::new(0);
     Arc::new(Hooked::new(Arc::new(memory.clone()), move |_| {
-        match calls.fetch_add(1, Ordering::Relaxed) >= fatal {
-            true => Err(Error::new(Kind::Failed, "killed")),
-            false => Ok(()),
+        if calls.fetch_add(1, Ordering::Relaxed) >= fatal {
+            Err(Error::new(Kind::Failed, "killed"))
+        } else {
+            Ok(())
         }
     }))
 }
@@ -145,9 +146,10 @@ fn the_place_of_a_failed_write_is_used_by_its_repetition() {
         let fuse = left.clone();
         let storage = Hooked::new(Arc::new(memory.clone()), move |call| {
             let is_frame = matches!(call, Call::Write { .. });
-            match is_frame && fuse.fetch_sub(1, Ordering::Relaxed) == 1 {
-                true => Err(Error::transient("no luck")),
-                false => Ok(()),
+            if is_frame && fuse.fetch_sub(1, Ordering::Relaxed) == 1 {
+                Err(Error::transient("no luck"))
+            } else {
+                Ok(())
             }
         });
         let unfinished = unfinished(Arc::new(storage), format, codec);
@@ -182,10 +184,8 @@ fn an_archive_is_synced_before_it_is_renamed_and_its_header_is_written_last() {
     let receipt = write_batch(&sink, &lane(0, 0), objects(3)).unwrap();
     calls.lock().unwrap().clear();
     finish(&unfinished, std::slice::from_ref(&receipt)).unwrap();
-    let (key, end) = (
-        unfinished.place().key,
-        receipt.place.unwrap().offset + receipt.bytes,
-    );
+    let key = unfinished.place().key;
+    let end = receipt.place.unwrap().offset + receipt.bytes;
     let calls: Vec<Call> = calls.lock().unwrap().clone();
     assert_eq!(
         calls[..2],
@@ -355,7 +355,8 @@ fn an_archive_that_lacks_objects_stays_incomplete_when_it_is_resealed() {
 
 #[test]
 fn a_frame_that_does_not_fit_on_the_disk_is_removed_and_its_place_is_used_again() {
-    let (memory, calls) = (Memory::default(), Arc::new(Mutex::new(Vec::new())));
+    let memory = Memory::default();
+    let calls = Arc::new(Mutex::new(Vec::new()));
     unfinished(Arc::new(memory.clone()), Format::Json, Codec::None)
         .create(SinkOptions::default())
         .unwrap();
@@ -365,9 +366,10 @@ fn a_frame_that_does_not_fit_on_the_disk_is_removed_and_its_place_is_used_again(
     let storage = Hooked::new(Arc::new(memory.clone()), move |call| {
         let is_write = matches!(call, Call::Write { offset, .. } if *offset > 0);
         heard.lock().unwrap().push(call.clone());
-        match is_write && full.load(Ordering::SeqCst) {
-            true => Err(Error::new(Kind::Exhausted, "no storage space")),
-            false => Ok(()),
+        if is_write && full.load(Ordering::SeqCst) {
+            Err(Error::new(Kind::Exhausted, "no storage space"))
+        } else {
+            Ok(())
         }
     });
     let again = unfinished(Arc::new(storage), Format::Json, Codec::None);
@@ -388,9 +390,10 @@ fn a_frame_that_does_not_fit_on_the_disk_is_removed_and_its_place_is_used_again(
 fn back_up_into_a_bucket(memory: &Memory, fatal: usize) -> Result<String> {
     let calls = AtomicUsize::new(0);
     let storage = Hooked::new(Arc::new(memory.clone()), move |_| {
-        match calls.fetch_add(1, Ordering::Relaxed) >= fatal {
-            true => Err(Error::new(Kind::Failed, "killed")),
-            false => Ok(()),
+        if calls.fetch_add(1, Ordering::Relaxed) >= fatal {
+            Err(Error::new(Kind::Failed, "killed"))
+        } else {
+            Ok(())
         }
     });
     let storage = Arc::new(storage.without_rename());

@@ -307,13 +307,16 @@ fn objects_of_another_collection_are_reported_as_unreadable_in_pages_of_any_size
             bounds: source.lanes()[0].clone(),
             ..lane(0, 0)
         };
-        let (mut own, mut others, mut is_last) = (Vec::new(), Vec::new(), false);
+        let mut own = Vec::new();
+        let mut others = Vec::new();
+        let mut is_last = false;
         while !is_last {
             let page = now(source.fetch(&lane, &lane.cursor, budget)).unwrap();
             assert!(page.keys.len() + page.unreadable.len() <= objects as usize);
             own.extend(page.keys.iter().map(|key| key.id.to_u128()));
             others.extend(page.unreadable.iter().map(|one| one.key.id.to_u128()));
-            (lane.cursor, is_last) = (page.end, page.is_last);
+            lane.cursor = page.end;
+            is_last = page.is_last;
         }
         assert_eq!((own, others), (vec![3, 6, 9], vec![1, 2, 4, 5, 7, 8]));
     }
@@ -332,7 +335,8 @@ fn an_archive_with_objects_of_another_collection_is_not_resealed() {
     assert!(error.message().contains("`Other` (6)"), "{error}");
     assert_eq!(memory.files()["x"], with_other_classes().into_bytes());
 
-    let (memory, objects) = (Memory::default(), [object(1), object(2)]);
+    let memory = Memory::default();
+    let objects = [object(1), object(2)];
     let storage = Arc::new(memory.clone());
     let path = make_in(storage.clone(), Format::Jsonl, Codec::None, &objects, 2);
     let name = path.to_str().unwrap();

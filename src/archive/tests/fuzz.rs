@@ -35,7 +35,8 @@ pub(in crate::archive) fn holding(key: &str, bytes: &[u8]) -> Arc<dyn Storage> {
 
 /// The name and the files of a small archive.
 fn made(format: Format, codec: Codec) -> (String, Files) {
-    let (memory, objects) = (Memory::default(), Vec::from_iter((0..7).map(object)));
+    let memory = Memory::default();
+    let objects = Vec::from_iter((0..7).map(object));
     let path = make_in(Arc::new(memory.clone()), format, codec, &objects, 4);
     (path.display().to_string(), memory.files())
 }
@@ -61,7 +62,8 @@ pub(in crate::archive) fn read_whole(
         return false;
     };
     let _ = (archive.warnings(), archive.source().even_lanes(3));
-    let (verdict, objects) = (archive.verify(), read_all(&archive, BUDGET));
+    let verdict = archive.verify();
+    let objects = read_all(&archive, BUDGET);
     if let Ok(verdict) = &verdict {
         assert_eq!(verdict.object_count, archive.object_count());
     }
@@ -101,7 +103,8 @@ fn contents() -> [String; 2] {
 
 /// Reads a document with a changed table of contents and a matching seal.
 fn reader_of_contents() -> impl FnMut(&[u8]) -> bool {
-    let (archive, whole) = (plain_document(), our_document(Codec::None));
+    let archive = plain_document();
+    let whole = our_document(Codec::None);
     let head = document::head(Codec::None, archive.header(), true);
     let last = archive.trailer().unwrap().integrity.frames.last().unwrap();
     let end = last.offset + last.length;
@@ -152,7 +155,8 @@ impl Folders {
 
     /// A base, and a differential that keeps two of its objects, changes two, deletes two and adds one.
     fn version_2() -> Self {
-        let (memory, temp) = (Memory::default(), tempfile::tempdir().unwrap());
+        let memory = Memory::default();
+        let temp = tempfile::tempdir().unwrap();
         let storage: Arc<dyn Storage> = Arc::new(memory.clone());
         let write = |base: Option<Base>, workspace: Workspace, numbers: &[u64]| {
             let features = Features {
@@ -233,7 +237,8 @@ impl Folders {
             .filter_map(|key| key.strip_suffix("/manifest.json"))
         {
             let file = |path: &str| &files[&format!("{name}/{path}")][..];
-            let (metadata, manifest) = (file("metadata.json"), file("manifest.json"));
+            let metadata = file("metadata.json");
+            let manifest = file("manifest.json");
             let body = manifest.strip_suffix(b"}")?;
             let seal = if self.is_version_2 {
                 seal(&[metadata], &[], body)

@@ -153,9 +153,10 @@ impl MemoryFile {
 impl Handle for MemoryFile {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
         let count = self.read_at(buffer, offset).unwrap();
-        match count == buffer.len() {
-            true => Ok(()),
-            false => Err(Error::new(Kind::Difference, "cut off")),
+        if count == buffer.len() {
+            Ok(())
+        } else {
+            Err(Error::new(Kind::Difference, "cut off"))
         }
     }
 

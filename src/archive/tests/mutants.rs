@@ -52,7 +52,8 @@ fn document(rng: &mut Rng) -> Value {
     let objects: Vec<Value> = (0..count)
         .map(|number| {
             let id = format!("00000000-0000-4000-8000-{number:012}");
-            let (title, inner) = (format!("mark{}.", next()), format!("mark{}.", next()));
+            let title = format!("mark{}.", next());
+            let inner = format!("mark{}.", next());
             let vector = f64::from(next()) + 0.5;
             let mut object =
                 json!({"id": id, "properties": {"title": title, "meta": {"a": [inner]}}});
@@ -171,16 +172,18 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
     let usual = if is_whole { 10_000 } else { 1_000 };
     let inputs: u64 =
         std::env::var("ELYSIACTL_FUZZ").map_or(usual, |number| number.parse().unwrap());
-    let (mut whole, mut refused) = (0, 0);
+    let mut whole = 0;
+    let mut refused = 0;
     for seed in 0..inputs {
         let mut rng = Rng::with_seed(seed);
         let mut document = document(&mut rng);
         for _ in 0..rng.u8(0..4) {
             change(&mut document, &mut rng);
         }
-        let mut text = match rng.bool() {
-            true => document.to_string(),
-            false => serde_json::to_string_pretty(&document).unwrap(),
+        let mut text = if rng.bool() {
+            document.to_string()
+        } else {
+            serde_json::to_string_pretty(&document).unwrap()
         };
         if let Some(objects) = document.as_array().filter(|_| rng.bool()) {
             text = objects
@@ -196,9 +199,10 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
             flat: rng.bool(),
             // An id may be any text, also one that happens to be JSON.
             derive_ids: rng.bool() && !text.contains('\\'),
-            definitions: match text.contains("Article") {
-                true => Vec::new(),
-                false => vec![Definition::parse(schema().to_string()).unwrap()],
+            definitions: if text.contains("Article") {
+                Vec::new()
+            } else {
+                vec![Definition::parse(schema().to_string()).unwrap()]
             },
             ..Reading::default()
         };

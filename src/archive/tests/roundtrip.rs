@@ -266,7 +266,8 @@ fn only_the_interrupted_batch_can_be_read_again() {
 #[test]
 fn both_visitors_get_the_same_values() {
     let objects = Objects((0..10).map(object).collect());
-    let (mut one, mut two) = (Collect::default(), Collect::default());
+    let mut one = Collect::default();
+    let mut two = Collect::default();
     objects.walk(&mut Both(&mut one, &mut two)).unwrap();
     assert_eq!((&one.0, &two.0), (&objects.0, &objects.0));
 }

@@ -90,7 +90,8 @@ impl Units for Differential {
     }
 
     fn check(&self, index: u64) -> Result<()> {
-        let (range, sources) = (self.range(index)?, &self.0.sources);
+        let range = self.range(index)?;
+        let sources = &self.0.sources;
         let once = |file: &Frame, check: &dyn Fn() -> Result<()>| {
             if !self.0.checked.lock().contains(&file.blake3.0) {
                 check()?;
@@ -164,7 +165,8 @@ impl UnitReader for RangeReader {
             return Ok(Interleaved::default().into_taken());
         };
         let taken = place.take(&self.shared.sources, &self.range, budget)?;
-        let (taken, next) = (taken.into_taken(), self.index + 1);
+        let taken = taken.into_taken();
+        let next = self.index + 1;
         if !taken.keys.is_empty() {
             self.place = Some(place);
         } else if next < self.shared.state.integrity.frames.len() as u64 {

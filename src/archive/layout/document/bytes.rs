@@ -246,9 +246,10 @@ fn check_contiguity(trailer: &Trailer, start: u64, end: u64) -> Result<()> {
         }
         at = at.checked_add(frame.length).ok_or_else(broken_seal)?;
     }
-    match at == end && trailer.frame_count() == trailer.object_count {
-        true => Ok(()),
-        false => Err(broken_seal()),
+    if at == end && trailer.frame_count() == trailer.object_count {
+        Ok(())
+    } else {
+        Err(broken_seal())
     }
 }
 

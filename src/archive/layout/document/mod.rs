@@ -151,15 +151,16 @@ pub(in crate::archive) fn find(at: &Location) -> Result<Option<LayoutContents>> 
 }
 
 fn check_length(at: &Location, file: &dyn AppendFile, end: u64) -> Result<()> {
-    match file.length()? < end {
-        true => Err(Error::new(
+    if file.length()? < end {
+        Err(Error::new(
             Kind::Mismatch,
             format!(
                 "the unfinished archive `{}` is too short",
                 at.path().display()
             ),
         )
-        .with_restart_hint(Restart::start_over().preceded_by("restore the original file, or "))),
-        false => Ok(()),
+        .with_restart_hint(Restart::start_over().preceded_by("restore the original file, or ")))
+    } else {
+        Ok(())
     }
 }

@@ -105,7 +105,8 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
         .map(|it| (it.0.len(), it.1))
         .ok_or_else(broken_seal)?;
     text.replace_range(length.., "}");
-    let (trailer, body) = (Trailer::parse(&text)?, &text[..length]);
+    let trailer = Trailer::parse(&text)?;
+    let body = &text[..length];
     let pieces: [&[u8]; 2] = [&head.metadata, &schema];
     if trailer::seal(&pieces, &trailer.integrity.frames, body.as_bytes()) != seal
         || schema != head.header.definition.text().as_bytes()

@@ -60,7 +60,8 @@ impl Layout for Folder {
     }
 
     fn is_begun(&self, at: &Location) -> Result<bool> {
-        let (storage, parts) = (&at.storage, at.within(self.0.folder()));
+        let storage = &at.storage;
+        let parts = at.within(self.0.folder());
         Ok(storage.exists(&at.within("metadata.json"))? || !storage.list(&parts)?.is_empty())
     }
 
@@ -75,7 +76,8 @@ impl Layout for Folder {
     }
 
     fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
-        let (format, folder) = (&*self.0, self.0.folder());
+        let format = &*self.0;
+        let folder = self.0.folder();
         let mut frames = frames(at, end.receipts, format);
         let found = list_file_lengths(at, folder)?;
         // Usually one listing shows that nothing is missing and nothing is left over.
@@ -109,7 +111,8 @@ impl Folder {
     pub fn open_with(&self, at: &Location, head: Head) -> Result<LayoutContents> {
         let (trailer, seal) = read_end(at, &head, self.0.folder())?;
         check_counts(&head.header, head.is_sealed, &trailer)?;
-        let (trailer, format) = (Arc::new(trailer), self.0.clone());
+        let trailer = Arc::new(trailer);
+        let format = self.0.clone();
         let header = head.header.for_parts();
         let decode: Decode =
             Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));

@@ -40,7 +40,8 @@ impl Parts {
         seq: u64,
         stored: &[u8],
     ) -> Result<UnitPlacement> {
-        let (length, hash) = (stored.len() as u64, *blake3::hash(stored).as_bytes());
+        let length = stored.len() as u64;
+        let hash = *blake3::hash(stored).as_bytes();
         if length > 0 {
             self.at.check_space(length)?;
             let key = self
@@ -64,7 +65,8 @@ impl Uploads for Parts {
     }
 
     fn read_back(&self, encoder: &mut dyn Encoder) -> Result<Box<dyn UnitReader>> {
-        let (plain, buffers) = (encoder.finish_plain()?, Buffers::default());
+        let plain = encoder.finish_plain()?;
+        let buffers = Buffers::default();
         let mut bytes = buffers.take(plain.len());
         bytes.extend_from_slice(plain);
         let format = self.format.plain().unwrap_or(&*self.format);
@@ -103,7 +105,8 @@ fn path(
     (lane, seq): (LaneId, u64),
     hash: &[u8; 32],
 ) -> String {
-    let (folder, extension) = (format.folder(), format.extension());
+    let folder = format.folder();
+    let extension = format.extension();
     let mut stem = format!("{folder}/part-{lane:05}-{seq:08}");
     if at.storage.is_append_only() || at.storage.has_late_writers() {
         stem = format!("{stem}-{}", &hex(hash)[..16]);

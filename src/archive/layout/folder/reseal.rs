@@ -19,7 +19,8 @@ pub(super) fn reseal(
     header: &Header,
     ending: &Ending,
 ) -> Result<Sealed> {
-    let (mut tallies, mut frames) = (Tallies::default(), Vec::new());
+    let mut tallies = Tallies::default();
+    let mut frames = Vec::new();
     for path in list_file_lengths(at, format.folder())?.into_keys() {
         let frame = read_part(format, at, &path, header, &mut tallies);
         if !can_be_part(&path) && !frame.as_ref().is_ok_and(|frame| frame.count > 0) {
@@ -28,7 +29,8 @@ pub(super) fn reseal(
         frames.push(frame.map_err(|error| error.within(path))?);
     }
     let mut sealed = header.before_completion();
-    (sealed.finished, sealed.resumed) = (header.finished, header.resumed);
+    sealed.finished = header.finished;
+    sealed.resumed = header.resumed;
     if header.contents == Contents::Full {
         sealed.object_count = tallies.count();
     }
@@ -52,7 +54,9 @@ fn read_part(
     *stored = bytes;
     let mut reader = format.edited_reader(header, stored, &buffers)?;
     let mut digester = Digester::new(Shape::of(&header.definition)?);
-    let (mut count, mut first, mut last) = (0, None, None);
+    let mut count = 0;
+    let mut first = None;
+    let mut last = None;
     loop {
         let taken = reader.take(BUDGET)?;
         if let Some(other) = taken.unreadable.first() {

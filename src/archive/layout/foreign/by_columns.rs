@@ -23,7 +23,9 @@ impl ColumnOrientedTable {
         };
         let members = members_of(text.trim_start_matches('\u{feff}')).ok()?;
         let is_chroma = members.iter().any(|(name, _)| name == "ids");
-        let (mut columns, mut row_numbers, mut has_scalars) = (Vec::new(), None, false);
+        let mut columns = Vec::new();
+        let mut row_numbers = None;
+        let mut has_scalars = false;
         for (name, column) in members {
             if column == "null" || is_chroma && name == "included" {
                 continue;

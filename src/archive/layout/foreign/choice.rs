@@ -133,9 +133,10 @@ fn choose_definition(
     let only = named.first().filter(|_| named.len() == 1);
     let defined = names_of(&all)?;
     let wanted = reading.chosen(&defined).or(only);
-    match defined.len() > 1 && !wanted.is_some_and(|name| defined.contains(name)) {
-        true => Err(several_collections_error(&defined)),
-        false => Definition::choose(all, wanted),
+    if defined.len() > 1 && !wanted.is_some_and(|name| defined.contains(name)) {
+        Err(several_collections_error(&defined))
+    } else {
+        Definition::choose(all, wanted)
     }
 }
 

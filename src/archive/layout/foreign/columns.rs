@@ -100,10 +100,12 @@ const STORED_NOWHERE: &str =
 
 /// The warning for a column from which only the ids are derived.
 fn lost_keys(name: &str) -> String {
-    let (shown, word) = (beginning(name), column_as_shell_word(name));
-    let remedy = match PropertyType::is_valid_name(name, false) {
-        true => format!("declare a property `{}`", stored_name(shown)),
-        false => format!("declare a property and pass --id-column {word} --column {word}=PROPERTY"),
+    let shown = beginning(name);
+    let word = column_as_shell_word(name);
+    let remedy = if PropertyType::is_valid_name(name, false) {
+        format!("declare a property `{}`", stored_name(shown))
+    } else {
+        format!("declare a property and pass --id-column {word} --column {word}=PROPERTY")
     };
     format!("`{shown}` is {STORED_NOWHERE}; to keep it, {remedy}")
 }
@@ -323,7 +325,8 @@ impl Columns {
     pub fn advice(&self, mapping: &Mapping) -> Advice {
         let mut strange = self.targets(mapping);
         let find = |wanted: Target| strange.iter().find(|it| it.2 == wanted).map(|it| it.1);
-        let (mut ids, vectors) = (find(Target::Id), find(Target::Vector));
+        let mut ids = find(Target::Id);
+        let vectors = find(Target::Vector);
         let holder = find(Target::Properties);
         strange.retain(|(_, column, target)| match target {
             _ if column.kind == "empty" => false,
@@ -462,7 +465,8 @@ impl Columns {
         let mut times = Vec::new();
         for (name, column) in &self.by_name {
             let (target, also) = mapping.target(name, &column.sample, column.context);
-            let (shown, dimensions) = (shown_column(name), column.shown_dimensions());
+            let shown = shown_column(name);
+            let dimensions = column.shown_dimensions();
             let is_vector = matches!(target, Target::Vector | Target::NamedVector(_));
             if is_vector
                 && column.kind == "bytes"
@@ -519,7 +523,8 @@ impl Columns {
         notes: &mut Vec<String>,
         doubts: &mut Vec<String>,
     ) -> String {
-        let (shown, dimensions) = (shown_column(name), column.shown_dimensions());
+        let shown = shown_column(name);
+        let dimensions = column.shown_dimensions();
         match target {
             Target::Id => "id".to_owned(),
             Target::Class => "collection".to_owned(),
@@ -564,9 +569,10 @@ impl Columns {
                     column.sample
                 );
                 // Without ids, nothing else tells which row an object was.
-                match self.has_ids(mapping) {
-                    true => notes.push(said),
-                    false => doubts.push(said),
+                if self.has_ids(mapping) {
+                    notes.push(said)
+                } else {
+                    doubts.push(said)
                 }
                 "left out: an index that no flag names".to_owned()
             }

@@ -159,10 +159,8 @@ impl Converter {
     /// True if the object is spelled as ours are, apart from its properties.
     fn is_plain(&self, members: &[RawJsonMember<'_>]) -> bool {
         let has = |name: &str| members.iter().any(|(member, _)| member == name);
-        let (reading, columns) = (
-            &self.mapping.file_options.reading,
-            &self.mapping.file_options.columns,
-        );
+        let reading = &self.mapping.file_options.reading;
+        let columns = &self.mapping.file_options.columns;
         let changes_all = reading.tenant_for_all.is_some() && !has("tenant")
             || reading.id_column.is_some()
             || reading.vector_column.is_some()
@@ -240,15 +238,13 @@ impl Converter {
                 .id
                 .map_or(Ok(row.name.clone()), |it| conversion.text(it))
                 .is_ok_and(|key| ObjectId::parse(key.trim()).is_err());
-        let fault =
-            row.fault
-                .clone()
-                .or(id_fault)
-                .or(fault)
-                .map(|fault| match row.origin.is_table() {
-                    true => format!("{}: {fault}", row.place()),
-                    false => fault,
-                });
+        let fault = row.fault.clone().or(id_fault).or(fault).map(|fault| {
+            if row.origin.is_table() {
+                format!("{}: {fault}", row.place())
+            } else {
+                fault
+            }
+        });
         let properties = fault.map_or_else(|| self.properties(row, &parts, conversion), Err);
         let has_data = |(_, value): &&RawJsonMember<'_>| !matches!(*value, "null" | "{}" | "[]");
         let unknown = parts.unknown.iter().filter(has_data);
@@ -397,7 +393,8 @@ impl Converter {
         conversion: ValueConversion,
     ) -> Result<String, String> {
         let is_trusted = self.is_trusted(row, conversion);
-        let (mut all, mut names) = (Line::default(), BTreeSet::new());
+        let mut all = Line::default();
+        let mut names = BTreeSet::new();
         for ((column, cell), name) in &parts.exact {
             let mut typed = parts.properties.iter();
             if *cell == "null"

@@ -91,9 +91,10 @@ impl Export {
         let Some(metadata) = read::<Metadata>(storage, METADATA)? else {
             return Ok(None);
         };
-        match metadata.classes.contains(&at.key) {
-            true => Export::read(&at.storage, "", &at.key).map(Some),
-            false => Err(choose_collection_error(&metadata.classes, "")),
+        if metadata.classes.contains(&at.key) {
+            Export::read(&at.storage, "", &at.key).map(Some)
+        } else {
+            Err(choose_collection_error(&metadata.classes, ""))
         }
     }
 
@@ -102,7 +103,9 @@ impl Export {
             collection: collection.to_owned(),
             ..Export::default()
         };
-        let (mut shards, mut assigned, mut exported) = (BTreeMap::new(), Vec::new(), 0);
+        let mut shards = BTreeMap::new();
+        let mut assigned = Vec::new();
+        let mut exported = 0;
         for (name, _) in storage.list(folder.trim_end_matches('/'))? {
             let key = format!("{folder}{name}");
             if name == METADATA || name.starts_with("node_") && name.ends_with("_status.json") {
@@ -163,7 +166,8 @@ impl Export {
             let is_complete = shard.status == "SUCCESS"
                 || shard.status == "SKIPPED" && shard.skip_reason == "no data";
             if !is_complete {
-                let (status, reason) = (&shard.status, &shard.skip_reason);
+                let status = &shard.status;
+                let reason = &shard.skip_reason;
                 self.doubts.push(
                     format!("the export of shard `{name}` has the status `{status}` {reason}")
                         .trim()

@@ -36,8 +36,10 @@ pub(super) struct File {
 impl File {
     /// Recognises a file by its first bytes. Refuses what is known not to be readable, by its name.
     pub fn of(at: Location, file_options: &FileOptions) -> Result<Self> {
-        let (codec, handle) = (recognise(&*at.storage, &at.key)?, at.storage.read(&at.key)?);
-        let (length, extension) = (handle.length()?, table::extension(&at.key));
+        let codec = recognise(&*at.storage, &at.key)?;
+        let handle = at.storage.read(&at.key)?;
+        let length = handle.length()?;
+        let extension = table::extension(&at.key);
         // Without the name of a table, its whole header is needed.
         let size = if TABLES.contains(&extension.as_str()) {
             2 << 10
@@ -127,7 +129,8 @@ pub(super) struct Files {
 
 impl Files {
     pub fn new(all: Vec<File>) -> Arc<Self> {
-        let (mut starts, mut end) = (vec![0], 0);
+        let mut starts = vec![0];
+        let mut end = 0;
         for file in &all {
             end += file.length;
             starts.push(end);
@@ -178,7 +181,8 @@ impl Files {
             storage
                 .read(key)?
                 .read_exact_at(part, offset - self.starts[index])?;
-            (offset, rest) = (offset + count, others);
+            offset = offset + count;
+            rest = others;
         }
         Ok(bytes)
     }

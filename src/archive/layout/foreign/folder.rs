@@ -42,7 +42,8 @@ struct Entries {
 impl Entries {
     /// `prefix` is empty, or ends with a slash.
     fn of(at: &Location, prefix: &str) -> Result<Self> {
-        let (mut found, mut is_of_server) = (Entries::default(), false);
+        let mut found = Entries::default();
+        let mut is_of_server = false;
         for (name, _) in at.storage.list(at.within(prefix).trim_end_matches('/'))? {
             let path = format!("{prefix}{name}");
             is_of_server |= OF_SERVERS.contains(&name.as_str());

@@ -178,7 +178,8 @@ const STATUS: &str = r#"{"classes":["A"],"status":"STARTED","nodeAssignments":{"
     "s":{"status":"SUCCESS","objectsExported":1},"t":{"status":"SKIPPED","objectsExported":0,"skipReason":"no data"}}}}"#;
 
 fn reader_of_exports() -> impl FnMut(&[u8]) -> bool {
-    let (file, key) = (exported_file(), format!("export/{EXPORT_METADATA}"));
+    let file = exported_file();
+    let key = format!("export/{EXPORT_METADATA}");
     move |input: &[u8]| {
         let storage = holding(&key, input);
         storage.put("export/A_s_0000.parquet", &file).unwrap();
@@ -208,7 +209,8 @@ fn converter() -> impl FnMut(&str) -> bool {
         if let Some(date) = dates::complete(text) {
             assert_eq!(dates::complete(&date.text).unwrap().text, date.text);
         }
-        let (cell, json) = (quoted(text), serde_json::from_str::<&RawValue>(text).ok());
+        let cell = quoted(text);
+        let json = serde_json::from_str::<&RawValue>(text).ok();
         let typed = json.map(|json| (Origin::Parquet, json.get()));
         let mut results = Vec::new();
         for (origin, json) in typed.into_iter().chain([(Origin::Text(b';'), &*cell)]) {

@@ -59,7 +59,8 @@ impl TreeHash {
             if start + BLOCK < self.length && !self.has(start) {
                 self.add_to_block(start, within as usize, part);
             }
-            (offset, bytes) = (offset + part.len() as u64, rest);
+            offset = offset + part.len() as u64;
+            bytes = rest;
         }
     }
 
@@ -89,7 +90,8 @@ impl TreeHash {
     }
 
     fn add_block(&mut self, mut start: u64, bytes: &[u8]) {
-        let (mut length, mut value) = (BLOCK, value_of(start, bytes));
+        let mut length = BLOCK;
+        let mut value = value_of(start, bytes);
         while let Some(other) = self
             .subtrees
             .get(&(start ^ length))
@@ -101,7 +103,8 @@ impl TreeHash {
                 merge_subtrees_non_root(&other.value, &value, Mode::Hash)
             };
             self.subtrees.remove(&(start ^ length));
-            (start, length) = (start & !length, 2 * length);
+            start = start & !length;
+            length = 2 * length;
         }
         self.subtrees.insert(start, Subtree { length, value });
     }
@@ -164,7 +167,8 @@ mod tests {
             all.len(),
         ] {
             for reads in [0, 3, 40, 400] {
-                let (bytes, mut hash) = (&all[..length], TreeHash::new(length as u64));
+                let bytes = &all[..length];
+                let mut hash = TreeHash::new(length as u64);
                 for _ in 0..reads {
                     let start = rng.usize(..=length);
                     let end = length.min(start + rng.usize(..4 * block));

@@ -93,7 +93,8 @@ fn declared(definition: Option<&Definition>, patched: Option<&Value>) -> Result<
         None => return Ok(all),
     };
     for (name, change) in by_name {
-        let (types, nested) = (&change["dataType"], &change["nestedProperties"]);
+        let types = &change["dataType"];
+        let nested = &change["nestedProperties"];
         let changed = json!([{"name": name, "dataType": types, "nestedProperties": nested}]);
         let Some(mut changed) = listed(&changed)?.pop() else {
             continue;

@@ -141,7 +141,8 @@ impl Units for WholeDocument {
 
     fn read(&self, _: u64) -> Result<Box<dyn UnitReader>> {
         let mut objects = self.survey.objects()?;
-        (objects.own, objects.buffers) = (self.own.clone(), self.buffers.clone());
+        objects.own = self.own.clone();
+        objects.buffers = self.buffers.clone();
         Ok(Box::new(objects))
     }
 }

@@ -41,9 +41,10 @@ impl Objects {
         converter: &Arc<Converter>,
     ) -> Result<Self> {
         Ok(Objects {
-            input: match source.is_table() {
-                true => Input::Table(Box::new(source.rows())),
-                false => Input::Json(source.open()?),
+            input: if source.is_table() {
+                Input::Table(Box::new(source.rows()))
+            } else {
+                Input::Json(source.open()?)
             },
             converter: converter.clone(),
             places: places.clone(),
@@ -75,7 +76,8 @@ impl Objects {
             if self.done < place.count {
                 break place;
             }
-            (self.list, self.done) = (self.list + 1, 0);
+            self.list = self.list + 1;
+            self.done = 0;
         };
         let is_there = match &mut self.input {
             Input::Table(rows) => rows.next(&mut self.row)?,

@@ -105,12 +105,15 @@ impl Outline {
         }
         let mut text = source.open()?;
         if is_one_after_another(source)? {
-            let (start, path) = (text.position(), Vec::new());
+            let start = text.position();
+            let path = Vec::new();
             outline.take_list(&mut text, (start, Shape::Lines), path, converter)?;
         } else if text.peek_token()? == Some(b'[') {
             outline.descend(&mut text, Vec::new(), converter)?;
         } else {
-            let (mut first, mut count, mut are_keys) = (None, 0_u64, true);
+            let mut first = None;
+            let mut count = 0_u64;
+            let mut are_keys = true;
             each_member(&mut text, |text, name| {
                 first.get_or_insert_with(|| name.to_owned());
                 count += 1;
@@ -193,9 +196,10 @@ impl Outline {
             }
             _ if !is_known && matches!(text.peek_token()?, Some(b'{' | b'[')) && name != "seal" => {
                 let is_twice = self.lists.iter().any(|list| list.path == [name]);
-                match is_twice {
-                    true => Err(duplicate_member_error(name)),
-                    false => self.descend(text, vec![name.to_owned()], converter),
+                if is_twice {
+                    Err(duplicate_member_error(name))
+                } else {
+                    self.descend(text, vec![name.to_owned()], converter)
                 }
             }
             _ => self.take_plain(text, name),
@@ -331,7 +335,8 @@ impl List {
 
     fn of_table(source: &Source, converter: &Converter) -> Result<Self> {
         let mut list = List::new((0, Shape::Lines), Vec::new());
-        let (mut rows, mut row) = (source.rows(), Row::default());
+        let mut rows = source.rows();
+        let mut row = Row::default();
         while list.findings.failure.is_none() && rows.next(&mut row)? {
             list.add(converter, &row);
         }
@@ -427,7 +432,8 @@ fn each_member(text: &mut Text, mut take: impl FnMut(&mut Text, &str) -> Result<
 
 /// Skips the rest of an array. Returns true if objects may be in it.
 fn skip_array(text: &mut Text) -> Result<bool> {
-    let (mut value, mut has_objects) = (Vec::new(), false);
+    let mut value = Vec::new();
+    let mut has_objects = false;
     loop {
         text.value(&mut value)?;
         has_objects |= value.contains(&b'{') && value.contains(&b':');

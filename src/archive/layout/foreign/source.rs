@@ -100,7 +100,8 @@ impl Source {
     /// How its objects are read: the cells of a table are the properties.
     pub fn file_options(&self, file_options: &FileOptions) -> FileOptions {
         let mut file_options = file_options.clone();
-        let (reading, columns) = (&mut file_options.reading, &mut file_options.columns);
+        let reading = &mut file_options.reading;
+        let columns = &mut file_options.columns;
         match &self.kind {
             SourceKind::File(Syntax::Json) => {}
             // The path has chosen the collection of an export.

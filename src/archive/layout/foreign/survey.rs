@@ -224,9 +224,10 @@ impl Survey {
         let metadata = outline.metadata.as_deref().unwrap_or("{}");
         let is_ours = outline.has_seal || mark(metadata).is_some();
         let mapping = Mapping::new(file_options, Some(&definition))?;
-        let mut header = match is_ours {
-            true => Header::parse(metadata, definition)?,
-            false => Header::of_foreign(metadata, definition, &mut foreign.notes)?,
+        let mut header = if is_ours {
+            Header::parse(metadata, definition)?
+        } else {
+            Header::of_foreign(metadata, definition, &mut foreign.notes)?
         };
         let mut doubts = Vec::new();
         if let SourceKind::Export(export) = &source.kind {
@@ -335,7 +336,8 @@ impl Survey {
         {
             return Ok(());
         }
-        let (mut objects, mut first) = (self.objects()?, None);
+        let mut objects = self.objects()?;
+        let mut first = None;
         while objects.ordinal < FIRST_BATCH && objects.next()? {
             let Some(refusal) = self.converter.convert(&objects.row, None)?.refusal else {
                 return Ok(());
@@ -362,7 +364,9 @@ fn take_lists(
     siblings: &BTreeSet<CollectionName>,
     doubts: &mut Vec<String>,
 ) -> Result<(Vec<ListLocation>, Findings, u64)> {
-    let (mut places, mut findings, mut elsewhere) = (Vec::new(), Findings::default(), Vec::new());
+    let mut places = Vec::new();
+    let mut findings = Findings::default();
+    let mut elsewhere = Vec::new();
     let is_proper = |list| owner_of_list(list, own, siblings) == Owner::Collection;
     let has_proper_list = outline
         .lists
@@ -370,7 +374,8 @@ fn take_lists(
         .any(|it| it.findings.objects > 0 && is_proper(it));
     let mut total = 0;
     for list in std::mem::take(&mut outline.lists) {
-        let (count, path) = (list.place.count, list.path.join("."));
+        let count = list.place.count;
+        let path = list.path.join(".");
         match owner_of_list(&list, own, siblings) {
             Owner::ByClass if has_proper_list => {
                 elsewhere.push(format!("`{path}` ({})", counted(count, "object")))

@@ -49,7 +49,8 @@ fn is_header(start: &[u8], reading: &Reading) -> bool {
 /// Refuses a table with a title, comments or a second header above the names of its columns. These are recognised by
 /// the name of the ids, or by two properties if no ids are needed.
 pub(super) fn check_header(start: &[u8], file_options: &FileOptions) -> Result<()> {
-    let (reading, renames) = (&file_options.reading, &file_options.columns.renames);
+    let reading = &file_options.reading;
+    let renames = &file_options.columns.renames;
     let mut declared = BTreeSet::from_iter(renames.keys().map(|name| name.to_lowercase()));
     for definition in &reading.definitions {
         declared.extend(
@@ -191,7 +192,8 @@ impl<R: Read> Table<R> {
     fn take_header(&mut self) -> Result<()> {
         let cells = self.cells()?;
         let is_padded = cells.len() > 1 && cells[1..].iter().all(|cell| cell.starts_with(' '));
-        let (mut names, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut names = Vec::new();
+        let mut seen = BTreeSet::new();
         for (index, cell) in cells.iter().enumerate() {
             let name = match cell.trim() {
                 "" if index > 0 => format!("column {}", index + 1),
@@ -216,7 +218,8 @@ impl<R: Read> Table<R> {
             return Ok(false);
         }
         let may_follow_title = std::mem::take(&mut self.is_first);
-        let (cells, header) = (self.cells()?, self.header);
+        let cells = self.cells()?;
+        let header = self.header;
         let filled = cells
             .iter()
             .rposition(|cell| !cell.trim().is_empty())
@@ -225,11 +228,13 @@ impl<R: Read> Table<R> {
             return Err(no_header(header, &self.names[0])
                 .with_hint("remove the lines above the names of the columns"));
         }
-        let (count, wanted) = (cells.len(), self.names.len());
+        let count = cells.len();
+        let wanted = self.names.len();
         row.fault = (count < wanted || filled > wanted).then(|| {
             format!("the row has {count} cells, but the header in line {header} has {wanted}")
         });
-        (row.origin, row.number) = (Origin::Text(self.separator), self.row_line);
+        row.origin = Origin::Text(self.separator);
+        row.number = self.row_line;
         row.text.clear();
         row.text.push('{');
         for (name, cell) in self
@@ -280,7 +285,8 @@ impl<R: Read> Table<R> {
         self.bytes.clear();
         self.ends.clear();
         self.row_line = self.line;
-        let (mut place, mut opened) = (CellParserState::CellStart, self.line);
+        let mut place = CellParserState::CellStart;
+        let mut opened = self.line;
         loop {
             if self.size > MAX_ROW {
                 let message = format!(

@@ -67,7 +67,8 @@ impl Envelope {
         let mut manifest: Manifest = parse(format!("{body}}}").as_bytes(), MANIFEST)?;
         manifest.outline = manifest.outline.checked()?;
         let mut header = head.header;
-        (header.finished, header.resumed) = (manifest.finished.parse().ok(), manifest.resumed);
+        header.finished = manifest.finished.parse().ok();
+        header.resumed = manifest.resumed;
         if header.contents == Contents::Full {
             header.object_count = manifest.outline.object_count;
         }
@@ -125,7 +126,8 @@ impl Envelope {
 
     /// Adds a key file and its checksum. `storage` is the destination of the archive.
     pub fn add(&self, storage: &dyn Storage, name: &str, bytes: &[u8]) -> Result<()> {
-        let (key, hash) = (self.at.within(name), blake3::hash(bytes).to_hex());
+        let key = self.at.within(name);
+        let hash = blake3::hash(bytes).to_hex();
         storage.put(&key, bytes)?;
         storage.put(&format!("{key}{CHECKSUM}"), hash.as_bytes())
     }
@@ -172,7 +174,8 @@ impl Envelope {
     fn content(&self, path: &str, key: Option<&PrivateKey>) -> Result<Vec<u8>> {
         let file = self.files().iter().find(|file| file.path == path);
         let file = file.ok_or_else(|| damaged(format!("`{path}` is not in the manifest")))?;
-        let (stored, mut plain) = (self.read_checked_bytes(file)?, Vec::new());
+        let stored = self.read_checked_bytes(file)?;
+        let mut plain = Vec::new();
         let Some(key) = key else { return Ok(stored) };
         let decrypted = key.decrypt(&stored, &mut plain);
         decrypted.map_err(|error| error.within(format_args!("`{path}`")))?;
@@ -244,7 +247,8 @@ impl Envelope {
         type Load = dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync;
         let path = self.manifest.index.clone();
         let path = path.ok_or_else(|| damaged("it has no index"))?;
-        let (copy, encryption) = (Local::at(copy), &self.outline.features.encryption);
+        let copy = Local::at(copy);
+        let encryption = &self.outline.features.encryption;
         let load: Box<Load> = if copy.exists(file_name(&path))? {
             Box::new(move |path| {
                 let bytes = read_bytes(&copy, file_name(path), MAX_CONTENTS as u64)?;
@@ -313,7 +317,8 @@ impl Unlocked {
     }
 
     fn units(&self, parts: &Arc<Trailer>) -> Box<dyn Units> {
-        let (header, plain) = (self.header.clone(), self.envelope.format.clone());
+        let header = self.header.clone();
+        let plain = self.envelope.format.clone();
         let format: Arc<dyn PartFormat> = match self.envelope.outline.features.encryption.clone() {
             None => plain,
             Some(encryption) => Arc::new(Encrypted {
@@ -348,7 +353,8 @@ impl Unlocked {
         let units = match base {
             None => self.units(&state),
             Some(base) => {
-                let (envelope, key) = (self.envelope.clone(), self.key.clone());
+                let envelope = self.envelope.clone();
+                let key = self.key.clone();
                 let mut deleted = self.contents.deleted.clone();
                 deleted.retain(|file| file.count > 0);
                 let sources = Sources {
@@ -369,7 +375,8 @@ impl Unlocked {
 fn deleted_keys(bytes: &[u8]) -> Result<Vec<Key>> {
     let key = |line: &str| {
         let (id, tenant) = line.split_once('/').unwrap_or((line, ""));
-        let (tenant, id) = (Tenant::named(tenant), ObjectId::parse(id).ok()?);
+        let tenant = Tenant::named(tenant);
+        let id = ObjectId::parse(id).ok()?;
         Some(Key { tenant, id })
     };
     let text = std::str::from_utf8(bytes).ok();

@@ -70,7 +70,8 @@ impl Opening {
 /// The text of `metadata.json`.
 pub(super) fn metadata_json_text(shown: &Header, features: &Features) -> Result<String> {
     let features = String::from_utf8_lossy(&to_bytes(features)?).into_owned();
-    let (metadata, schema) = (shown.lasting_metadata(), shown.definition.text());
+    let metadata = shown.lasting_metadata();
+    let schema = shown.definition.text();
     Ok(format!(
         r#"{{"metadata":{metadata},"schema":{schema},"features":{features}}}"#
     ))

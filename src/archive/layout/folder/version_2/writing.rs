@@ -125,7 +125,8 @@ impl Version2 {
     /// The table of contents of a differential's whole state, in ranges that are about as large as the parts of the base.
     fn whole_state(&self, base: &Base, end: &End<'_>) -> Result<Trailer> {
         let per_range = (base.objects / base.files.max(1)).max(1);
-        let (mut tallies, mut ranges) = (Tallies::default(), Vec::<Frame>::new());
+        let mut tallies = Tallies::default();
+        let mut ranges = Vec::<Frame>::new();
         for entry in self.workspace()?.state(end.receipts, true)? {
             let Indexed { key, hash, .. } = entry?;
             tallies.add(&key.tenant, 1, Digest(hash), None);
@@ -147,7 +148,8 @@ impl Version2 {
             let file = files.put((&format!("{DELETED}/part"), ".csv"), text.as_bytes())?;
             Ok::<_, Error>(with_keys(file, keys))
         };
-        let (mut written, mut keys) = (Vec::new(), Vec::new());
+        let mut written = Vec::new();
+        let mut keys = Vec::new();
         let mut stored = workspace.stored(end.receipts);
         let mut next = stored.next().transpose()?;
         for outdated in workspace.list(List::Outdated)?.after(None) {
@@ -169,7 +171,8 @@ impl Version2 {
     }
 
     fn write_end(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<()> {
-        let (features, opened) = (&self.opening.features, self.opening.files.iter());
+        let features = &self.opening.features;
+        let opened = self.opening.files.iter();
         let mut files = Files {
             at,
             encryption: features.encryption.as_ref(),
@@ -184,7 +187,8 @@ impl Version2 {
             parts: Vec::new(),
             deleted: Vec::new(),
         };
-        let (mut index, mut changes) = (None, None);
+        let mut index = None;
+        let mut changes = None;
         if let Some(base) = &features.base {
             let own = std::mem::replace(&mut contents.state, self.whole_state(base, end)?);
             contents.state.integrity.rejected = own.integrity.rejected;
