@@ -68,7 +68,8 @@ impl AccessSummary {
 
 impl fmt::Display for AccessSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (roles, users) = (counted(self.roles, "role"), counted(self.users, "user"));
+        let roles = counted(self.roles, "role");
+        let users = counted(self.users, "user");
         let assignments = counted(self.assignments, "assignment");
         write!(f, "{roles}, {users} and {assignments}")
     }

@@ -148,7 +148,8 @@ mod tests {
     #[test]
     fn a_catalogue_that_the_system_cannot_open_stays() {
         let folder = tempfile::tempdir().unwrap();
-        let (storage, path) = (Local::at(folder.path()), folder.path().join(FILE));
+        let storage = Local::at(folder.path());
+        let path = folder.path().join(FILE);
         std::os::unix::fs::symlink(FILE, &path).unwrap();
         remember(&storage, |entries| entries.push(entry("A", "x", 1))).unwrap();
         assert!(path.is_symlink());

@@ -46,9 +46,10 @@ impl DeletionMark {
 /// True if `archive` exists at the destination as something that can be opened: a single file, or a folder with a
 /// manifest.
 pub(crate) fn archive_exists(storage: &dyn Storage, archive: &str) -> Result<bool> {
-    match storage.is_folder(archive)? {
-        true => storage.exists(&format!("{archive}/{MANIFEST}")),
-        false => storage.exists(archive),
+    if storage.is_folder(archive)? {
+        storage.exists(&format!("{archive}/{MANIFEST}"))
+    } else {
+        storage.exists(archive)
     }
 }
 

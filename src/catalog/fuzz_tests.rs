@@ -68,8 +68,10 @@ fn judge(entries: &[Entry]) {
 /// Stores `input` as each kind of hidden file and reads it back. Returns true if it was valid as a cache, a run's
 /// record, a drill result or a reader's file.
 fn read_file(input: &[u8]) -> bool {
-    let (storage, now) = (Memory::default(), Timestamp::UNIX_EPOCH);
-    let (verified, deleted) = (Verification::key("a"), DELETED.file.name("a"));
+    let storage = Memory::default();
+    let now = Timestamp::UNIX_EPOCH;
+    let verified = Verification::key("a");
+    let deleted = DELETED.file.name("a");
     let run = ".runs/20260201_103000_7f3c9a1b.1.end.json";
     for key in [
         FILE,

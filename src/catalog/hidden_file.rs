@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn an_unknown_version_counts_as_missing() {
-        let (storage, record) = (Memory::default(), number(IfDamaged::Fail));
+        let storage = Memory::default();
+        let record = number(IfDamaged::Fail);
         assert_eq!(record.read(&storage, "a").unwrap(), None);
         record.save(&storage, "a", &1).unwrap();
         assert_eq!(record.read(&storage, "a").unwrap(), Some(1));

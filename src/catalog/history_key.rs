@@ -120,7 +120,8 @@ mod tests {
         for is_listed in [false, true] {
             let remark = describe_left_out_tenants(2, "0123456789", is_listed);
             let of_part = with_selection(&format!("tenants: a; {remark}"));
-            let (whole, part) = (with_selection(""), with_selection("tenants: a"));
+            let whole = with_selection("");
+            let part = with_selection("tenants: a");
             assert_eq!(answers(&with_selection(&remark), &whole), (true, true));
             assert_eq!(answers(&part, &of_part), (true, true));
             assert_eq!(answers(&whole, &of_part), (false, false));

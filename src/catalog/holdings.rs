@@ -138,7 +138,8 @@ impl Holdings {
         let own = HistoryKey::of(self.entry_of_archive(place));
         let estimated = self.estimated_losses().into_iter().map(|it| it.before);
         let between = estimated.filter(|at| {
-            let (then, later) = (self.sizes[place], self.sizes[*at]);
+            let then = self.sizes[place];
+            let later = self.sizes[*at];
             own.includes(self.entry_of_archive(*at))
                 && order(*at) < proof
                 && then.halving(&later).is_none()

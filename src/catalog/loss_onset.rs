@@ -50,7 +50,8 @@ impl Holdings {
         let mut named = BTreeSet::new();
         let is_open = !self.archives[place].is_accepted;
         for &at in history[nth..].iter().filter(|_| is_open) {
-            let (archive, age) = (&self.archives[at], self.time_between(at, place));
+            let archive = &self.archives[at];
+            let age = self.time_between(at, place);
             // The copy that a backup replaces is older by the interval, and by the wait for the next backup.
             let is_near = age <= 3 * length || named.contains(archive.entry.id.as_str());
             if age <= length {

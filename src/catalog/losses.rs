@@ -42,7 +42,8 @@ impl ArchiveInHistory<'_> {
 
     /// True if half of the objects that this archive has read itself are gone in the restore point of the `later` one.
     pub fn is_read_halved(&self, later: &Self) -> bool {
-        let (entry, later) = (&self.archive.entry, later.archive);
+        let entry = &self.archive.entry;
+        let later = later.archive;
         let is_gone = |left_out: u64| {
             let left = later.entry.object_count.saturating_add(left_out);
             is_half_or_more_lost(entry.object_count, left)

@@ -22,9 +22,12 @@ pub fn select<'a>(
     wanted: &str,
     is_good: impl Fn(&Entry) -> bool,
 ) -> Result<&'a Entry> {
-    let holding = |entry: &Entry| match is_good(entry) {
-        true => CatalogArchive::new(entry.clone(), Condition::Good),
-        false => CatalogArchive::new(entry.clone(), Condition::Incomplete),
+    let holding = |entry: &Entry| {
+        if is_good(entry) {
+            CatalogArchive::new(entry.clone(), Condition::Good)
+        } else {
+            CatalogArchive::new(entry.clone(), Condition::Incomplete)
+        }
     };
     let all = entries.iter().map(holding).collect();
     let holdings = Holdings::new(all, Vec::new(), Timestamp::MAX);

@@ -381,9 +381,10 @@ mod tests {
                 all.push(order);
             }
         }
-        match all.is_empty() {
-            true => vec![Vec::new()],
-            false => all,
+        if all.is_empty() {
+            vec![Vec::new()]
+        } else {
+            all
         }
     }
 

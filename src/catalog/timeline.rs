@@ -86,16 +86,18 @@ impl Timeline {
             let (previous, wrong) = clock.starts.last().map_or((0, 0), |it| it.0);
             let claimed = run.started.as_second();
             let is_wrong = is_ahead(run.started) || claimed + TOLERATED_SECONDS < previous;
-            let start = match is_wrong {
-                true => (clock.latest, wrong + 1),
-                false => (claimed.max(previous), wrong),
+            let start = if is_wrong {
+                (clock.latest, wrong + 1)
+            } else {
+                (claimed.max(previous), wrong)
             };
             clock.latest = clock.latest.max(start.0);
             for place in made {
                 let own = archives[place].entry.timestamp;
-                let second = match is_wrong || is_ahead(own) {
-                    true => start.0,
-                    false => own.as_second().max(start.0),
+                let second = if is_wrong || is_ahead(own) {
+                    start.0
+                } else {
+                    own.as_second().max(start.0)
                 };
                 placed[place].moment = (second, start.1);
                 clock.latest = clock.latest.max(second);

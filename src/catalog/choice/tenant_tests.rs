@@ -36,7 +36,8 @@ fn archive(
     let mut made = entry("A", "x", 0);
     made.timestamp = Timestamp::from_second(second).unwrap();
     made.file = format!("A_full{}", made.timestamp.strftime("_%Y%m%d_%H%M%S"));
-    (made.seal, made.object_count) = (second.to_string(), read.iter().map(|it| it.1).sum());
+    made.seal = second.to_string();
+    made.object_count = read.iter().map(|it| it.1).sum();
     if !left_out.is_empty() {
         made.selection = describe_left_out_tenants(left_out.len(), &left_out.concat(), true);
     }
@@ -109,7 +110,8 @@ impl History {
         let counts = Vec::from_iter(read.iter().map(|it| (*it, 10)));
         let mut made = archive(day * 24 * HOUR, &counts, &left_out, self.is_encrypted);
         // The deletion of tenants is intended.
-        (made.is_verified, made.is_accepted) = (dice.u8(..6) > 0, true);
+        made.is_verified = dice.u8(..6) > 0;
+        made.is_accepted = true;
         for name in read {
             self.tenants.get_mut(name).unwrap().1 = Some(made.entry.seal.clone());
         }
@@ -176,7 +178,8 @@ impl History {
 
 #[test]
 fn each_archive_that_the_policy_keeps_restores_the_same_after_a_prune() {
-    let (mut from_holders, mut most_archives) = (0, 0);
+    let mut from_holders = 0;
+    let mut most_archives = 0;
     for seed in 0..24 {
         let mut dice = fastrand::Rng::with_seed(seed);
         let mut history = History {

@@ -72,10 +72,8 @@ impl History {
     /// Lets one random event happen on the server `number`, such as a change of its collections or a backup.
     fn step(&mut self, number: usize) {
         let name = self.dice.choice(NAMES).unwrap();
-        let (server, some) = (
-            &mut self.servers[number],
-            self.dice.usize(..self.archives.len().max(1)),
-        );
+        let server = &mut self.servers[number];
+        let some = self.dice.usize(..self.archives.len().max(1));
         match self.dice.u8(..20) {
             0 => drop(server.counts.remove(name)),
             1 => drop(server.counts.entry(name).or_insert(50)),
@@ -134,14 +132,16 @@ impl History {
         second: i64,
         run: Option<usize>,
     ) -> usize {
-        let (server, place) = (&mut self.servers[number], self.archives.len());
+        let server = &mut self.servers[number];
+        let place = self.archives.len();
         let mut made = entry(name, SERVERS[number], 0);
         made.timestamp = time(second);
         made.file = format!(
             "{name}_full{}_{place}.json",
             made.timestamp.strftime("_%Y%m%d_%H%M%S")
         );
-        (made.seal, made.object_count) = (format!("seal {place}"), server.counts[name]);
+        made.seal = format!("seal {place}");
+        made.object_count = server.counts[name];
         server.found_gone.remove(name);
         let mut holding = CatalogArchive::new(made, Condition::Good);
         holding.links = Some(AliasesAndReferences {
@@ -256,7 +256,8 @@ fn truly(holdings: &Holdings, place: usize) -> usize {
 /// Asserts that the choice of archives for the server `number` agrees with the true history. Returns the names of the
 /// special cases that occurred.
 fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
-    let (holdings, mut met) = (history.holdings(|_| true), BTreeSet::new());
+    let holdings = history.holdings(|_| true);
+    let mut met = BTreeSet::new();
     let choice = choose_archives_to_restore(&holdings, SERVERS[number]);
     let taken = |name: &str| Some(truly(&holdings, choice.collections.get(name)?.archive?));
     let mut meet = |case, is_met: bool| met.extend(is_met.then_some(case));
@@ -264,7 +265,8 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
         .into_iter()
         .filter(|it| !history.of_collection(number, it).is_empty())
     {
-        let (chosen, good) = (&choice.collections[name], history.good(number, name));
+        let chosen = &choice.collections[name];
+        let good = history.good(number, name);
         assert_eq!(
             chosen.newest.map(|at| truly(&holdings, at)),
             good.last().copied(),

@@ -100,10 +100,8 @@ impl<'a> Choice<'a> {
     /// The usable archive just before the collection's newest one, if it is recent enough to be restored instead for
     /// the sake of consistent references.
     fn second_newest_archive_if_recent(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
-        let (newest, previous) = (
-            chosen.newest?,
-            self.recent_archives_before_newest(chosen).pop()?,
-        );
+        let newest = chosen.newest?;
+        let previous = self.recent_archives_before_newest(chosen).pop()?;
         (!self.corrects_restore_point(newest, previous)).then_some(previous)
     }
 

@@ -81,7 +81,8 @@ pub fn measure_restore_points(archives: &[CatalogArchive], timeline: &Timeline) 
 
 /// What one archive shows by itself about the size of its restore point.
 fn size_shown_by_archive(archive: &CatalogArchive) -> PointSize {
-    let (entry, tenants) = (&archive.entry, &archive.tenants);
+    let entry = &archive.entry;
+    let tenants = &archive.tenants;
     if let Some(summary) = &archive.summary {
         return PointSize::of_summary(entry, summary);
     }

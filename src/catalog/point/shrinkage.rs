@@ -29,7 +29,8 @@ impl PointRecord {
     ) -> Vec<String> {
         let known = read.iter();
         let known = known.filter_map(|(tenant, it)| Some((self.tenants.get(tenant)?, it.objects)));
-        let (mut total, mut lost) = (0_u64, 0_u64);
+        let mut total = 0_u64;
+        let mut lost = 0_u64;
         for (line, now) in known.clone().filter(|it| !it.0.is_resting) {
             let before = line.objects.unwrap_or(0);
             total = total.saturating_add(before);

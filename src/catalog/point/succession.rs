@@ -207,7 +207,8 @@ impl PointRecord {
                 });
             line.outdated = created.is_none().then_some(Outdated::Restored);
             if let Some((source, objects)) = created {
-                (line.copy, line.objects) = (LastCopy::In(source.clone()), objects);
+                line.copy = LastCopy::In(source.clone());
+                line.objects = objects;
                 line.is_resting = false;
             }
         }
