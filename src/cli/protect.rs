@@ -13,7 +13,8 @@ pub const ALWAYS: [&str; 3] = ["ELYSIACTL_*", "*_SYSTEM", ".internal*"];
 
 /// The pattern that protects `name`: one of [`ALWAYS`], or one of the profile's `protect` list.
 pub fn protecting<'a>(name: &str, profile: &'a [String]) -> Option<&'a str> {
-    let (always, own) = (ALWAYS.into_iter(), without_namespace(name));
+    let always = ALWAYS.into_iter();
+    let own = without_namespace(name);
     always
         .chain(profile.iter().map(String::as_str))
         .find(|pattern| is_meant(pattern, name) || is_meant(pattern, own))

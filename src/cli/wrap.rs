@@ -45,7 +45,9 @@ pub(super) fn fold_table_to_width(table: &str, width: usize) -> String {
             .all(|row| row.get(at).is_none_or(|it| *it == ' '))
     };
     let starts = (2..longest).filter(|at| is_blank(at - 2) && is_blank(at - 1) && !is_blank(*at));
-    let (mut parts, mut from, mut last) = (Vec::new(), 0, 0);
+    let mut parts = Vec::new();
+    let mut from = 0;
+    let mut last = 0;
     for next in starts.chain([longest + 2]) {
         let room = if from == 0 {
             width

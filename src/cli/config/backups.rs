@@ -144,7 +144,8 @@ impl BackupTable {
     /// One row for each key that is set: name, value, origin.
     pub fn rows(&self, profile: &str, environment: &Environment) -> Vec<[String; 3]> {
         let row = |key: &str| {
-            let (own, variable) = (self.0.get(key)?, variable_of(&flag_of(key)));
+            let own = self.0.get(key)?;
+            let variable = variable_of(&flag_of(key));
             let (value, origin) = match environment.get(&variable).filter(|_| key != "collections")
             {
                 Some(value) => (value.to_owned(), Origin::Environment(variable)),

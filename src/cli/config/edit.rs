@@ -88,7 +88,8 @@ impl ProfileEdit {
             .path
             .canonicalize()
             .unwrap_or_else(|_| self.path.clone());
-        let (folder, temporary) = (path.with_file_name(""), disk::temporary(&path));
+        let folder = path.with_file_name("");
+        let temporary = disk::temporary(&path);
         let write = || {
             disk::make_folders(&folder)?;
             let mut file = disk::lock_temporary(&temporary)?;

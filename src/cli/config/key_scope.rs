@@ -52,9 +52,10 @@ impl KeyScope {
             own => own.into_iter().flatten().collect(),
         };
         Ok(KeyScope {
-            environment: match named.is_empty() {
-                true => is_free,
-                false => named.contains(&true),
+            environment: if named.is_empty() {
+                is_free
+            } else {
+                named.contains(&true)
             },
             cloud: cloud == Some(true),
         })

@@ -51,7 +51,9 @@ fn check_is_server_of_file(environment: &Environment, settings: &Settings) -> Re
         return Ok(());
     };
     let mut words = unfollowed.split(' ');
-    let (variable, url, grpc_url) = (words.next().unwrap_or_default(), words.next(), words.next());
+    let variable = words.next().unwrap_or_default();
+    let url = words.next();
+    let grpc_url = words.next();
     let used = Address::parse(&settings.url.value)?;
     if url.is_some_and(|it| Address::parse(it).is_ok_and(|it| it.is_same_place(&used))) {
         return Ok(());

@@ -69,9 +69,10 @@ impl Header {
         }
         Ok(Header {
             name: name.to_owned(),
-            value: match value.starts_with('@') {
-                true => SecretString::from(value),
-                false => usable_header_value(value.as_bytes(), &value_of(name))?,
+            value: if value.starts_with('@') {
+                SecretString::from(value)
+            } else {
+                usable_header_value(value.as_bytes(), &value_of(name))?
             },
         })
     }

@@ -242,7 +242,8 @@ impl<'a> Sources<'a> {
     }
 
     fn credential(&self) -> Result<Option<Sourced<Credential>>> {
-        let (args, request) = (self.request.args, &self.request);
+        let args = self.request.args;
+        let request = &self.request;
         if let Some(path) = args
             .api_key_file
             .as_ref()
@@ -358,9 +359,10 @@ impl<'a> Sources<'a> {
         let is_set = |name: &&str| request.environment.get(name).is_some();
         let about = env_file::ADDRESSES.into_iter().filter(is_set);
         let about: Vec<String> = about.map(|name| format!("`{name}`")).collect();
-        let about = match about.is_empty() {
-            true => "no address in the environment".to_owned(),
-            false => about.join(" and "),
+        let about = if about.is_empty() {
+            "no address in the environment".to_owned()
+        } else {
+            about.join(" and ")
         };
         let names: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
         (!names.is_empty()).then(|| {

@@ -196,9 +196,10 @@ impl ArchiveFlags {
     /// The format: as typed, otherwise json, or jsonl in an object store, which cannot append to a file.
     pub fn chosen_format(&self) -> Format {
         let output = Destination::parse(&self.output);
-        let usual = match output.is_ok_and(|output| output.is_remote()) {
-            true => Format::Jsonl,
-            false => Format::default(),
+        let usual = if output.is_ok_and(|output| output.is_remote()) {
+            Format::Jsonl
+        } else {
+            Format::default()
         };
         self.format.unwrap_or(usual)
     }

@@ -120,9 +120,10 @@ pub struct RmArgs {
 /// Refuses an empty list, for example from an empty file.
 fn expand_names(names: &mut Vec<String>) -> Result<()> {
     *names = values::expand_list(names)?;
-    match names.is_empty() {
-        true => Err(values::empty_list_error("collections")),
-        false => Ok(()),
+    if names.is_empty() {
+        Err(values::empty_list_error("collections"))
+    } else {
+        Ok(())
     }
 }
 

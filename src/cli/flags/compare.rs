@@ -99,13 +99,14 @@ impl VerifyArgs {
     pub(super) fn expand(&mut self) -> Result<()> {
         // Standard input.
         if self.files == ["-"] {
-            return match self.reseal {
-                false => Ok(()),
-                true => Err(Error::new(
+            return if self.reseal {
+                Err(Error::new(
                     Kind::Usage,
                     "--reseal changes a file, and standard input is none",
                 )
-                .with_hint("write standard input to a file first")),
+                .with_hint("write standard input to a file first"))
+            } else {
+                Ok(())
             };
         }
         default_to_usual_folder(&mut self.from, &self.files);

@@ -152,7 +152,8 @@ impl<'a> Draft<'a> {
             else {
                 continue;
             };
-            let (id, flag) = (arg.get_id().as_str(), OsString::from(format!("--{flag}")));
+            let id = arg.get_id().as_str();
+            let flag = OsString::from(format!("--{flag}"));
             match arg.get_action() {
                 ArgAction::Count => words.extend(vec![flag; self.typed.get_count(id).into()]),
                 action if action.takes_values() => {

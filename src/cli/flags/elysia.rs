@@ -12,7 +12,8 @@ pub(super) fn translate_elysia_variables(variables: &mut BTreeMap<String, String
             .map(|it| it.trim())
             .filter(|it| !it.is_empty())
     };
-    let (url, port) = (get(URL), get("LOCAL_WEAVIATE_PORT"));
+    let url = get(URL);
+    let port = get("LOCAL_WEAVIATE_PORT");
     if !get("WEAVIATE_IS_LOCAL").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
         return;
     }

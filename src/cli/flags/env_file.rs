@@ -154,7 +154,8 @@ fn unfollowed_server(variables: &[(String, String)]) -> Option<String> {
 
 /// The path after the flag, and the words without both. After `--` everything is a name.
 fn split(words: &[OsString]) -> (Option<PathBuf>, Vec<OsString>) {
-    let (mut path, mut rest) = (None, Vec::new());
+    let mut path = None;
+    let mut rest = Vec::new();
     let mut words = words.iter();
     while let Some(word) = words.next() {
         let value = word.to_str().and_then(|word| word.strip_prefix(FLAG));

@@ -113,7 +113,8 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
 
 /// The commands that have this flag.
 fn commands_with_flag(flag: &str) -> Vec<String> {
-    let (program, mut found) = (super::command(), Vec::new());
+    let program = super::command();
+    let mut found = Vec::new();
     let mut open = vec![(program.get_name().to_owned(), &program)];
     while let Some((path, command)) = open.pop() {
         open.extend(

@@ -304,9 +304,10 @@ fn asked_command(error: &clap::Error) -> String {
     let command: Vec<&str> = words
         .take_while(|word| word.starts_with(|first: char| first.is_ascii_lowercase()))
         .collect();
-    match command.is_empty() {
-        true => "elysiactl".to_owned(),
-        false => command.join(" "),
+    if command.is_empty() {
+        "elysiactl".to_owned()
+    } else {
+        command.join(" ")
     }
 }
 

@@ -12,7 +12,8 @@ pub const VARIABLE: &str = "_ELYSIACTL_COMPLETE";
 
 /// The completion script of `shell`. It asks the program, so it also offers the names of collections, jobs and archives.
 pub fn completions(shell: Shell) -> Result<Vec<u8>> {
-    let (mut script, name) = (Vec::new(), "elysiactl");
+    let mut script = Vec::new();
+    let name = "elysiactl";
     let doing = || "cannot write the completion script".to_owned();
     let shells = Shells::builtins();
     if let Some(writer) = shells.completer(&shell.to_string()) {

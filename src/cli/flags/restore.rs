@@ -207,10 +207,11 @@ impl RestoreArgs {
         self.names = values::expand_list(&self.names)?;
         self.switch_alias = values::expand_list(&self.switch_alias)?;
         self.selection.expand(Some(self.files.len()))?;
-        match self.choice.is_by_collection() {
+        if self.choice.is_by_collection() {
             // Their number is not known yet.
-            true => Ok(()),
-            false => self.check_names(self.files.len()),
+            Ok(())
+        } else {
+            self.check_names(self.files.len())
         }
     }
 
@@ -327,9 +328,10 @@ pub(super) fn expand_archives(typed: &[String], from: Option<&str>) -> Result<Ve
     destination(from)?;
     let mut files = Vec::new();
     for word in values::expand_some(typed, "archives")? {
-        match is_path(&word) {
-            true => files.extend(expand_archives(&[word], None)?),
-            false => files.push(word),
+        if is_path(&word) {
+            files.extend(expand_archives(&[word], None)?)
+        } else {
+            files.push(word)
         }
     }
     Ok(files)

@@ -16,7 +16,8 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
 
 /// The warning for a time with a bare `m`, which says how to write either meaning. `None` for every other time.
 pub(crate) fn warning(text: &str) -> Option<String> {
-    let (months, minutes) = (with_unit(text, "months"), with_unit(text, "min"));
+    let months = with_unit(text, "months");
+    let minutes = with_unit(text, "min");
     (months != text).then(|| {
         format!(
             "--keep-within `{text}` may mean months or minutes, so archives are kept for months; \

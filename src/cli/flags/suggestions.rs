@@ -45,7 +45,8 @@ pub(crate) fn about_variables(environment: &Environment) -> Vec<String> {
     if set.is_empty() {
         return Vec::new();
     }
-    let (program, mut flags) = (super::command(), BTreeSet::new());
+    let program = super::command();
+    let mut flags = BTreeSet::new();
     let mut open: Vec<&Command> = vec![&program];
     while let Some(command) = open.pop() {
         flags.extend(command.get_arguments().filter_map(Arg::get_long));

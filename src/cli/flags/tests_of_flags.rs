@@ -14,7 +14,8 @@ use super::*;
 fn leaves() -> Vec<(String, clap::Command)> {
     let mut program = command();
     program.build();
-    let (mut open, mut found) = (vec![(String::new(), &program)], Vec::new());
+    let mut open = vec![(String::new(), &program)];
+    let mut found = Vec::new();
     while let Some((path, command)) = open.pop() {
         let below = command
             .get_subcommands()
@@ -81,7 +82,8 @@ fn line_of(path: &str) -> String {
 
 #[test]
 fn every_flag_of_every_command_reads_its_variable_or_is_an_exception() {
-    let (program, mut ignored) = (command(), 0);
+    let program = command();
+    let mut ignored = 0;
     for (path, leaf) in leaves() {
         let line = format!("elysiactl {}", line_of(&path));
         let parse = |variables: &Environment| {

@@ -270,12 +270,13 @@ fn matching_files(pattern: &str) -> Result<Vec<String>> {
         .map(|name| pattern.strip_suffix(glob).unwrap_or("").to_owned() + &name)
         .collect();
     found.sort();
-    match found.is_empty() {
-        true => Err(Error::new(
+    if found.is_empty() {
+        Err(Error::new(
             Kind::NotFound,
             format!("no file matches `{pattern}`"),
-        )),
-        false => Ok(found),
+        ))
+    } else {
+        Ok(found)
     }
 }
 

@@ -357,7 +357,8 @@ mod tests {
     use crate::cli::output::testing::{Captured, ManualClock, failing};
 
     fn machine() -> (JsonLines, Captured, ManualClock) {
-        let (captured, hands) = (Captured::default(), ManualClock::default());
+        let captured = Captured::default();
+        let hands = ManualClock::default();
         (
             JsonLines::new(captured.out(), hands.clock()),
             captured,

@@ -89,7 +89,8 @@ impl Lines {
                 .map(|it| (it.0, now));
             return None;
         }
-        (state.last_status, state.unannounced) = (now, None);
+        state.last_status = now;
+        state.unannounced = None;
         Some(format!(
             "{}: {}",
             state.run.step(),
@@ -107,7 +108,9 @@ impl Lines {
     fn start_ticks(&self) {
         let mut ticks = self.ticks.lock();
         if ticks.is_none() {
-            let (out, clock, state) = (self.out.clone(), self.clock.clone(), self.state.clone());
+            let out = self.out.clone();
+            let clock = self.clock.clone();
+            let state = self.state.clone();
             let tick = move || {
                 announce_long(&out, &state, &clock);
                 ControlFlow::Continue(())
@@ -220,7 +223,8 @@ mod tests {
     use crate::error::{Error, Kind};
 
     fn lines(verbosity: u8) -> (Lines, Captured, ManualClock) {
-        let (captured, hands) = (Captured::default(), ManualClock::default());
+        let captured = Captured::default();
+        let hands = ManualClock::default();
         (
             Lines::new(captured.out(), hands.clock(), verbosity, true),
             captured,

@@ -238,15 +238,19 @@ fn write_problem(event: &Event<'_>, run: &RunState, job: &str) {
             tries,
             delay,
         } => {
-            let (causes, delay_ms) = (causes(error).join("; "), delay.as_millis() as u64);
-            let (doing, error) = (clean(doing), clean(error.message()));
+            let causes = causes(error).join("; ");
+            let delay_ms = delay.as_millis() as u64;
+            let doing = clean(doing);
+            let error = clean(error.message());
             warn!(job, doing, tries, delay_ms, causes, "retry: {error}");
         }
         Event::Reject { key, reason } => {
-            let (key, reason) = (clean(key), clean(reason));
-            match run.rejects <= SHOWN_REJECTS {
-                true => warn!(job, key, reason, "rejected"),
-                false => debug!(job, key, reason, "rejected"),
+            let key = clean(key);
+            let reason = clean(reason);
+            if run.rejects <= SHOWN_REJECTS {
+                warn!(job, key, reason, "rejected")
+            } else {
+                debug!(job, key, reason, "rejected")
             }
         }
         Event::Warning(text) => warn!(job, "warning: {}", clean(text)),
@@ -286,8 +290,10 @@ impl Listener for Log {
         })?;
         self.within(|| {
             if let Some(error) = ending.error {
-                let (kept, hint) = (error.kept().unwrap_or(""), error.hint().unwrap_or(""));
-                let (kept, hint) = (clean(kept), clean(hint));
+                let kept = error.kept().unwrap_or("");
+                let hint = error.hint().unwrap_or("");
+                let kept = clean(kept);
+                let hint = clean(hint);
                 let message = clean(error.message());
                 error!(
                     kept,

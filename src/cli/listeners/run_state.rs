@@ -67,12 +67,11 @@ impl Speed {
     /// In a graph index, object number n costs a + b ln n. Then b is the present cost less the average cost so far, which
     /// is zero at a steady speed.
     fn slowdown(&self, total: u64) -> Option<f64> {
-        let ((began, first), (now, done)) = (self.first?, *self.samples.back()?);
+        let (began, first) = self.first?;
+        let (now, done) = *self.samples.back()?;
         let average = done.checked_sub(first)? as f64 / now.saturating_sub(began).as_secs_f64();
-        let (growth, share) = (
-            1.0 - self.per_second(now)? / average,
-            done as f64 / total as f64,
-        );
+        let growth = 1.0 - self.per_second(now)? / average;
+        let share = done as f64 / total as f64;
         let slowdown = 1.0 + growth * (-share.ln() / (1.0 - share) - 1.0);
         slowdown
             .is_finite()
@@ -81,7 +80,8 @@ impl Speed {
 
     /// The growth per second up to `now`, which falls if nothing happens. `None` if there are too few samples.
     pub fn per_second(&self, now: Duration) -> Option<f64> {
-        let ((began, first), (_, last)) = (self.samples.front()?, self.samples.back()?);
+        let (began, first) = self.samples.front()?;
+        let (_, last) = self.samples.back()?;
         let span = now.saturating_sub(*began);
         (self.samples.len() > 1 && span >= MIN_SPEED_WINDOW)
             .then(|| (last.saturating_sub(*first)) as f64 / span.as_secs_f64())
@@ -194,7 +194,8 @@ impl RunState {
             // A job counts its own objects.
             Event::Compared { objects, total } if self.job.is_none() => {
                 self.tally.accepted = self.tally.accepted.max(*objects);
-                (self.total, self.stage) = (*total, None);
+                self.total = *total;
+                self.stage = None;
                 self.speed.record(now, self.done());
             }
             Event::Compared { .. } => self.stage.get_or_insert_default().update(event, now),
@@ -212,8 +213,10 @@ impl RunState {
             Event::Load(load) => self.load = Some(*load),
             Event::Stopping => self.is_stopping = true,
             Event::Finished { summary, .. } => {
-                (self.tally, self.gathered) = (summary.tally, 0);
-                (self.doing, self.stage) = (None, None);
+                self.tally = summary.tally;
+                self.gathered = 0;
+                self.doing = None;
+                self.stage = None;
                 self.summary = Some((*summary).clone());
             }
             _ => {}
@@ -232,7 +235,8 @@ impl RunState {
                 .update(&Event::Compared { objects, total }, now),
             Notice::Moving => {
                 // The stages before the pass say nothing about its speed.
-                (self.doing, self.stage) = (None, None);
+                self.doing = None;
+                self.stage = None;
                 self.restart_speed(now);
             }
             Notice::Gathered(objects) => {
@@ -299,7 +303,8 @@ impl RunState {
     fn commit(&mut self, tally: Tally, now: Duration) {
         if tally.batches > self.tally.batches {
             self.tally = tally;
-            (self.doing, self.stage) = (None, None);
+            self.doing = None;
+            self.stage = None;
             self.speed.record(now, self.done());
         }
     }

@@ -125,18 +125,22 @@ impl Terminal {
     }
 
     fn style(&self, has_total: bool) -> ProgressStyle {
-        let (detail, paint) = (self.detail, self.detail.paint);
-        let (bar, spinner) = match self.drawing.is_unicode {
-            true => ("━╸─", "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏ "),
-            false => ("=> ", "|/-\\ "),
+        let detail = self.detail;
+        let paint = self.detail.paint;
+        let (bar, spinner) = if self.drawing.is_unicode {
+            ("━╸─", "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏ ")
+        } else {
+            ("=> ", "|/-\\ ")
         };
-        let drawn_bar = match self.drawing.is_unicode {
-            true => paint.description("{wide_bar}"),
-            false => "[{wide_bar}]".to_owned(),
+        let drawn_bar = if self.drawing.is_unicode {
+            paint.description("{wide_bar}")
+        } else {
+            "[{wide_bar}]".to_owned()
         };
-        let template = match has_total {
-            true => format!("{{spinner}} {{heading}} {drawn_bar} {{standing}}"),
-            false => "{spinner} {heading}  {standing}".to_owned(),
+        let template = if has_total {
+            format!("{{spinner}} {{heading}} {drawn_bar} {{standing}}")
+        } else {
+            "{spinner} {heading}  {standing}".to_owned()
         };
         let run = self.run.clone();
         let clock = self.clock.clone();
@@ -253,7 +257,8 @@ mod tests {
     }
 
     fn terminal(width: u16) -> (Terminal, InMemoryTerm, ManualClock) {
-        let (screen, hands) = (InMemoryTerm::new(20, width), ManualClock::default());
+        let screen = InMemoryTerm::new(20, width);
+        let hands = ManualClock::default();
         let target = ProgressDrawTarget::term_like(Box::new(screen.clone()));
         let out = Out::new(Arc::new(Mutex::new(Plain(screen.clone()))), Paint::OFF);
         (

@@ -193,9 +193,12 @@ impl Detail {
 }
 
 fn describe_differences(differences: &[(String, String, String)]) -> String {
-    let or_dash = |text: &String| match text.is_empty() {
-        true => "-".to_owned(),
-        false => text.clone(),
+    let or_dash = |text: &String| {
+        if text.is_empty() {
+            "-".to_owned()
+        } else {
+            text.clone()
+        }
     };
     let rows = differences
         .iter()

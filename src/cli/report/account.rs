@@ -66,7 +66,8 @@ pub fn remarks(history: &History, kind: Option<JobKind>) -> Vec<String> {
     let ending = history.runs.last().and_then(|it| it.ending.as_ref());
     let is_verified = history.final_verify_verdict() == Some(Verdict::Complete)
         && (kind == Some(JobKind::Backup) || ending.is_some_and(|it| it.exit_code == 0));
-    let (attempts, outages) = (history.attempt_count(), history.outages().count() as u64);
+    let attempts = history.attempt_count();
+    let outages = history.outages().count() as u64;
     let all = [
         (attempts > 1).then(|| counted(attempts, "attempt")),
         (outages > 0).then(|| counted(outages, "outage")),

@@ -71,7 +71,8 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
 }
 
 fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History, written: u64) {
-    let (id, noun) = (&state.job, RecordedJob::of(state).kind().noun());
+    let id = &state.job;
+    let noun = RecordedJob::of(state).kind().noun();
     plan.words("job", format!("{id}, {noun} of `{}`", state.collection()));
     let status = commands::status(listed);
     match state.exit_code.filter(|_| state.is_done).map(ExitCode) {

@@ -65,7 +65,8 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
 
 /// The whole page.
 pub fn render(facts: &Facts<'_>) -> String {
-    let (state, history) = (facts.state, facts.history);
+    let state = facts.state;
+    let history = facts.history;
     let kind = RecordedJob::of(state).kind().noun();
     let title = format!("{} of {}", capitalised(kind), job_subject_name(state));
     let page = html! {
@@ -132,11 +133,12 @@ fn render_verdict(facts: &Facts<'_>) -> Markup {
         .runs
         .last()
         .and_then(|run| run.ending.as_ref());
-    let code = match state.is_done {
-        true => facts.report["exit_code"]
+    let code = if state.is_done {
+        facts.report["exit_code"]
             .as_u64()
-            .or(state.exit_code.map(u64::from)),
-        false => last.map(|ending| u64::from(ending.exit_code)),
+            .or(state.exit_code.map(u64::from))
+    } else {
+        last.map(|ending| u64::from(ending.exit_code))
     };
     let code = code.map(|code| ExitCode(u8::try_from(code).unwrap_or(1)));
     let (class, sign) = match code {
@@ -162,7 +164,8 @@ fn render_verdict(facts: &Facts<'_>) -> Markup {
 }
 
 fn render_figures(facts: &Facts<'_>) -> Markup {
-    let (state, history) = (facts.state, facts.history);
+    let state = facts.state;
+    let history = facts.history;
     let tally = &state.tally;
     let objects = match state.total {
         Some(total) if !state.is_done => {

@@ -289,9 +289,10 @@ fn render_time_axis(spans: &[Span<'_>]) -> Markup {
             }
             let date = time.strftime("%-d %b").to_string();
             let is_new_day = day.replace(date.clone()).is_some_and(|day| day != date);
-            let text = match is_new_day {
-                true => date,
-                false => time.strftime("%H:%M:%S").to_string(),
+            let text = if is_new_day {
+                date
+            } else {
+                time.strftime("%H:%M:%S").to_string()
             };
             marks.push((x, text));
         }

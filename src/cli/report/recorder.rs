@@ -220,7 +220,9 @@ impl Recorder {
     }
 
     pub fn event(&mut self, event: &Event<'_>) {
-        let (now, jump, jobs) = (self.now(), self.clock_jump(), self.jobs.as_ref());
+        let now = self.now();
+        let jump = self.clock_jump();
+        let jobs = self.jobs.as_ref();
         let slot = self.slots.of(event);
         self.news.extend(slot.attempt(now).news_of_outage_end(now));
         match event {
@@ -257,7 +259,8 @@ impl Recorder {
             Event::Stage { doing } => slot.attempt(now).run.record_stage_start(now, doing),
             Event::Compared { objects, total } => slot.attempt(now).count(now, *objects, *total),
             Event::Committed { tally, .. } => {
-                let (run, done) = (&mut slot.attempt(now).run, tally.accepted + tally.rejected);
+                let run = &mut slot.attempt(now).run;
+                let done = tally.accepted + tally.rejected;
                 if done > run.done {
                     run.record_stage_start(now, MOVING);
                 }
@@ -301,7 +304,8 @@ impl Recorder {
     }
 
     pub fn notice(&mut self, notice: Notice<'_>) {
-        let (now, jobs) = (self.now(), self.jobs.as_ref());
+        let now = self.now();
+        let jobs = self.jobs.as_ref();
         let slot = self.slots.current_mut();
         let attempt = slot.attempt(now);
         match notice {
@@ -360,8 +364,8 @@ impl Recorder {
             }
             Notice::Left(job, error) => {
                 if let Some(mut attempt) = slot.take(Some(job)) {
-                    (attempt.run.is_part, attempt.run.ending) =
-                        (error.is_none(), Some(AttemptEnd::new(0, None)));
+                    attempt.run.is_part = error.is_none();
+                    attempt.run.ending = Some(AttemptEnd::new(0, None));
                     self.close(&mut attempt, error);
                 }
             }
@@ -442,7 +446,8 @@ mod tests {
     /// A recorder after 20 seconds with a retry in each, of which the last has not failed.
     fn after_a_cut(hands: &ManualClock) -> Recorder {
         let mut recorder = Recorder::new(hands.clock());
-        let (error, gives_up) = (&Error::transient("refused"), Some(recorder.now() + 60_000));
+        let error = &Error::transient("refused");
+        let gives_up = Some(recorder.now() + 60_000);
         for tries in 0..20 {
             recorder.notice(Notice::GivesUpIn(Some(SECOND * (60 - tries))));
             recorder.event(&Event::Retry {
@@ -502,7 +507,8 @@ mod tests {
     #[test]
     fn an_outage_is_told_again_if_its_line_is_no_longer_true() {
         let hands = ManualClock::default();
-        let (mut recorder, error) = (Recorder::new(hands.clock()), Error::transient("refused"));
+        let mut recorder = Recorder::new(hands.clock());
+        let error = Error::transient("refused");
         let of_grpc = Error::transient("refused").with_remedy(Remedy::ResumeOverRest, "");
         for (left, error, lines) in [
             (Some(30), &error, 1),

@@ -262,7 +262,8 @@ pub fn rejects(rejects: &Value) -> Markup {
 
 /// The checksums that tell whether the archive and the collection are still the same, and the result of `--verify`.
 pub fn digests(report: &Value) -> Markup {
-    let (archive, live) = (&report["archive"], &report["verification"]);
+    let archive = &report["archive"];
+    let live = &report["verification"];
     let mut fields: Vec<(String, String)> = Vec::new();
     let mut add = |name: &str, value: String| {
         if !value.is_empty() {

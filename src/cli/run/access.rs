@@ -68,7 +68,8 @@ pub(super) async fn restore_of_omitted(
     args: &RestoreArgs,
     archives: Vec<Archive>,
 ) -> Result<Option<PrintedCommand>> {
-    let (session, keys) = (session.clone(), args.access.new_keys_to.clone());
+    let session = session.clone();
+    let keys = args.access.new_keys_to.clone();
     run_on_blocking_thread(move || {
         commands::command_adding_omitted_access(&session, &archives, keys.as_deref())
     })
@@ -93,7 +94,8 @@ pub(super) async fn restore_if_alone(run: &Run, args: &RestoreArgs) -> Result<Op
         cluster: choice.cluster_label.clone(),
     };
     let ends = Connections::to(run.connect(Purpose::Write)?);
-    let (session, servers) = (run.session(&args.job.tuning, &args.resume)?, ends.servers());
+    let session = run.session(&args.job.tuning, &args.resume)?;
+    let servers = ends.servers();
     let restore = commands::restore_access_only(&session, &servers.main, saved, &options);
     let mut done = Done::default();
     if Box::pin(restore).await? != Verdict::Complete {

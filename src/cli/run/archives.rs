@@ -72,7 +72,8 @@ impl Run {
         let (Some(from), false) = (from, ids.is_empty()) else {
             return Ok(words.to_vec());
         };
-        let (session, from) = (session()?, destination(from)?);
+        let session = session()?;
+        let from = destination(from)?;
         let found =
             run_on_blocking_thread(move || commands::find_archives(&session, &from, &ids)).await;
         let found = found.map_err(|error| match hint {
@@ -80,9 +81,12 @@ impl Run {
             _ => self.suggest_name(error),
         })?;
         let mut found = found.iter().map(|path| path.display().to_string());
-        let path = |word: &String| match is_path(word) {
-            true => Some(word.clone()),
-            false => found.next(),
+        let path = |word: &String| {
+            if is_path(word) {
+                Some(word.clone())
+            } else {
+                found.next()
+            }
         };
         Ok(words.iter().filter_map(path).collect())
     }
@@ -202,7 +206,8 @@ impl Run {
         let mut choice = self.choice(&args.files, &args.choice, from).await?;
         choice.flags_for_left_out =
             options.flags_for_other_collections(args.name_suffix.as_deref());
-        let (session, from) = (self.choosing_session()?, destination(from)?);
+        let session = self.choosing_session()?;
+        let from = destination(from)?;
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
                 .await;

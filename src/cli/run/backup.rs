@@ -23,10 +23,8 @@ use crate::model::Selector;
 use crate::storage::Writing;
 
 pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
-    let (differential, encrypt_to) = (
-        differential_from_flags(&args.differential),
-        run.encrypt_to()?,
-    );
+    let differential = differential_from_flags(&args.differential);
+    let encrypt_to = run.encrypt_to()?;
     let mut archive = args.archive.clone();
     match (differential, &encrypt_to) {
         (Some(_), _) => refuse_document(&archive, "a differential archive")?,
@@ -132,7 +130,8 @@ async fn record_deletion(
     args: &BackupArgs,
     is_append_only: bool,
 ) {
-    let (archive, connection) = (&args.archive, &ends.main.connection);
+    let archive = &args.archive;
+    let connection = &ends.main.connection;
     if !args.dry_run
         && !archive.is_piped()
         && let (Ok(destination), Ok(address)) = (archive.folder(), connection.address())

@@ -80,7 +80,9 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
         replicas: limits.replicas,
         ..ends.servers().main
     };
-    let (mut outcomes, mut unfindable, mut verdict) = (Outcomes::default(), 0, Verdict::Complete);
+    let mut outcomes = Outcomes::default();
+    let mut unfindable = 0;
+    let mut verdict = Verdict::Complete;
     let mut damaged = Vec::new();
     let (all, unmatched) = options(&session, &ends, args).await?;
     for pattern in unmatched {
@@ -88,7 +90,8 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     }
     for options in all {
         let name = options.collection.as_str();
-        let (screen, is_json) = (&run.screen, run.line.output.json);
+        let screen = &run.screen;
+        let is_json = run.line.output.json;
         let on_miss = |miss: &Miss| {
             if is_json {
                 screen.data_of("unfindable", String::new, miss_line(name, miss))?;

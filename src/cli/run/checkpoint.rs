@@ -35,9 +35,10 @@ impl JobPlace {
         };
         let place = commands::absolute_path(&destination(typed)?)?;
         let home = home?;
-        let scratch = match line.command.is_dry_run() {
-            true => std::env::temp_dir(),
-            false => home.join("scratch"),
+        let scratch = if line.command.is_dry_run() {
+            std::env::temp_dir()
+        } else {
+            home.join("scratch")
         };
         let opened = Checkpoint::open(place.as_ref(), &home, &scratch);
         let place = JobPlace(Some(opened?), Arc::default());

@@ -215,9 +215,13 @@ fn forget_server(globals: &mut Globals) {
         globals.variables.remove(flag);
     }
     let args = &mut globals.connection;
-    (args.url, args.grpc_url, args.profile) = (None, None, None);
-    (args.api_key_file, args.token_file) = (None, None);
-    (args.client_cert, args.client_key) = (None, None);
+    args.url = None;
+    args.grpc_url = None;
+    args.profile = None;
+    args.api_key_file = None;
+    args.token_file = None;
+    args.client_cert = None;
+    args.client_key = None;
     args.headers.clear();
 }
 

@@ -57,7 +57,8 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
         exclude: args.exclude.clone(),
         with_references: !args.skip_references,
     };
-    let (exclude, own_server) = (args.exclude.clone(), run.from_profile.server.clone());
+    let exclude = args.exclude.clone();
+    let own_server = run.from_profile.server.clone();
     let groups = run_on_blocking_thread(move || {
         let latest = |collections, exclude| {
             let cluster = cluster.clone();
@@ -230,7 +231,8 @@ impl RequiredDrills {
     pub async fn read(max_age: Option<Duration>, session: &Session, from: &Path) -> Result<Self> {
         let mut drills = Drills::default();
         if max_age.is_some() {
-            let (session, from) = (session.clone(), from.to_owned());
+            let session = session.clone();
+            let from = from.to_owned();
             drills.0 =
                 run_on_blocking_thread(move || commands::list_drills(&session, &from)).await?;
         }

@@ -308,7 +308,8 @@ fn other_server(
     let Some((own, used)) = profile.url.as_deref().zip(typed.as_deref().or(set)) else {
         return Ok(None);
     };
-    let (own, used) = (Address::parse(own)?, Address::parse(used)?);
+    let own = Address::parse(own)?;
+    let used = Address::parse(used)?;
     Ok((!own.is_same_server(&used))
         .then(|| format!("the backups of the profile are for {own}, but the command uses {used}")))
 }

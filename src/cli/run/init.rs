@@ -40,7 +40,8 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         return Err(refused(message)
             .with_hint("pass --profile with a new name, or --force to change this one"));
     }
-    let (mut edit, input) = (ProfileEdit::open(name, &run.environment)?, Input::stdin());
+    let mut edit = ProfileEdit::open(name, &run.environment)?;
+    let input = Input::stdin();
     let settings = ask_server_if_unset(run, &edit.applied_to(&run.environment), &input)?;
     if let Some(own) = before.url.as_deref().map(Address::parse).transpose()?
         && !own.is_same_server(&Address::parse(&settings.url.value)?)
@@ -121,7 +122,8 @@ async fn try_backup(
     place: &Path,
     is_append_only: bool,
 ) -> Result<(BackupTrial, bool)> {
-    let (session, mut trial) = (run.looking_session()?, BackupTrial::default());
+    let session = run.looking_session()?;
+    let mut trial = BackupTrial::default();
     trial
         .check_connection_and_permissions(&session, connection_for_profile(run, settings))
         .await;
@@ -160,7 +162,8 @@ fn print_saved_profile(run: &Run, name: &str, path: &Path, written: ProfileSetti
     let rules = RULES
         .split(' ')
         .filter_map(|key| Some(format!(", {key} = {}", table.text(key)?)));
-    let (rules, file) = (rules.collect::<String>(), path.display().to_string());
+    let rules = rules.collect::<String>();
+    let file = path.display().to_string();
     let text = || {
         let sentences = run.screen.fitted(&format!(
             "\nWrote profile `{name}` to `{file}`{rules}.\n\

@@ -103,7 +103,8 @@ fn row(jobs: &StateDir, listed: &Listed, is_narrow: bool) -> Vec<String> {
     let dash = || "-".to_owned();
     let status = commands::status(listed).to_owned();
     let mut row = vec![dash(); HEADING.len()];
-    (row[0], row[3]) = (listed.id.to_string(), status);
+    row[0] = listed.id.to_string();
+    row[3] = status;
     if let Ok(state) = &listed.state {
         let history = jobs.read_history(&listed.id);
         let done = state.tally.accepted + state.tally.rejected + history.unchanged;
@@ -221,9 +222,10 @@ fn reconnect(
     };
     let mut from = connect(source, purpose_of_source)?;
     let mut to = connect(main, purpose)?;
-    let flag = match from.connection.url == to.connection.url {
-        true => "--grpc-url",
-        false => "--target-grpc-url",
+    let flag = if from.connection.url == to.connection.url {
+        "--grpc-url"
+    } else {
+        "--target-grpc-url"
     };
     from.advise_repeated_copy(source.reached.as_ref(), "--grpc-url");
     to.advise_repeated_copy(main.reached.as_ref(), flag);

@@ -64,9 +64,10 @@ impl Run {
         }
         if keys.is_empty() && settings.passphrase_file.is_none() {
             let message = "--index-key is for encrypted archives";
-            return match typed.index_key.is_some() && self.place.0.is_none() {
-                true => Err(Error::new(Kind::Usage, message).with_hint("pass --encrypt-to, too")),
-                false => Ok(None),
+            return if typed.index_key.is_some() && self.place.0.is_none() {
+                Err(Error::new(Kind::Usage, message).with_hint("pass --encrypt-to, too"))
+            } else {
+                Ok(None)
             };
         }
         let keys = Recipients::of_keys(&keys)?.names().to_vec();
@@ -139,7 +140,9 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
     let rekeyed =
         run_on_blocking_thread(move || commands::rekey(&session, (&from, &scope), &recipients))
             .await?;
-    let (mut all, mut added, mut before) = (Outcomes::default(), 0, 0);
+    let mut all = Outcomes::default();
+    let mut added = 0;
+    let mut before = 0;
     for (path, outcome) in rekeyed {
         let path = path.display().to_string();
         match outcome {

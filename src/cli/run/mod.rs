@@ -391,17 +391,15 @@ impl Run {
 
     /// A dry run changes nothing, not even on this machine.
     fn state(&self) -> Result<StateDir> {
-        match self.is_dry_run() {
-            true => self.jobs(),
-            false => {
-                let state =
-                    StateDir::open(&self.state_dir()?)?.with_checkpoint(self.place.0.clone());
-                if let Some(warning) = state.warning() {
-                    self.screen.warn(warning);
-                }
-                self.screen.keep_history(&state);
-                Ok(state)
+        if self.is_dry_run() {
+            self.jobs()
+        } else {
+            let state = StateDir::open(&self.state_dir()?)?.with_checkpoint(self.place.0.clone());
+            if let Some(warning) = state.warning() {
+                self.screen.warn(warning);
             }
+            self.screen.keep_history(&state);
+            Ok(state)
         }
     }
 

@@ -66,7 +66,8 @@ impl Connections {
             reached: Some(end.reached.clone()),
             ..Server::from_connection(&end.connection)
         };
-        let (main, mut source) = (server(&self.main), self.source.as_ref().map(server));
+        let main = server(&self.main);
+        let mut source = self.source.as_ref().map(server);
         if let Some(same) = source
             .as_mut()
             .filter(|it| it.connection.url == main.connection.url)
@@ -91,7 +92,8 @@ impl Run {
     }
 
     pub(super) fn limits_with_tuning(&self, tuning: &TuningArgs, mut limits: Limits) -> Limits {
-        let (is_given, typed) = (|id| self.line.given(id).is_some(), tuning.tuning());
+        let is_given = |id| self.line.given(id).is_some();
+        let typed = tuning.tuning();
         limits.tuning.batch_size = typed.batch_size.or(limits.tuning.batch_size);
         limits.tuning.workers = typed.workers.or(limits.tuning.workers);
         if !tuning.rate.is_empty() {
@@ -213,7 +215,8 @@ pub(super) struct Asker {
 impl Asker {
     /// Asks for the name of a collection whose data is deleted.
     pub async fn destroy(&self, plan: &Plan, name: &str) -> Result<()> {
-        let (plan, name) = (self.screen.before_question(plan), name.to_owned());
+        let plan = self.screen.before_question(plan);
+        let name = name.to_owned();
         self.ask(!self.answers.force, move |confirmer| {
             confirmer.destroy(&plan, &name)
         })

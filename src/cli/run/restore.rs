@@ -163,7 +163,8 @@ pub(super) fn request_of(
         requests.iter().for_each(|it| name_archive(run, it));
     }
     let mut request = Request::restore(requests).limits(run.limits(&args.job, Limits::default())?);
-    (request.is_forced, request.left_out) = (args.force, left_out);
+    request.is_forced = args.force;
+    request.left_out = left_out;
     request.access = args.access.options()?;
     request.limits.skips_index_wait = args.write.no_wait_for_index;
     Ok(request)
@@ -172,10 +173,8 @@ pub(super) fn request_of(
 /// Says which archive of a destination is restored. A file of another program does not tell.
 fn name_archive(run: &Run, request: &RestoreOptions) {
     if let Some(archive) = request.opened.as_ref().filter(|it| it.is_ours()) {
-        let (path, time) = (
-            request.archive.display(),
-            numbers::time(archive.header().started),
-        );
+        let path = request.archive.display();
+        let time = numbers::time(archive.header().started);
         run.screen
             .note(&format!("using `{path}`, the backup of {time}"));
     }
@@ -257,7 +256,8 @@ fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
 
 /// The archives that are named one by one. Only `latest` and `--use-archive` mean a restore point.
 async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives> {
-    let (words, flags) = (&args.files, &args.choice);
+    let words = &args.files;
+    let flags = &args.choice;
     let from = flags.from.as_deref();
     // The variable narrows a choice. An archive that is named needs none.
     let is_typed = !run.line.globals.variables.contains_key("cluster-label");
@@ -297,7 +297,8 @@ async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives>
     let Some(from) = from.filter(|_| args.replace && !latest.is_empty()) else {
         return Ok(chosen);
     };
-    let (session, from) = (run.choosing_session()?, destination(from)?);
+    let session = run.choosing_session()?;
+    let from = destination(from)?;
     commands::run_on_blocking_thread(move || {
         chosen.note_older_copies(&session, &from, &latest)?;
         Ok(chosen)

@@ -38,7 +38,8 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         Some(earlier) => archives_of_unfinished_job(run, args, &options, from, earlier).await?,
         None => run.choose_archives(args, &options, from).await?,
     };
-    let (mut requests, mut left_out) = (Vec::new(), Vec::new());
+    let mut requests = Vec::new();
+    let mut left_out = Vec::new();
     if !chosen.paths.is_empty() {
         let mut opened = requests_for(run, &session, &ends, args, options, &chosen)?;
         Box::pin(opened.match_tenant_patterns(&session, earlier.is_some())).await?;
@@ -171,7 +172,9 @@ async fn triage(
         results,
         lacks_tenants: mut is_incomplete,
     } = Box::pin(operation.triage_all_collections(names, restarted)).await?;
-    let (mut kept, mut waiting, mut without_access) = (Vec::new(), Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut waiting = Vec::new();
+    let mut without_access = Vec::new();
     for (mut request, result) in requests.into_iter().zip(results) {
         let name = request
             .opened

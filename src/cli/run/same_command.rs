@@ -172,7 +172,8 @@ fn without_secrets(words: impl Iterator<Item = String>) -> Vec<String> {
             || has_password
             || ["--header", "--target-header"].contains(&flag) && !value.contains("=@")
     };
-    let (mut shown, mut last) = (Vec::new(), String::new());
+    let mut shown = Vec::new();
+    let mut last = String::new();
     for word in words.filter(|word| word != "--") {
         shown.push(match word.split_once('=') {
             _ if is_secret(&last, &word) => "<SECRET>".to_owned(),

@@ -133,10 +133,8 @@ pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<Ear
     let Some(selection) = selection_hash(&run.line).filter(|_| is_decided) else {
         return Ok(None);
     };
-    let (jobs, server) = (
-        run.jobs()?,
-        unfinished::server(&run.line, &run.environment)?,
-    );
+    let jobs = run.jobs()?;
+    let server = unfinished::server(&run.line, &run.environment)?;
     commands::find_restore_by_selection(&jobs, &selection, &server, |caller| {
         serde_json::from_value::<Surroundings>(caller)
             .ok()?

@@ -30,9 +30,10 @@ pub(super) async fn choose_collections(
         || choice.with_references
         || choice.names.iter().any(|it| is_pattern(it))
         || !idle.is_empty();
-    let definitions = match needs_list {
-        true => commands::definitions(session, connection).await?,
-        false => Vec::new(),
+    let definitions = if needs_list {
+        commands::definitions(session, connection).await?
+    } else {
+        Vec::new()
     };
     let there = definitions.iter().map(Definition::name);
     let there = there.collect::<Result<Vec<CollectionName>>>()?;
@@ -41,7 +42,8 @@ pub(super) async fn choose_collections(
         let warning = format!("--exclude `{pattern}` matches no collection");
         session.reporter.event(&Event::Warning(&warning));
     }
-    let (mut names, mut unmatched) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut unmatched = Vec::new();
     for wanted in &choice.names {
         if !is_pattern(wanted) {
             names.push(CollectionName::parse(wanted)?);
@@ -74,15 +76,14 @@ pub(super) async fn choose_collections(
         if let Some(first) = unmatched.first() {
             return Err(first.to_error());
         }
-        let hint = match needs_list && there.is_empty() {
-            true => {
-                "the server has no collections; if it should have some, check --url and --profile"
-                    .to_owned()
-            }
-            false => format!(
+        let hint = if needs_list && there.is_empty() {
+            "the server has no collections; if it should have some, check --url and --profile"
+                .to_owned()
+        } else {
+            format!(
                 "--exclude leaves none; run `{}` for a list of collections",
                 printed::col_ls()
-            ),
+            )
         };
         return Err(Error::new(Kind::NotFound, "no collection is selected").with_hint(hint));
     }

@@ -105,7 +105,8 @@ impl Signals {
             let _ = kill_process_group(group, Number::KILL);
         }
         if let Some(screen) = self.screen.take() {
-            let (leftovers, (done, wait)) = (self.leftovers.take(), mpsc::channel());
+            let leftovers = self.leftovers.take();
+            let (done, wait) = mpsc::channel();
             let say_last_words = move || {
                 leftovers.inspect(|it| _ = it.report(&screen, None, true));
                 screen.abandon_history(code);

@@ -112,7 +112,8 @@ fn remedy_flags(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -
 impl Run {
     pub(super) fn print_findings(&self, all: &[Finding]) -> Result<()> {
         let shows_all = self.line.output.json || self.line.output.verbose > 0;
-        let (mut shown, mut hidden) = (BTreeMap::new(), BTreeMap::new());
+        let mut shown = BTreeMap::new();
+        let mut hidden = BTreeMap::new();
         let mut above = Vec::new();
         let width = self.screen.table_width();
         for mut finding in all.iter().cloned() {

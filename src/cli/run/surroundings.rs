@@ -151,7 +151,8 @@ pub(super) fn apply_recorded_surroundings(
     let Ok(found) = serde_json::from_value::<Surroundings>(recorded.request.caller) else {
         return Ok((line, resumed));
     };
-    let (id, found) = (&recorded.main.id, found.at(place));
+    let id = &recorded.main.id;
+    let found = found.at(place);
     resumed.selection.clone_from(&found.selection);
     if !recorded.is_trusted {
         resumed.warnings.push(format!(

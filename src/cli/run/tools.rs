@@ -81,7 +81,8 @@ pub(super) async fn sandbox(run: &Run, args: &SandboxArgs) -> Result<Done> {
     if args.objects > 0 {
         sandbox.store().fill("Article", args.objects, args.dims, 1);
     }
-    let (url, grpc_url) = (sandbox.url(), sandbox.grpc_url());
+    let url = sandbox.url();
+    let grpc_url = sandbox.grpc_url();
     run.screen.data_of(
         "sandbox",
         || format!("{url}\n{grpc_url} (gRPC)"),
@@ -119,10 +120,11 @@ pub(super) async fn demo(run: &Run, args: &DemoArgs) -> Result<Done> {
         None => (temporary_folder(), false),
     };
     let doing = || format!("cannot create `{}`", folder.display());
-    match is_kept {
-        true => disk::make_folders(&folder).doing(doing)?,
+    if is_kept {
+        disk::make_folders(&folder).doing(doing)?
+    } else {
         // The folder must be new, and accessible only by this user.
-        false => DirBuilder::new().mode(0o700).create(&folder).doing(doing)?,
+        DirBuilder::new().mode(0o700).create(&folder).doing(doing)?
     }
     let say = |line: &str| {
         // A closed pipe is not an error.

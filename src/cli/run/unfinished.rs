@@ -211,7 +211,8 @@ fn describe(job: &State) -> String {
 
 /// Lists the jobs that the command may mean. It has not done what it was asked to, so it ends with a usage error.
 pub(super) fn list(run: &Run) -> Result<Done> {
-    let (jobs, command) = (run.jobs_with_shares()?, &run.line.command);
+    let jobs = run.jobs_with_shares()?;
+    let command = &run.line.command;
     let kind = command.kind_to_resume();
     let mut offered = Vec::new();
     let verb = if matches!(command, Command::Jobs(JobsCommand::Show(_))) {
@@ -243,7 +244,8 @@ pub(super) fn list(run: &Run) -> Result<Done> {
         }
     }
     for it in RunState::between_jobs(&jobs, &all, kind)? {
-        let (id, collections) = (&it.id, counted(it.collections.len() as u64, "collection"));
+        let id = &it.id;
+        let collections = counted(it.collections.len() as u64, "collection");
         lines.push(format!(
             "run {id}: {} of {collections}: `{}`",
             it.kind,

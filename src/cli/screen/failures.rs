@@ -23,7 +23,8 @@ impl Failures {
             return None;
         }
         let earlier = self.end(None);
-        (self.names, self.reason) = (vec![name.to_owned()], reason.to_owned());
+        self.names = vec![name.to_owned()];
+        self.reason = reason.to_owned();
         earlier
     }
 

@@ -191,7 +191,8 @@ impl Screen {
         let started = self.recorder.lock().started.clone();
         // Of parallel jobs, any may have caused the error.
         let last = started.last().filter(|_| self.job.lock().all().len() == 1);
-        let (mut paths, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut paths = Vec::new();
+        let mut seen = BTreeSet::new();
         // A job that the server has refused at once is deleted, and has no report.
         for job in started
             .iter()
@@ -382,9 +383,10 @@ impl Screen {
             }
         }
         let has_started = !self.recorder.lock().started.is_empty();
-        let failed = match has_started {
-            true => self.failures.lock().end(ending.error),
-            false => self.failures.lock().end_without_job(ending.error),
+        let failed = if has_started {
+            self.failures.lock().end(ending.error)
+        } else {
+            self.failures.lock().end_without_job(ending.error)
         };
         if let Some(warning) = failed {
             self.people.event(&Event::Warning(&warning));

@@ -82,9 +82,10 @@ fn shortened(plan: &Plan, usual: &[Field]) -> Plan {
         Err(_) => format!("objects: {}", clean(words)),
     });
     let amounts = Vec::from_iter(objects.into_iter().chain(value(plan, SIZE).map(clean)));
-    let mut short = Plan::new(match amounts.is_empty() {
-        true => plan.title.clone(),
-        false => format!("{}: {}", plan.title, amounts.join(", ")),
+    let mut short = Plan::new(if amounts.is_empty() {
+        plan.title.clone()
+    } else {
+        format!("{}: {}", plan.title, amounts.join(", "))
     });
     let own = plan.fields.iter().filter(is_listed);
     short.fields = own.filter(|it| !usual.contains(it)).cloned().collect();

@@ -12,7 +12,8 @@ struct Run {
 }
 
 fn run(settings: Settings) -> Run {
-    let (stdout, stderr) = (Captured::default(), Captured::default());
+    let stdout = Captured::default();
+    let stderr = Captured::default();
     let streams = Streams {
         stdout: stdout.out(),
         stderr: stderr.out(),
@@ -142,7 +143,8 @@ fn a_failure_before_the_start_is_reported_in_the_same_format() {
         is_unicode: false,
         clock: ManualClock::default().clock(),
     };
-    let (stdout, stderr) = (Captured::default(), Captured::default());
+    let stdout = Captured::default();
+    let stderr = Captured::default();
     let settings = Settings {
         json: true,
         log_file: Some("/nonexistent/x".into()),

@@ -130,12 +130,14 @@ impl Metrics {
             Work::Repair(_) => Some("repair"),
             _ => None,
         };
-        let (kind, time) = (work.kind().to_string(), self.clock.time().as_second());
+        let kind = work.kind().to_string();
+        let time = self.clock.time().as_second();
         if let Work::Copy(all) = work {
             let standbys = all.iter().filter(|copy| copy.sync.is_some());
             let labels = standbys.map(|copy| numbers::kind_labels(&kind, copy.name.as_str()));
             let mut collections = self.collections.lock();
-            (collections.standbys, collections.sync_started) = (labels.collect(), time);
+            collections.standbys = labels.collect();
+            collections.sync_started = time;
         }
         let Work::Backup(all) = work else {
             return Ok(());

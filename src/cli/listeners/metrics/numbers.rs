@@ -388,10 +388,8 @@ mod tests {
     use super::*;
 
     fn earlier_file() -> String {
-        let (numbers, labels) = (
-            Numbers::new(Some("a".to_owned())),
-            kind_labels("backup", "A"),
-        );
+        let numbers = Numbers::new(Some("a".to_owned()));
+        let labels = kind_labels("backup", "A");
         numbers.succeeded(&labels, 5);
         numbers.was_synced(&labels, 5);
         numbers.measured(&labels, Some(1.5), Some(0.5));
@@ -401,7 +399,8 @@ mod tests {
     }
 
     fn keep(text: &str) -> bool {
-        let (numbers, labels) = (Numbers::new(None), kind_labels("backup", "A"));
+        let numbers = Numbers::new(None);
+        let labels = kind_labels("backup", "A");
         numbers.keep_times(text, |collection| collection == "B");
         numbers.measure_lag(&labels, 7);
         numbers.successes.get(&labels).is_some()

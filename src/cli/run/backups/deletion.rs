@@ -63,7 +63,9 @@ pub(super) async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
             ..Policy::default()
         },
     };
-    let (own, asked, id) = (session.clone(), request.clone(), args.id.clone());
+    let own = session.clone();
+    let asked = request.clone();
+    let id = args.id.clone();
     let plan = run_on_blocking_thread(move || {
         commands::plan_single_archive_removal(&own, &asked, &id, Timestamp::now())
     })
@@ -107,7 +109,8 @@ async fn confirm_and_delete(
 async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     let mut session = run.looking_session()?;
     session.is_dry_run = args.deletion.dry_run;
-    let (from, wanted) = (destination(&args.scope.from)?, args.accept_loss.clone());
+    let from = destination(&args.scope.from)?;
+    let wanted = args.accept_loss.clone();
     let verb = if args.deletion.dry_run {
         "could"
     } else {
@@ -127,7 +130,8 @@ async fn plan_deletion(
     request: &PruneRequest,
     retire: bool,
 ) -> Result<PrunePlan> {
-    let (session, request) = (session.clone(), request.clone());
+    let session = session.clone();
+    let request = request.clone();
     let plan = if retire {
         commands::plan_deleted_collections_prune
     } else {
@@ -159,9 +163,10 @@ fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
     } else {
         let rows = plan.verdicts.iter().map(|verdict| {
             let (fate, reasons) = action_and_reasons(verdict);
-            let last = match reasons.is_empty() {
-                true => fate.to_owned(),
-                false => format!("{fate}: {}", reasons.join(", ")),
+            let last = if reasons.is_empty() {
+                fate.to_owned()
+            } else {
+                format!("{fate}: {}", reasons.join(", "))
             };
             archive_row_cells(&verdict.archived, &last)
         });

@@ -16,8 +16,10 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 
 pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     let session = run.looking_session()?;
-    let (from, now) = (destination(&args.scope.from)?, Timestamp::now());
-    let (scope, age) = (scope(&args.scope), args.max_age);
+    let from = destination(&args.scope.from)?;
+    let now = Timestamp::now();
+    let scope = scope(&args.scope);
+    let age = args.max_age;
     let drills = RequiredDrills::read(args.max_drill_age, &session, &from).await?;
     let exclude = expand_list(&args.exclude)?;
     let scope = CheckedScope {
@@ -79,10 +81,8 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         }
         return drills.check(&found, now).map(|()| Done::default());
     };
-    let (name, age) = (
-        &first.freshness.collection,
-        humantime::format_duration(args.max_age),
-    );
+    let name = &first.freshness.collection;
+    let age = humantime::format_duration(args.max_age);
     let mut message = match &first.missed_by {
         Some(id) => {
             format!("run {id} was to save `{name}`, and has left no complete archive of it")

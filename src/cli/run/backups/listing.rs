@@ -36,7 +36,8 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     if let Some(hint) = hint.filter(|_| listing.archives.is_empty()) {
         run.screen.note(&hint);
     }
-    let (mut archives, drills) = (listing.archives.clone(), Drills(listing.drills.clone()));
+    let mut archives = listing.archives.clone();
+    let drills = Drills(listing.drills.clone());
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
     archives.retain(|archived| args.tags.is_empty() || is_tagged(archived));
     archives.retain(|it| {

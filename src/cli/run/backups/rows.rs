@@ -44,7 +44,8 @@ pub(super) fn contents_label(archived: &Archived) -> &str {
 }
 
 pub(super) fn archive_as_json(archived: &Archived) -> Value {
-    let (entry, status) = (&archived.entry, archived.status());
+    let entry = &archived.entry;
+    let status = archived.status();
     let verified = archived.verification.as_ref().map(|it| it.time.to_string());
     json!({
         "id": entry.id,

@@ -76,9 +76,10 @@ pub(super) fn add_value_completions(
 
 fn add_completions_recursively(command: Command, path: &str, line: &Arc<Line>) -> Command {
     // Hidden flags are offered only if there is nothing else. Those of clap cannot be hidden.
-    let command = match line.is_at_flag() {
-        true => command,
-        false => command.disable_help_flag(true).disable_version_flag(true),
+    let command = if line.is_at_flag() {
+        command
+    } else {
+        command.disable_help_flag(true).disable_version_flag(true)
     };
     let is_hidden = |arg: &Arg| arg.get_long().is_some() && !line.is_at_flag();
     let command = command.mut_args(|arg| {
@@ -114,7 +115,8 @@ struct Values(Kind, Arc<Line>);
 
 impl ValueCompleter for Values {
     fn complete(&self, current: &OsStr) -> Vec<CompletionCandidate> {
-        let (kind, line) = (self.0, self.1.clone());
+        let kind = self.0;
+        let line = self.1.clone();
         let (send, receive) = mpsc::channel();
         // Nobody waits for the thread: the program ends after the answer.
         std::thread::spawn(move || send.send(line.values(kind).unwrap_or_default()));

@@ -31,7 +31,8 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     if one.profile().is_none() {
         printed::set_server_address(&source.connection.url);
     }
-    let (source_text, target_text) = (one.to_string(), two.to_string());
+    let source_text = one.to_string();
+    let target_text = two.to_string();
     let second = SecondEnd {
         headers: &args.target_headers,
         typed: &target_text,

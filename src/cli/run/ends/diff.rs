@@ -65,9 +65,10 @@ async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
     let mut nodes = Vec::new();
     replace_nodes(&mut nodes, &args.target_node_url)?;
     let second = first.of_second_end(&nodes, is_same_server);
-    let access = match args.with_access {
-        true => Some(AccessDifferences::read_and_compare(&session, &request).await?),
-        false => None,
+    let access = if args.with_access {
+        Some(AccessDifferences::read_and_compare(&session, &request).await?)
+    } else {
+        None
     };
     let mut found =
         commands::diff_with_replica_options(&session, &request, [&first, &second]).await?;
@@ -129,10 +130,8 @@ pub(in crate::cli::run) async fn verify_live(
 }
 
 async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
-    let (one, two) = (
-        resolve_typed_side(run, args, &args.one).await?,
-        resolve_typed_side(run, args, &args.two).await?,
-    );
+    let one = resolve_typed_side(run, args, &args.one).await?;
+    let two = resolve_typed_side(run, args, &args.two).await?;
     if let (Some(flag), TypedEnd::Archive(_)) = (args.server.given(), &two) {
         return Err(Error::new(
             Kind::Usage,
@@ -170,7 +169,8 @@ async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<Ty
     let from = args.from.as_deref().or(is_latest.then_some(USUAL_FOLDER));
     if let Some(from) = from.filter(|_| !is_path(word)) {
         let session = run.looking_session()?;
-        let (from, exactly) = (destination(from)?, word.to_owned());
+        let from = destination(from)?;
+        let exactly = word.to_owned();
         let found =
             run_on_blocking_thread(move || commands::find_exactly(&session, &from, &exactly));
         if let Some(path) = found.await? {

@@ -120,10 +120,7 @@ impl Servers<'_> {
         let no_flags = TargetArgs::default();
         let named = Named {
             profile: written.profile(),
-            target: match is_second {
-                true => self.target,
-                false => &no_flags,
-            },
+            target: if is_second { self.target } else { &no_flags },
             headers: second.as_ref().map_or(&[][..], |it| it.headers),
             purpose,
         };

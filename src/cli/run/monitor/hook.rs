@@ -55,15 +55,16 @@ impl Hook {
     /// Splits the words as a shell does; nothing is expanded.
     pub fn parse(command: &str, time_limit: Duration) -> Result<Self> {
         let words = shlex::split(command).unwrap_or_default();
-        match words.is_empty() {
-            false => Ok(Hook { words, time_limit }),
+        if words.is_empty() {
             // The command is not shown, because it may contain a secret.
-            true => Err(Error::new(
+            Err(Error::new(
                 Kind::Usage,
                 "a hook is empty, or has a quote without its end",
             )
             .with_kept("no job was started")
-            .with_hint("write --on-failure 'PROGRAM ARGUMENT…'; a script needs `sh -c '…'`")),
+            .with_hint("write --on-failure 'PROGRAM ARGUMENT…'; a script needs `sh -c '…'`"))
+        } else {
+            Ok(Hook { words, time_limit })
         }
     }
 
@@ -121,14 +122,17 @@ impl Hook {
 
 /// Passes the input to a program, reads its output, and waits for its end. The end of the output completes the error.
 async fn run_to_end(child: &mut Child, input: String) -> std::result::Result<(), String> {
-    let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let stdin = child.stdin.take();
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
     let feeding = async {
         if let Some(mut stdin) = stdin {
             // A program may ignore its input.
             let _ = stdin.write_all(input.as_bytes()).await;
         }
     };
-    let (mut out, mut err) = (VecDeque::new(), VecDeque::new());
+    let mut out = VecDeque::new();
+    let mut err = VecDeque::new();
     let mut talking = Box::pin(async {
         tokio::join!(
             feeding,
@@ -170,9 +174,10 @@ fn with_output(why: &str, output: VecDeque<u8>) -> String {
     let output: Vec<u8> = output.into();
     let output = String::from_utf8_lossy(&output);
     let lines: Vec<String> = output.trim().lines().map(clean).collect();
-    match lines.is_empty() {
-        true => why.to_owned(),
-        false => format!("{why}; its output ends with: {}", lines.join(" / ")),
+    if lines.is_empty() {
+        why.to_owned()
+    } else {
+        format!("{why}; its output ends with: {}", lines.join(" / "))
     }
 }
 

@@ -90,7 +90,8 @@ impl Monitor {
     /// partitioned job only runs the hook for its own failure.
     pub(super) fn finish(mut self, (code, is_step): (ExitCode, bool), screen: &Screen) {
         if is_step {
-            (self.on_success, self.ping) = (None, None);
+            self.on_success = None;
+            self.ping = None;
         }
         let (name, hook) = match code {
             ExitCode::DONE => ("success", self.on_success),

@@ -33,7 +33,8 @@ pub(super) struct Ping {
 impl Ping {
     /// Sends nothing yet.
     pub fn new(url: &SecretString) -> Result<Self> {
-        let (url, (_, started)) = (parse(url)?, oneshot::channel());
+        let url = parse(url)?;
+        let (_, started) = oneshot::channel();
         Ok(Ping { url, started })
     }
 

@@ -263,7 +263,8 @@ impl<'a> View<'a> {
 
     /// The progress, what the job uses and has met, and its last error.
     fn lines(&self, history: &History) -> Vec<String> {
-        let (state, attempt) = (&self.state, history.runs.last());
+        let state = &self.state;
+        let attempt = history.runs.last();
         let progress = match attempt.and_then(|it| Some((it, it.stages.last()?.0))) {
             // The stage may have begun before this command.
             Some((attempt, began)) if state.is_uncounted() => {
