@@ -60,7 +60,8 @@ pub(crate) async fn list_collection_details(
     let client = Client::new(connection, Role::Source)?;
     lookup::connect_and_check_version(session, &client).await?;
     client.stop_waiting_for_shards();
-    let (mut rows, mut names) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut names = Vec::new();
     for definition in session
         .server_handle(&client)
         .collections_unless_hidden()

@@ -166,7 +166,8 @@ impl ChildEnvironment {
         let mut child = command
             .spawn()
             .doing(|| format!("cannot run `{}`", self.program.display()))?;
-        let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+        let stdout = child.stdout.take();
+        let stderr = child.stderr.take();
         let child = Arc::new(Mutex::new(child));
         if let Some((method, path, left)) = kill_at {
             let pending = PendingKill {
@@ -318,7 +319,8 @@ async fn restore_with_faults(
     objects: usize,
     say: &(dyn Fn(&str) + Sync),
 ) -> Result<()> {
-    let (file, batch) = (archive.display().to_string(), WRITE_BATCH.to_string());
+    let file = archive.display().to_string();
+    let batch = WRITE_BATCH.to_string();
     let words = [
         "col",
         "restore",
@@ -379,7 +381,8 @@ async fn restore_with_faults(
 
 /// Fails unless the collection [`COPY`] equals the demo's original collection.
 fn check_original_equals_copy(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
-    let (original, restored) = (sandbox.store().dump(COLLECTION), sandbox.store().dump(COPY));
+    let original = sandbox.store().dump(COLLECTION);
+    let restored = sandbox.store().dump(COPY);
     let differing = original
         .iter()
         .zip(&restored)

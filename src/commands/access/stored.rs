@@ -103,7 +103,8 @@ pub(super) fn find_run_with_rules(
     archives: &[Archive],
 ) -> Result<Option<RunRecord>> {
     let newest = newest_archive(archives)?;
-    let (header, (storage, _)) = (newest.header(), newest.place());
+    let header = newest.header();
+    let (storage, _) = newest.place();
     if !RunFiles::list_all(&**storage)?
         .iter()
         .any(RunFiles::may_have_attachments)

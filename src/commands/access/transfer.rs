@@ -56,7 +56,8 @@ impl<'a> Transfer<'a> {
         let mut renames: Vec<(CollectionName, CollectionName)> = Vec::new();
         let wanted = match &request.work {
             Work::Restore(all) if !all.is_empty() => {
-                let (policy, mut archives) = (session.context().policy, Vec::new());
+                let policy = session.context().policy;
+                let mut archives = Vec::new();
                 for it in all {
                     let open =
                         || Archive::open_with(&it.archive, &policy, &it.foreign_file_options());
@@ -145,11 +146,10 @@ impl<'a> Transfer<'a> {
     }
 
     async fn show_and_check_plan(&self) -> Result<()> {
-        let (session, client) = (self.session, &self.client);
-        let (keys, there) = (
-            self.open_key_file()?,
-            check_version_and_read_rules(session, client).await?,
-        );
+        let session = self.session;
+        let client = &self.client;
+        let keys = self.open_key_file()?;
+        let there = check_version_and_read_rules(session, client).await?;
         let (items, left_out) = self.missing_access_items(&there);
         let mut plan = Plan::new("add the missing roles, users and assignments");
         plan.field("server", client.address());
@@ -185,7 +185,8 @@ impl<'a> Transfer<'a> {
         if lacking.is_empty() {
             return Ok(());
         }
-        let (address, lacking) = (client.address(), lacking.join(", "));
+        let address = client.address();
+        let lacking = lacking.join(", ");
         let message = format!("the key for {address} lacks these permissions: {lacking}");
         Err(Error::new(Kind::Unauthorised, message)
             .with_kept("nothing was changed")
@@ -195,10 +196,8 @@ impl<'a> Transfer<'a> {
     /// Fails if the `users` cannot be created: the server has no database users, or the file `keys` already has a key
     /// for one of them.
     async fn check_users_creatable(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
-        let (address, server) = (
-            self.client.address(),
-            self.session.server_handle(&self.client),
-        );
+        let address = self.client.address();
+        let server = self.session.server_handle(&self.client);
         let error = if let Some(user) = users.iter().find(|user| keys.has_key(user)) {
             let path = keys.path().display();
             let message = format!("`{path}` has a key of `{user}`, who is no user at {address}");
@@ -240,11 +239,10 @@ impl<'a> Transfer<'a> {
     }
 
     async fn add_missing_items(&self) -> Result<()> {
-        let (session, client) = (self.session, &self.client);
-        let (mut keys, mut there) = (
-            self.open_key_file()?,
-            check_version_and_read_rules(session, client).await?,
-        );
+        let session = self.session;
+        let client = &self.client;
+        let mut keys = self.open_key_file()?;
+        let mut there = check_version_and_read_rules(session, client).await?;
         // Users whom an earlier attempt has created, and whose keys it has lost, count as missing.
         let is_awaited = |user: &str| {
             keys.as_ref()
@@ -290,7 +288,8 @@ impl<'a> Transfer<'a> {
         item: &AccessItem,
         keys: Option<&mut KeyFile>,
     ) -> Result<()> {
-        let (client, policy) = (&self.client, self.session.context().policy);
+        let client = &self.client;
+        let policy = self.session.context().policy;
         let doing = &format!("add {item}");
         match (item, keys) {
             (AccessItem::Role(name, all), _) => {
@@ -313,8 +312,10 @@ impl<'a> Transfer<'a> {
         user: User,
         keys: &mut KeyFile,
     ) -> Result<()> {
-        let (client, policy) = (&self.client, self.session.context().policy);
-        let (doing, mut may_be_ours) = ("create a user", keys.is_user_creation_unfinished(name));
+        let client = &self.client;
+        let policy = self.session.context().policy;
+        let doing = "create a user";
+        let mut may_be_ours = keys.is_user_creation_unfinished(name);
         keys.store_key(name, None)?;
         let mut tries = policy.tries(doing);
         let key = loop {
@@ -344,7 +345,8 @@ impl<'a> Transfer<'a> {
     /// Warns of each wanted role or user that has more rights at the target, or is active on only one side. `there` has
     /// the roles and users of the target.
     fn warn_of_remaining_differences(&self, there: &AccessRules) {
-        let (session, wanted) = (self.session, &self.wanted);
+        let session = self.session;
+        let wanted = &self.wanted;
         for item in there.missing_in(wanted) {
             let is_about_wanted = match &item {
                 AccessItem::Permission(..) => true,

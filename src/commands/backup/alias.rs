@@ -29,11 +29,9 @@ pub(in crate::commands) async fn options_for_alias_target(
     {
         return Err(refusal);
     }
-    let (session, client, alias) = (
-        driver.session,
-        server.new_client(Role::Source)?,
-        options.collection.clone(),
-    );
+    let session = driver.session;
+    let client = server.new_client(Role::Source)?;
+    let alias = options.collection.clone();
     let Collection::Alias(real) = session.server_handle(&client).collection(&alias).await? else {
         return Err(refusal);
     };

@@ -70,9 +70,10 @@ impl Lineage {
     }
 
     pub fn save_unless_default(&self, folder: &JobFolder) -> Result<()> {
-        match self.needs_archive_version_2() {
-            true => archive_workspace_of_job(folder).save(FILE, self),
-            false => Ok(()),
+        if self.needs_archive_version_2() {
+            archive_workspace_of_job(folder).save(FILE, self)
+        } else {
+            Ok(())
         }
     }
 
@@ -115,7 +116,8 @@ impl Lineage {
                 },
                 Err(why) => Err(why),
             };
-            (lineage.base, lineage.why_full) = (found.clone().ok(), found.err());
+            lineage.base = found.clone().ok();
+            lineage.why_full = found.err();
             lineage.series = Some(series);
         }
         Ok(lineage)
@@ -226,7 +228,8 @@ fn choose_recipients(
         && last.recipients != new
         && !key_files.contains(&new.key_file())
     {
-        let (old, what) = (last.recipients, new.to_string());
+        let old = last.recipients;
+        let what = new.to_string();
         let what = if new.is_passphrase() {
             "another passphrase"
         } else {
@@ -303,7 +306,8 @@ fn find_latest_base<'a>(
         });
     }
     let base = base.ok_or("there is no complete base that was made with these flags")?;
-    let (name, age) = (&base.entry.file, now.duration_since(base.entry.timestamp));
+    let name = &base.entry.file;
+    let age = now.duration_since(base.entry.timestamp);
     if age.unsigned_abs() >= wanted.full_every {
         let limit = humantime::format_duration(wanted.full_every);
         return Err(format!(

@@ -88,13 +88,12 @@ impl Backup<'_> {
     /// Blocks writes to the collection if `--block-writes` asks for it, unless the collection has been read already.
     pub(super) async fn block_writes_if_requested(&self) -> Result<()> {
         let is_read = READ.is_in(&self.folder.state()?);
-        match self.request.block_writes.is_some() && !is_read {
-            true => {
-                self.write_block_handle()
-                    .block_writes(&self.session.context().policy)
-                    .await
-            }
-            false => Ok(()),
+        if self.request.block_writes.is_some() && !is_read {
+            self.write_block_handle()
+                .block_writes(&self.session.context().policy)
+                .await
+        } else {
+            Ok(())
         }
     }
 
@@ -121,7 +120,9 @@ impl Backup<'_> {
         };
         match until {
             BlockedUntil::Read(_) => {
-                let (folder, client, guard) = (&self.folder, &self.client, &self.guard);
+                let folder = &self.folder;
+                let client = &self.client;
+                let guard = &self.guard;
                 obligations::check_identity_and_undo_changes(self.session, folder, client, guard)
                     .await?;
             }

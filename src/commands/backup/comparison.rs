@@ -37,7 +37,8 @@ impl Backup<'_> {
     /// Opens the recorded progress of the named stage. No progress is recorded for a short stage, nor in a backup
     /// before a clear, whose checks permit a deletion.
     pub(super) fn open_stage_progress(&self, stage: &str) -> StageProgress {
-        let (seen, tuning) = (&self.seen, &self.session.tuning);
+        let seen = &self.seen;
+        let tuning = &self.session.tuning;
         // Inactive tenants are not counted, so they may be large.
         let is_short = self.resumed == 0
             && seen.to_activate.is_empty()
@@ -182,10 +183,8 @@ impl Backup<'_> {
         job: &Job,
         facts: &BackupFacts,
     ) -> Result<(Archive, IntactArchive, Compared)> {
-        let (storage, name) = (
-            self.storage.clone(),
-            facts.created_archive()?.archive.clone(),
-        );
+        let storage = self.storage.clone();
+        let name = facts.created_archive()?.archive.clone();
         let read = async {
             let archive = match self.published.get() {
                 Some(archive) => archive.clone(),
@@ -257,10 +256,8 @@ impl Backup<'_> {
         &self,
         facts: &BackupFacts,
     ) -> Result<Option<InspectedCollection>> {
-        let (marks, name) = (
-            self.guard.current_identity_marks(),
-            &self.request.collection,
-        );
+        let marks = self.guard.current_identity_marks();
+        let name = &self.request.collection;
         if self.resumed > 0
             || self.is_before_clear
             || marks.relies_on_witnesses()
@@ -297,7 +294,8 @@ impl Backup<'_> {
         archive: &Archive,
         source: Option<InspectedCollection>,
     ) -> Result<Comparison> {
-        let (session, since) = (self.session, self.change_evidence_since_start()?);
+        let session = self.session;
+        let since = self.change_evidence_since_start()?;
         let mut found = verify_backup(
             session,
             archive.clone(),

@@ -148,10 +148,8 @@ impl Backup<'_> {
     /// True if the backup has read a whole collection without tenants, and the server's counts before and after equal
     /// the number of objects read. Every attempt of the job gets the same answer.
     pub(super) fn counts_prove_completeness(&self, job: &Job, facts: &BackupFacts) -> Result<bool> {
-        let (read, at_end) = (
-            self.count_objects_read(job)?,
-            facts.recorded_final_inspection()?,
-        );
+        let read = self.count_objects_read(job)?;
+        let at_end = facts.recorded_final_inspection()?;
         Ok(!self.selection.selects_objects()
             && !self.seen.live.definition.has_tenants()?
             && at_end.uncounted == 0
@@ -173,7 +171,8 @@ impl Backup<'_> {
             at_end.counted,
         ];
         let is_complete = at_end.uncounted == 0 && counts.iter().all(|count| *count == counts[0]);
-        let (name, record) = (&self.request.collection, self.assurance_record_handle());
+        let name = &self.request.collection;
+        let record = self.assurance_record_handle();
         let is_open =
             self.client.replication(name).is_some() && record.recorded_read_assurance()?.is_none();
         if self.request.schema_only || is_complete && !is_open {
@@ -189,7 +188,8 @@ impl Backup<'_> {
         };
         let doing = &format!("compare ids of `{name}`, {why}");
         self.session.reporter.event(&Event::Stage { doing });
-        let (all, presence) = (&self.seen.chosen, &self.seen.presence);
+        let all = &self.seen.chosen;
+        let presence = &self.seen.presence;
         let progress = self
             .open_stage_progress("compare ids")
             .with_basis(&is_open)?;
@@ -417,9 +417,10 @@ pub(super) fn describe_changes_during_backup(
     census: IdDifferences,
     is_filtered: bool,
 ) -> Vec<String> {
-    let (added, deleted) = match is_filtered {
-        true => ("added or changed", "deleted or changed"),
-        false => ("added", "deleted"),
+    let (added, deleted) = if is_filtered {
+        ("added or changed", "deleted or changed")
+    } else {
+        ("added", "deleted")
     };
     let mut notes = Vec::new();
     if job.tally.rejected > 0 {

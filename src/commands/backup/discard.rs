@@ -149,10 +149,8 @@ pub(in crate::commands) async fn discard_backup_of_deleted_collection(
     if session.is_dry_run {
         return Ok(());
     }
-    let (client, identity) = (
-        server.new_client(Role::Source)?,
-        backup_job_identity(request)?,
-    );
+    let client = server.new_client(Role::Source)?;
+    let identity = backup_job_identity(request)?;
     let _hold = match session.state.checkpoint() {
         Some(it) => take_over_log(session, it, &it.log_name(&identity.key())).await?,
         None => None,

@@ -70,9 +70,10 @@ impl Backup<'_> {
             Some(_) => (Format::Jsonl, Codec::Zstd),
             None => (self.request.format, self.request.codec),
         };
-        let draft = match self.lineage.needs_archive_version_2() {
-            true => self.unfinished_archive_from_opening(self.load_or_create_opening(&header)?)?,
-            false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
+        let draft = if self.lineage.needs_archive_version_2() {
+            self.unfinished_archive_from_opening(self.load_or_create_opening(&header)?)?
+        } else {
+            UnfinishedArchive::new(self.storage.clone(), header, format, codec)
         };
         // An earlier attempt may have chosen a name and created the archive.
         let chosen = ARCHIVE.of(&state)?;
@@ -109,7 +110,8 @@ impl Backup<'_> {
     /// Returns the header, the features and the keys with which an archive of version 2.0 begins. The first attempt
     /// creates and stores them, and later attempts read them from the job's workspace.
     fn load_or_create_opening(&self, header: &Header) -> Result<Opening> {
-        let (workspace, lineage) = (archive_workspace_of_job(&self.folder), &self.lineage);
+        let workspace = archive_workspace_of_job(&self.folder);
+        let lineage = &self.lineage;
         if let Some(opening) = workspace.load(OPENING)? {
             return Ok(opening);
         }
@@ -360,11 +362,10 @@ impl Backup<'_> {
         let mut state = workspace.sealed_state()?;
         state.integrity.frames.clear();
         SEALED_STATE.in_folder(&self.folder).save(&state)?;
-        let (index, kept) = (
-            workspace.index_copy(),
-            self.lineage
-                .local_base_index_path(self.session, &*self.storage)?,
-        );
+        let index = workspace.index_copy();
+        let kept = self
+            .lineage
+            .local_base_index_path(self.session, &*self.storage)?;
         if !index.exists() || !state.is_complete() {
             return Ok(());
         }

@@ -98,7 +98,8 @@ pub(in crate::commands) fn complete_killed_backup_records(
     storage: &Arc<dyn Storage>,
     job: &State,
 ) {
-    let (id, collection) = (&job.job, job.collection());
+    let id = &job.job;
+    let collection = job.collection();
     let complete = || {
         if !storage.has_file(&lease::job_lease_file_name(collection, id))? {
             return Ok(());
@@ -200,7 +201,8 @@ impl FinishedBackup<'_> {
         let all = Selection::default();
         let mut account = ArchiveDetails::from_archive(archive, &all, summary.notes.clone());
         if let Some((trailer, seal)) = self.stream.and_then(|stream| stream.sealed.get()) {
-            (account.trailer, account.seal) = (Some(trailer), seal);
+            account.trailer = Some(trailer);
+            account.seal = seal;
         }
         let sealed = SEALED_STATE.in_folder(self.folder).read()?;
         account.trailer = sealed.as_ref().or(account.trailer);

@@ -124,9 +124,10 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
 impl EncryptTo {
     /// The setting in a job's identity that says for whom the archive is encrypted.
     fn to_job_identity_setting(&self) -> (String, String) {
-        let who = match self.keys.is_empty() {
-            true => "a passphrase".to_owned(),
-            false => self.keys.join(COMMA),
+        let who = if self.keys.is_empty() {
+            "a passphrase".to_owned()
+        } else {
+            self.keys.join(COMMA)
         };
         let index = self
             .index_key

@@ -38,7 +38,8 @@ impl Backup<'_> {
         }
         let progress = self.open_stage_progress("list recent objects");
         progress.record_tenants_of_attempt(&self.seen.chosen.iter().cloned().collect())?;
-        let (mut recent, mut listed) = (Vec::new(), ListedObjects::default());
+        let mut recent = Vec::new();
+        let mut listed = ListedObjects::default();
         let mut walk = progress.resume_key_walk(|(step, in_step): (Vec<u64>, ListedObjects)| {
             recent.extend(step);
             listed.merge_later_listing(in_step);
@@ -47,8 +48,8 @@ impl Backup<'_> {
         let source = source.with_earlier_read_counts(&listed.counts);
         let rest = Vec::from_iter(walk.remaining_keys().cloned());
         let mut keys = Keys::within(&self.seen.live.policy, &source, rest);
-        let (earliest, mut recorded) =
-            (self.server_millis_at_start()? - SLOWEST_WRITE, recent.len());
+        let earliest = self.server_millis_at_start()? - SLOWEST_WRITE;
+        let mut recorded = recent.len();
         while walk.remaining_keys().is_some() {
             self.session.stop.check()?;
             let next = keys.next().await?;

@@ -142,7 +142,8 @@ pub(super) fn back_up<'a>(
     storage: Arc<dyn Storage>,
     follow: FollowUpBackup,
 ) -> OperationFuture<'a, Outcome> {
-    let (is_before_clear, destination) = (follow == FollowUpBackup::Always, storage.clone());
+    let is_before_clear = follow == FollowUpBackup::Always;
+    let destination = storage.clone();
     let operation = move |follow| {
         Ok::<_, Error>(BackupOperation {
             session: driver.session,
@@ -172,8 +173,10 @@ pub(super) fn back_up<'a>(
             discard::cancel_killed_piped_backups(driver.session, server, &request.collection)
                 .await?;
         }
-        let (mut driver, mut job) = (driver.clone(), operation(follow)?);
-        let (mut earlier, mut replaced) = (None, None);
+        let mut driver = driver.clone();
+        let mut job = operation(follow)?;
+        let mut earlier = None;
+        let mut replaced = None;
         let outcome = loop {
             let outcome = driver.plan_and_run(&mut job).await;
             let is_repeated = matches!(job.sequel, Some(RepeatReason::ReadAgain(_)));

@@ -73,9 +73,10 @@ pub(super) fn announce_earlier_job_completed(session: &Session, state: &State, i
         return;
     }
     let archive = state.archives.first().map_or("", String::as_str);
-    let next = match is_followed {
-        true => "now a new backup starts",
-        false => "no new backup was made",
+    let next = if is_followed {
+        "now a new backup starts"
+    } else {
+        "no new backup was made"
     };
     session.emit_note(&format!(
         "an earlier attempt finished the archive `{archive}`, and only its verification was left for this attempt; {next}"

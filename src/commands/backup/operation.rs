@@ -51,7 +51,9 @@ impl BackupOperation<'_> {
         planned: &BackupPlan,
         selected: Option<u64>,
     ) -> Result<Plan> {
-        let (session, request, client) = (self.session, self.request, &self.client);
+        let session = self.session;
+        let request = self.request;
+        let client = &self.client;
         let BackupPlan { found, seen, .. } = planned;
         let mut plan = build_backup_plan(request, client, found, (seen, selected));
         planned.lineage.add_to_plan(&mut plan);
@@ -103,7 +105,9 @@ impl BackupOperation<'_> {
         if roster.skips_inactive && reads.inactive == Inactive::Activate {
             reads.inactive = Inactive::Skip;
         }
-        let (session, client, at_start) = (self.session, &self.client, Some(roster.tenants));
+        let session = self.session;
+        let client = &self.client;
+        let at_start = Some(roster.tenants);
         let seen = InspectedSource::inspect_with_recorded_tenants(
             session, client, found, reads, activated, at_start,
         );
@@ -144,7 +148,8 @@ impl BackupOperation<'_> {
 
     /// The guard that stops the `claimed` job if its collection is replaced. The plan has just checked the collection.
     fn new_identity_guard(&self, claimed: &ClaimedJob) -> Result<IdentityGuard> {
-        let (client, name) = (self.client.clone(), self.request.collection.clone());
+        let client = self.client.clone();
+        let name = self.request.collection.clone();
         let guard = IdentityGuard::new(client, name, claimed.folder.clone(), &claimed.state)?;
         let renewal = second_attempt::choose_witness_renewal_rule(
             self.request,
@@ -214,12 +219,15 @@ impl Operation for BackupOperation<'_> {
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<BackupPlan> {
-        let (session, request, client) = (self.session, self.request, &self.client);
+        let session = self.session;
+        let request = self.request;
+        let client = &self.client;
         let found =
             lookup::find_collection_and_connect_grpc(session, client, &request.collection).await?;
         let filler = warn_of_unfinished_writers(session, client, &request.collection).await?;
         let selection = request.subset.to_checked_selection(&found.definition)?;
-        let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
+        let mut activated = BTreeSet::new();
+        let mut reads_again = self.is_repeated;
         let mut roster = None;
         if let Some(earlier) = earlier.filter(|it| !it.blocks_new_command() && !session.is_dry_run)
         {
@@ -288,7 +296,9 @@ impl Operation for BackupOperation<'_> {
     }
 
     async fn dry_run(&self, planned: &BackupPlan, _: Option<&Earlier>) -> Result<()> {
-        let (session, request, client) = (self.session, self.request, &self.client);
+        let session = self.session;
+        let request = self.request;
+        let client = &self.client;
         let BackupPlan {
             found,
             seen,
@@ -301,7 +311,8 @@ impl Operation for BackupOperation<'_> {
             selected = seen.count_matching_objects(session, selection).await?;
         }
         let mut plan = self.build_displayed_plan(planned, selected).await?;
-        let (name, fate) = (&request.collection, "named in the archive");
+        let name = &request.collection;
+        let fate = "named in the archive";
         add_aliases_to_plan(session, client, name, fate, &mut plan).await?;
         let stored = differential::add_changes_to_plan(self, planned, &mut plan).await?;
         let sampled = (stored.or(selected), selection.of_each_object());
@@ -319,7 +330,9 @@ impl Operation for BackupOperation<'_> {
         if earlier.is_some_and(|it| SHARE.is_in(&it.state)) {
             return Ok(());
         }
-        let (session, request, client) = (self.session, self.request, &self.client);
+        let session = self.session;
+        let request = self.request;
+        let client = &self.client;
         plan::check_reference_targets(session, client, self.command, &planned.found.definition)
             .await?;
         session.show_plan(&self.build_displayed_plan(planned, None).await?);
@@ -388,7 +401,8 @@ impl Operation for BackupOperation<'_> {
     }
 
     async fn create_job(&self, plan: &mut BackupPlan, new: NewJob<'_>) -> Result<ClaimedJob> {
-        let (request, client) = (self.request, &self.client);
+        let request = self.request;
+        let client = &self.client;
         let BackupPlan {
             found,
             seen,
@@ -440,7 +454,9 @@ impl Operation for BackupOperation<'_> {
     }
 
     async fn run_job(&mut self, plan: BackupPlan, claimed: ClaimedJob) -> Result<Outcome> {
-        let (session, request, storage) = (self.session, self.request, &self.storage);
+        let session = self.session;
+        let request = self.request;
+        let storage = &self.storage;
         let before = claimed.state.clone();
         let mut is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;

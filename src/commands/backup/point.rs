@@ -316,7 +316,8 @@ impl Backup<'_> {
         let left_out = left_out.map(|it| (TenantHash::from_name(it), offloaded.contains(it)));
         let left_out = BTreeMap::from_iter(left_out);
         let counts = self.archived_counts_by_tenant(job)?;
-        let (notes, mut read) = (self.folder.state()?, BTreeMap::new());
+        let notes = self.folder.state()?;
+        let mut read = BTreeMap::new();
         for state in &tenants.states {
             let hash = TenantHash::from_name(&state.name);
             if !left_out.contains_key(&hash) {

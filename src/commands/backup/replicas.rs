@@ -31,7 +31,8 @@ impl Backup<'_> {
     /// Lists the collection's ids repeatedly until no replica is seen to be stale. Only a backup that cannot read twice
     /// does so: the server repairs nothing while writes are blocked, and what was sent to a pipe cannot be taken back.
     pub(super) async fn await_replica_repair(&self) -> Result<()> {
-        let (client, name) = (&self.client, &self.request.collection);
+        let client = &self.client;
+        let name = &self.request.collection;
         let is_needed = self.request.block_writes.is_some() || self.request.delivery.is_some();
         let is_blocked = self.folder.obligations()?.iter().any(is_write_block);
         if !is_needed || is_blocked || !client.checks_replicas(name) {
@@ -101,7 +102,8 @@ impl Backup<'_> {
         counted: Option<u64>,
         read: u64,
     ) -> Result<()> {
-        let (client, name) = (&self.client, &self.request.collection);
+        let client = &self.client;
+        let name = &self.request.collection;
         let record = self.assurance_record_handle();
         if client.replication(name).is_none()
             || self.request.schema_only

@@ -43,7 +43,8 @@ impl SafetyBackup {
         mut wanted: BackupOptions,
         verb: &str,
     ) -> Result<Self> {
-        let (session, unsaved) = (driver.session, |error| backup_failed_error(error, verb));
+        let session = driver.session;
+        let unsaved = |error| backup_failed_error(error, verb);
         // An archive that is a single file is appended to, which object stores do not support.
         let needs_folder = storage::is_remote(&wanted.destination)
             || wanted.encrypt_to.is_some()
@@ -73,7 +74,8 @@ impl SafetyBackup {
                 .map_or("it is incomplete", String::as_str);
             return Err(unsaved(Error::new(Kind::Difference, found)));
         };
-        let (policy, path) = (session.context().policy, proof.path().display().to_string());
+        let policy = session.context().policy;
+        let path = proof.path().display().to_string();
         let archive = Archive::open_by(proof.path(), &policy).map_err(unsaved)?;
         let kept = SafetyArchive::protect_new(session, proof).map_err(unsaved)?;
         if archive

@@ -105,10 +105,8 @@ impl Backup<'_> {
         if !is_needed || some.is_empty() || self.request.schema_only {
             return Ok(());
         }
-        let (name, names) = (
-            &self.request.collection,
-            Vec::from_iter(some.iter().map(Tenant::to_string)),
-        );
+        let name = &self.request.collection;
+        let names = Vec::from_iter(some.iter().map(Tenant::to_string));
         temporary_activation::record_and_activate_tenants(&self.folder, &self.client, name, &names)
             .await?;
         let witnesses = read_witnesses_across_tenants(&self.seen.live, &some).await?;
@@ -157,19 +155,18 @@ impl Backup<'_> {
         if !self.seen.live.definition.has_tenants()? || self.request.schema_only {
             return Ok(None);
         }
-        let (mut now, mut held) = (
-            self.current_tenant_states().await?,
-            self.archived_counts_by_tenant(job)?,
-        );
-        let (roster, is_cut) = (
-            TenantRoster::load_from_job(&self.folder)?,
-            TENANT_CUT_SHORT.is_in(&self.folder.state()?),
-        );
-        let (mut states, mut deleted, mut changed, mut unfinished) =
-            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut now = self.current_tenant_states().await?;
+        let mut held = self.archived_counts_by_tenant(job)?;
+        let roster = TenantRoster::load_from_job(&self.folder)?;
+        let is_cut = TENANT_CUT_SHORT.is_in(&self.folder.state()?);
+        let mut states = Vec::new();
+        let mut deleted = Vec::new();
+        let mut changed = Vec::new();
+        let mut unfinished = Vec::new();
         let mut woken = Vec::new();
         for TenantState { name, status } in self.seen.selected_tenants_and_unselected_count().0 {
-            let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
+            let tenant = Tenant::named(name);
+            let now = now.remove(name).unwrap_or(*status);
             let objects = held.remove(&tenant).unwrap_or(0);
             let expected = self.expected_objects_in_tenant(roster.as_ref(), &tenant);
             // A tenant that was read is archived as active or inactive, because one that an archive calls offloaded is
@@ -253,9 +250,10 @@ impl Backup<'_> {
     fn expected_objects_in_tenant(&self, roster: Option<&TenantRoster>, tenant: &Tenant) -> u64 {
         let counted = roster.and_then(|it| it.object_count_at_start(tenant));
         let expected = counted.unwrap_or(1);
-        match self.selection.selects_objects() {
-            true => expected.min(1),
-            false => expected,
+        if self.selection.selects_objects() {
+            expected.min(1)
+        } else {
+            expected
         }
     }
 

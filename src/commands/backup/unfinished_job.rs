@@ -43,9 +43,13 @@ impl BackupOperation<'_> {
             earlier.fate = Fate::Replaced(Some(why));
         }
         earlier.refuse_changed_settings(self.session, &self.identity)?;
-        let (session, request, client) = (self.session, self.request, &self.client);
-        let (name, policy) = (&request.collection, session.context().policy);
-        let (folder, state) = (&earlier.folder, &earlier.state);
+        let session = self.session;
+        let request = self.request;
+        let client = &self.client;
+        let name = &request.collection;
+        let policy = session.context().policy;
+        let folder = &earlier.folder;
+        let state = &earlier.state;
         let marks = IdentityMarks::read(folder, state, name)?;
         let same = match request.inactive {
             Inactive::Activate => {
@@ -61,7 +65,8 @@ impl BackupOperation<'_> {
             earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
         }
         if earlier.will_be_resumed() && !has_published_archive(state) {
-            let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
+            let job = &state.job;
+            let replaced = |why: String| Fate::Replaced(Some(why));
             let next = match &same {
                 // No active tenant had an object when the shares were planned.
                 IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => {
@@ -246,7 +251,9 @@ impl BackupOperation<'_> {
         earlier: &Earlier,
         same: &IsSameCollection,
     ) -> Result<()> {
-        let (session, client, name) = (self.session, &self.client, &self.request.collection);
+        let session = self.session;
+        let client = &self.client;
+        let name = &self.request.collection;
         let (folder, state) = earlier.folder_and_state();
         if !earlier.will_be_resumed() {
             mark_blocks_as_temporary(folder)?;

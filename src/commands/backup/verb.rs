@@ -49,7 +49,8 @@ impl Verb for Backup<'_> {
                 self.await_replica_repair().await?;
                 Box::pin(self.record_recent_objects()).await?;
                 if !self.request.schema_only {
-                    let (live, tenants) = (&self.seen.live, &self.seen.chosen);
+                    let live = &self.seen.live;
+                    let tenants = &self.seen.chosen;
                     Box::pin(quantizers::record_training_states(
                         live,
                         &self.folder,

@@ -86,7 +86,8 @@ impl Backup<'_> {
 
 /// The readable objects of a page with their hashes.
 pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexed>> {
-    let (mut digester, mut entries) = (Digester::new(shape.clone()), Vec::new());
+    let mut digester = Digester::new(shape.clone());
+    let mut entries = Vec::new();
     page.objects
         .walk(&mut Hashing(&mut digester, &mut entries))?;
     Ok(entries)

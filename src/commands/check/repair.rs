@@ -77,7 +77,8 @@ pub(in crate::commands) async fn cancel_repair(
     server: &Server,
     folder: JobFolder,
 ) -> Result<()> {
-    let (client, state) = (server.new_client(Role::Target)?, folder.state()?);
+    let client = server.new_client(Role::Target)?;
+    let state = folder.state()?;
     check_server_address_unchanged(session, &state, &client)?;
     undo_temporary_changes(session, &client, &folder).await?;
     session::cancel::delete_job_and_notify(session, folder, &state)
@@ -224,7 +225,8 @@ impl Operation for RepairOperation<'_> {
     }
 
     async fn run_job(&mut self, plan: ScanPlan, claimed: ClaimedJob) -> Result<Outcome> {
-        let (session, folder) = (self.session, claimed.folder.clone());
+        let session = self.session;
+        let folder = claimed.folder.clone();
         let mending = Mending {
             mender: mender_with_recorded_doubts(&self.client, &folder, &plan.definition)?,
             folder: folder.clone(),
@@ -296,7 +298,8 @@ impl Verb for Repair<'_> {
     }
 
     async fn run(&self, _: Mend, _: &Job, _: RepairFacts) -> Result<RepairFacts> {
-        let (mut mended, mut rounds) = (0, RepairRounds::default());
+        let mut mended = 0;
+        let mut rounds = RepairRounds::default();
         // Indexing an object again can make others unreachable in a graph, so only a scan that repairs nothing counts.
         let mut report = loop {
             let scan = Scan::new(self.session, &self.plan, Some(&self.mending), &|_| Ok(()))?;

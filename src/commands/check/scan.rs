@@ -51,7 +51,9 @@ impl ScanPlan {
         let name = &options.collection;
         let found = lookup::find_collection_and_connect_grpc(session, &client, name).await?;
         lookup::wait_for_shard_names(session, &client, name, &found.definition).await?;
-        let (mut active, mut to_activate, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
+        let mut active = Vec::new();
+        let mut to_activate = Vec::new();
+        let mut left_out = Vec::new();
         let mut all = Vec::new();
         if found.definition.has_tenants()? {
             lookup::check_all_tenants_visible(session, &client, name, &options.tenants).await?;
@@ -130,7 +132,8 @@ impl<'a> Scan<'a> {
     /// Scans all selected tenants and returns the report. After an error, tenants that the job has activated may remain
     /// among its obligations.
     pub async fn run(mut self) -> Result<CheckReport> {
-        let (plan, policy) = (self.plan, self.session.context().policy);
+        let plan = self.plan;
+        let policy = self.session.context().policy;
         self.report.inactive.clone_from(&plan.left_out);
         self.report.skips_inactive = plan.skips_inactive;
         for window in plan.active.chunks(WINDOW) {
@@ -179,15 +182,14 @@ impl<'a> Scan<'a> {
     /// Searches for every object of the tenants in `window`, and adds the misses to the report. Returns false if
     /// searches have failed and the window has lost a tenant, so that it must be scanned again.
     async fn search_window_once(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
-        let (session, ScanPlan { client, name, .. }) = (self.session, self.plan);
+        let session = self.session;
+        let ScanPlan { client, name, .. } = self.plan;
         if let Some(first) = window.first().filter(|_| !self.is_grpc_confirmed) {
             lookup::check_grpc_is_same_server(session, client, name, first).await?;
             self.is_grpc_confirmed = true;
         }
-        let (tenants, before) = (
-            BTreeSet::from_iter(window.clone()),
-            self.check.checked_key_count(),
-        );
+        let tenants = BTreeSet::from_iter(window.clone());
+        let before = self.check.checked_key_count();
         if let Some(mending) = self.mending {
             mending
                 .finish_interrupted_writes_and_flush(&self.check, &tenants)

@@ -73,19 +73,20 @@ impl ArchivedCopy {
         folder: &Arc<JobFolder>,
         delete_schema: bool,
     ) -> Result<()> {
-        let (client, name, policy) = (&self.live.client, &self.live.name, self.live.policy.apart());
-        let (all, to_activate): (Vec<Tenant>, BTreeSet<Tenant>) = match definition.has_tenants()? {
-            false => (vec![Tenant::NONE], BTreeSet::new()),
-            true => {
-                let cold = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
-                let cold = cold.map(|tenant| Tenant::named(&tenant.name));
-                let to_activate: BTreeSet<Tenant> = cold.filter(|_| self.activates).collect();
-                let active = definition::active_tenants_among(tenants).into_iter();
-                (
-                    active.chain(to_activate.iter().cloned()).collect(),
-                    to_activate,
-                )
-            }
+        let client = &self.live.client;
+        let name = &self.live.name;
+        let policy = self.live.policy.apart();
+        let (all, to_activate): (Vec<Tenant>, BTreeSet<Tenant>) = if definition.has_tenants()? {
+            let cold = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
+            let cold = cold.map(|tenant| Tenant::named(&tenant.name));
+            let to_activate: BTreeSet<Tenant> = cold.filter(|_| self.activates).collect();
+            let active = definition::active_tenants_among(tenants).into_iter();
+            (
+                active.chain(to_activate.iter().cloned()).collect(),
+                to_activate,
+            )
+        } else {
+            (vec![Tenant::NONE], BTreeSet::new())
         };
         let source = self.live.new_object_source(Fields::Properties, all.clone());
         let source = ActivatingSource::new(source, &self.live, folder, &all, &to_activate);

@@ -30,10 +30,8 @@ pub(super) async fn back_up_before_clear(
     plan: &mut ClearPlan,
     destination: &Path,
 ) -> Result<ArchivedCopy> {
-    let (session, wanted) = (
-        driver.session,
-        backup_options_for_clear(request, destination)?,
-    );
+    let session = driver.session;
+    let wanted = backup_options_for_clear(request, destination)?;
     let mut saved =
         SafetyBackup::create_and_verify(driver, server, &plan.client, wanted, "clear").await?;
     if were_tenants_deactivated_since_plan(session, request, plan).await? {

@@ -59,7 +59,8 @@ pub(in crate::commands) async fn cancel_unfinished_clear(
     server: &Server,
     folder: JobFolder,
 ) -> Result<()> {
-    let (state, folder) = (&folder.state()?, Arc::new(folder));
+    let state = &folder.state()?;
+    let folder = Arc::new(folder);
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
         check_server_address_unchanged(session, state, &client)?;

@@ -19,7 +19,8 @@ pub(super) async fn identify_cleared_collection(
     client: &Client,
     (folder, state): (&JobFolder, &State),
 ) -> Result<IsSameCollection> {
-    let (policy, name) = (session.context().policy, &request.collection);
+    let policy = session.context().policy;
+    let name = &request.collection;
     let marks = IdentityMarks::read(folder, state, name)?;
     let may_activate = request.inactive == ClearInactive::Activate && !session.is_dry_run;
     let same = if may_activate {

@@ -24,7 +24,8 @@ pub(super) async fn lost_compression_warning(live: &CollectionHandle) -> Result<
     let Some(quantizers) = Quantizers::of(&live.definition)? else {
         return Ok(None);
     };
-    let (name, mut tenants) = (&live.name, BTreeSet::from([Tenant::NONE]));
+    let name = &live.name;
+    let mut tenants = BTreeSet::from([Tenant::NONE]);
     if live.definition.has_tenants()? {
         let listed = live.server_handle().tenants(name).await?;
         tenants = listed.iter().map(|it| Tenant::named(&it.name)).collect();

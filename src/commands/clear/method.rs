@@ -23,12 +23,13 @@ pub(super) fn choose_method(
             "leave --block-writes out: objects that are written after the backup are kept",
         ));
     }
-    match request.with_new && method == ClearMethod::ById && !request.delete_schema {
-        true => Err(usage_error(
+    if request.with_new && method == ClearMethod::ById && !request.delete_schema {
+        Err(usage_error(
             "--with-new cannot be used when objects are deleted by id: objects that are written meanwhile are kept",
             "leave --with-new out",
-        )),
-        false => Ok((method, why)),
+        ))
+    } else {
+        Ok((method, why))
     }
 }
 

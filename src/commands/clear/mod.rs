@@ -59,15 +59,12 @@ const LAST_UPDATE: Note<i64> = Note::named("last update to delete");
 
 /// Builds the error for a collection that has changed since the user confirmed its plan.
 fn changed_since_plan_error(name: &CollectionName, what: &str, delete_schema: bool) -> Error {
-    let hint = match delete_schema {
-        true => {
-            "run the command again to see and confirm the new plan; if applications write to the \
+    let hint = if delete_schema {
+        "run the command again to see and confirm the new plan; if applications write to the \
              collection all the time, pass --with-new to delete new objects, too"
-        }
-        false => {
-            "run the command again to see and confirm the new plan; if applications write to the \
+    } else {
+        "run the command again to see and confirm the new plan; if applications write to the \
              collection all the time, pass --method by-id, which keeps new objects"
-        }
     };
     let message = format!("collection `{name}` changed since the plan was made: {what}");
     Error::new(Kind::Difference, message)
@@ -184,7 +181,8 @@ impl Operation for ClearOperation<'_> {
         if RecordedJob::of(job).settings().clears_by_id() {
             return Ok(());
         }
-        let (id, name) = (&job.job, job.collection());
+        let id = &job.job;
+        let name = job.collection();
         let message =
             format!("job {id} deletes collection `{name}`, and its process may still be alive");
         Err(Error::new(Kind::Mismatch, message)
@@ -363,7 +361,8 @@ impl Operation for ClearOperation<'_> {
     }
 
     async fn run_job(&mut self, plan: ClearPlan, claimed: ClaimedJob) -> Result<Outcome> {
-        let (session, request) = (self.session, self.request);
+        let session = self.session;
+        let request = self.request;
         if request.block_writes {
             let left = open_still_blocking_backups(session, &plan.client, &request.collection)?;
             blocked_writes::take_over_backup_blocks(&claimed.folder, &left)?;
@@ -392,7 +391,8 @@ impl ClearOperation<'_> {
         plan: &mut ClearPlan,
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
-        let (session, request) = (self.session, self.request);
+        let session = self.session;
+        let request = self.request;
         unfinished_job::check_plan_fits_new_job(request, plan)?;
         if let (None, Some(destination)) = (&plan.archived, &request.backup_to) {
             // The backup is a job of its own. It records the clear's options, so that resuming the backup also runs the
@@ -457,18 +457,18 @@ fn discard_job_unless_resumable(
     error: Error,
 ) -> Error {
     let may_have_deleted = recreate::may_have_deleted_collection(&folder).unwrap_or(true);
-    let is_over = match may_have_deleted {
-        true => request.delete_schema && error.kind() == Kind::TargetRefused,
-        false => {
-            error.kind() == Kind::Difference
-                && folder.state().is_ok_and(|state| state.tally.batches == 0)
-                && folder.obligations().is_ok_and(|owed| owed.is_empty())
-        }
+    let is_over = if may_have_deleted {
+        request.delete_schema && error.kind() == Kind::TargetRefused
+    } else {
+        error.kind() == Kind::Difference
+            && folder.state().is_ok_and(|state| state.tally.batches == 0)
+            && folder.obligations().is_ok_and(|owed| owed.is_empty())
     };
     if !is_over {
-        return match may_have_deleted {
-            true => error,
-            false => session.discard_refused_job(folder, error, |folder, _| folder.remove()),
+        return if may_have_deleted {
+            error
+        } else {
+            session.discard_refused_job(folder, error, |folder, _| folder.remove())
         };
     }
     match Arc::into_inner(folder).map(JobFolder::remove) {

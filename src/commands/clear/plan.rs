@@ -134,14 +134,15 @@ pub(in crate::commands) async fn plan_clear(
         }
         _ => BTreeSet::new(),
     };
-    let (shards, counts) = match &found.is_there {
-        true => (
+    let (shards, counts) = if &found.is_there {
+        (
             lookup::wait_for_shard_names(session, &client, name, &found.definition)
                 .await?
                 .shards,
             count_objects_per_tenant(session, &client, request, &found, &tenants).await?,
-        ),
-        false => (Vec::new(), Vec::new()),
+        )
+    } else {
+        (Vec::new(), Vec::new())
     };
     let live = CollectionHandle::new(session, &client, name, &found.definition);
     let seen = (&live, &found);
@@ -265,9 +266,10 @@ fn build_displayed_plan(
         "clear"
     };
     let mut plan = Plan::new(format!("{verb} collection `{name}`"));
-    let exists = match found.is_there {
-        true => "yes",
-        false => "no: an earlier attempt deleted it, and this command re-creates it",
+    let exists = if found.is_there {
+        "yes"
+    } else {
+        "no: an earlier attempt deleted it, and this command re-creates it"
     };
     plan.typed("exists", exists, found.is_there)
         .server(client.address(), &found.version);
@@ -330,9 +332,10 @@ fn build_displayed_plan(
     if request.with_new {
         plan.field(
             "new objects",
-            match request.delete_schema {
-                true => "also deleted, if written before the collection is deleted",
-                false => "also deleted, if written before the collection is re-created",
+            if request.delete_schema {
+                "also deleted, if written before the collection is deleted"
+            } else {
+                "also deleted, if written before the collection is re-created"
             },
         );
     }
@@ -384,9 +387,10 @@ async fn add_dry_run_estimates(
 
 /// Turns a permanent `error` into an empty list of tenants. A transient error is returned, so that it can be retried.
 fn empty_on_permanent_error(error: Error) -> Result<Vec<TenantState>> {
-    match error.is_transient() {
-        true => Err(error),
-        false => Ok(Vec::new()),
+    if error.is_transient() {
+        Err(error)
+    } else {
+        Ok(Vec::new())
     }
 }
 
@@ -398,9 +402,10 @@ async fn saved_schema_of_deleted_collection(
     client: &Client,
     earlier: Option<&Earlier>,
 ) -> Result<Option<LiveCollection>> {
-    let version = match request.is_removal {
-        true => lookup::connect_and_check_version(session, client).await?,
-        false => lookup::connect_rest_and_grpc(session, client).await?,
+    let version = if request.is_removal {
+        lookup::connect_and_check_version(session, client).await?
+    } else {
+        lookup::connect_rest_and_grpc(session, client).await?
     };
     if !matches!(
         session
@@ -442,11 +447,10 @@ fn selected_tenant_names(
     tenants: &[TenantState],
 ) -> Result<BTreeSet<String>> {
     let names = tenants.iter().map(|tenant| tenant.name.as_str());
-    match request.tenants.is_empty() {
-        true => Ok(names.map(str::to_owned).collect()),
-        false => {
-            lookup::tenants_matching_patterns(&request.tenants, names, request.collection.as_str())
-        }
+    if request.tenants.is_empty() {
+        Ok(names.map(str::to_owned).collect())
+    } else {
+        lookup::tenants_matching_patterns(&request.tenants, names, request.collection.as_str())
     }
 }
 
@@ -511,9 +515,10 @@ fn check_inactive_and_offloaded_tenants(
         }
         _ => {}
     }
-    match method == ClearMethod::Recreate && !request.delete_schema {
-        true => recreate::refuse_offloaded_tenants(name, tenants),
-        false => refuse_selected_offloaded_tenants(request, tenants),
+    if method == ClearMethod::Recreate && !request.delete_schema {
+        recreate::refuse_offloaded_tenants(name, tenants)
+    } else {
+        refuse_selected_offloaded_tenants(request, tenants)
     }
 }
 

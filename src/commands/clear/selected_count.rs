@@ -53,10 +53,8 @@ impl CountedSelection {
         let source =
             live.new_object_source(Fields::Properties, counts.iter().map(|it| it.0.clone()));
         let source = source.counted(counts.iter().cloned());
-        let (policy, source) = (
-            session.context().policy,
-            source.only(selected.selection.clone()),
-        );
+        let policy = session.context().policy;
+        let source = source.only(selected.selection.clone());
         let count = reconcile::count_and_list_first(&policy, &source, MAX_FIRST_WITNESSES);
         let (count, first) = session.stop.cuts_short(count).await?;
         selected.count = Some(count);

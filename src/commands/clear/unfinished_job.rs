@@ -36,7 +36,9 @@ pub(super) async fn undo_unfinished_clear(
     client: &Arc<Client>,
     earlier: &Earlier,
 ) -> Result<UndoOutcome> {
-    let (folder, state, name) = (&earlier.folder, &earlier.state, &request.collection);
+    let folder = &earlier.folder;
+    let state = &earlier.state;
+    let name = &request.collection;
     let undone = delete_scratch_and_recreate_collection(session, (folder, state), client).await?;
     if !folder.obligations()?.is_empty() {
         let marks = IdentityMarks::read(folder, state, name)?;
@@ -155,7 +157,8 @@ pub(super) async fn decide_earlier_job_fate(
     earlier: &Earlier,
 ) -> Result<Fate> {
     let (folder, state) = earlier.folder_and_state();
-    let (client, name) = (&plan.client, &request.collection);
+    let client = &plan.client;
+    let name = &request.collection;
     if !plan.found.is_there || recreate::may_have_deleted_collection(folder)? {
         // The collection may be the old or the new one; the re-creation checks that itself.
         return Ok(Fate::Continues);
@@ -193,7 +196,8 @@ pub(super) async fn check_unchanged_since_plan(
     request: &ClearOptions,
     plan: &ClearPlan,
 ) -> Result<()> {
-    let (client, name) = (&plan.client, &request.collection);
+    let client = &plan.client;
+    let name = &request.collection;
     let policy = session.context().policy;
     let changed = |why: &str| changed_since_plan_error(name, why, request.delete_schema);
     match identify_collection(&policy, client, name, &plan.marks).await? {

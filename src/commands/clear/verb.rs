@@ -175,9 +175,10 @@ impl Clear<'_> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // An earlier attempt may have failed in this stage, and deactivated the tenants again.
         self.activate_tenants_to_clear(facts).await?;
-        let witnesses = match self.deletes_by_id(facts) {
-            true => self.delete_witnesses().await?,
-            false => 0,
+        let witnesses = if self.deletes_by_id(facts) {
+            self.delete_witnesses().await?
+        } else {
+            0
         };
         let all = self
             .client
@@ -208,7 +209,8 @@ impl Clear<'_> {
                 &progress,
             );
             let remains = remains.await?;
-            (left.all, left.stuck) = (remains.stuck + remains.newer, remains.stuck);
+            left.all = remains.stuck + remains.newer;
+            left.stuck = remains.stuck;
             left.unread = remains.unread;
         }
         Ok(left)
@@ -232,7 +234,8 @@ impl Clear<'_> {
     /// be deleted nor reported.
     async fn wait_until_replicas_agree(&self, proof: &SafetyProof) -> Result<()> {
         let source = self.deletion_source(Some(proof), Fields::KeysOverRest);
-        let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
+        let name = &self.request.collection;
+        let tenants = self.tenants_to_clear();
         assurance::list_until_replicas_agree(self.session, &self.client, name, tenants, &source)
             .await
     }
@@ -507,7 +510,8 @@ impl Verb for Clear<'_> {
         if self.activate_tenants_to_clear(facts).await? {
             self.record_new_witnesses().await?;
         }
-        let (client, name) = (self.client.clone(), self.request.collection.clone());
+        let client = self.client.clone();
+        let name = self.request.collection.clone();
         let eraser = CollectionEraser::new(client, name, self.guard.clone())
             .sparing_updated_since(self.updated_until);
         let source = self.deletion_source(proof.as_ref(), Fields::Keys);
@@ -543,22 +547,22 @@ impl Verb for Clear<'_> {
         if let Some(first) = &facts.differs {
             notes.push(format!("the re-created schema differs: {first}"));
         }
-        let verdict = match notes.is_empty() {
-            true => Verdict::Complete,
-            false => Verdict::Incomplete,
+        let verdict = if notes.is_empty() {
+            Verdict::Complete
+        } else {
+            Verdict::Incomplete
         };
         let verdict = verdict.max(replicas::verdict_on_missing_replicas(
             &self.folder,
             &mut notes,
         )?);
         let mut tally = job.tally;
-        match self.deletes_by_id(facts) {
-            true => tally.accepted += left.witnesses,
-            false => {
-                tally.accepted = self.state.total.unwrap_or(0);
-                if !self.request.delete_schema {
-                    tally.accepted += facts.inactive_object_count()?;
-                }
+        if self.deletes_by_id(facts) {
+            tally.accepted += left.witnesses;
+        } else {
+            tally.accepted = self.state.total.unwrap_or(0);
+            if !self.request.delete_schema {
+                tally.accepted += facts.inactive_object_count()?;
             }
         }
         notes.extend(

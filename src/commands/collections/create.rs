@@ -43,7 +43,8 @@ pub async fn create_collection(
     let names: Vec<CollectionName> = all.iter().map(Definition::name).collect::<Result<_>>()?;
     check_schemas_creatable(session, &client, &names, &all, file).await?;
     // A reference to a collection that does not exist yet is added afterwards.
-    let (mut postponed, mut made) = (Vec::new(), Vec::new());
+    let mut postponed = Vec::new();
+    let mut made = Vec::new();
     for (index, wanted) in all.iter().enumerate() {
         let mut waiting = wanted.references()?;
         waiting.retain(|it| {
@@ -151,7 +152,8 @@ async fn refuse_any_existing_collection(
     names: &[CollectionName],
     file: &Path,
 ) -> Result<()> {
-    let (mut existing, mut missing) = (None, None);
+    let mut existing = None;
+    let mut missing = None;
     for name in names {
         match session.server_handle(client).collection(name).await? {
             Collection::Missing => missing.get_or_insert(name),

@@ -38,7 +38,8 @@ pub(super) async fn earlier_outcome_if_still_equal(
     {
         return Ok(None);
     }
-    let (mut differing, mut unread) = (0, Vec::new());
+    let mut differing = 0;
+    let mut unread = Vec::new();
     for (member, planned) in (0..).zip(group) {
         let request = &planned.request;
         if !recorded_skipped_vectors(state, member)?.is_superset(&planned.selection.left_out) {
@@ -135,14 +136,15 @@ async fn check_source_still_blocked(
         .server_handle(&planned.ends.source)
         .shard_states(&planned.request.collection)
         .await?;
-    match shards.iter().any(|shard| shard.status.accepts_writes()) {
-        true => Err(
+    if shards.iter().any(|shard| shard.status.accepts_writes()) {
+        Err(
             changed_target_error(planned, state, "the source accepts writes again").with_hint(
                 "if applications do not use the target yet, pass --merge to copy the changes and \
                  block the source again",
             ),
-        ),
-        false => Ok(()),
+        )
+    } else {
+        Ok(())
     }
 }
 

@@ -38,7 +38,8 @@ impl ChangeCount {
         last: &Tenant,
     ) -> Result<()> {
         let mut differences = comparison.difference_reader_after_key(self.walk.cursor().cloned());
-        let (source, mut changes) = (&comparison.source.live, Changes::default());
+        let source = &comparison.source.live;
+        let mut changes = Changes::default();
         loop {
             let group = differences
                 .next_group_tracking_progress(Some(&mut self.walk))
@@ -78,7 +79,8 @@ impl CollectionCopy<'_> {
         tenants: &[Tenant],
     ) -> Result<ChangeCount> {
         progress.record_tenants_of_attempt(&self.request.tenants_in_target(tenants))?;
-        let (mut changes, mut listed) = (Changes::default(), ListedObjects::default());
+        let mut changes = Changes::default();
+        let mut listed = ListedObjects::default();
         let walk = progress.resume_key_walk(|step: CountedStep| {
             changes.add_object_counts(step.changes);
             listed.merge_later_listing(step.listed);

@@ -83,7 +83,8 @@ pub(super) type ChangesByTenant = BTreeMap<Tenant, Changes>;
 impl Changes {
     /// True if no difference between source and target is left.
     pub fn is_empty(&self) -> bool {
-        let (gone, copied_late) = (self.gone, self.copied_late);
+        let gone = self.gone;
+        let copied_late = self.copied_late;
         *self
             == Changes {
                 gone,
@@ -257,12 +258,14 @@ impl Comparison {
         (target, made): (&Arc<Client>, &Definition),
         (tenants, renames): (&[Tenant], Renames),
     ) -> Result<Self> {
-        let (with_vectors, definition) = (!request.skip_vectors, &source.definition);
+        let with_vectors = !request.skip_vectors;
+        let definition = &source.definition;
         let references = request.reshape.reference_names_after_patch(definition)?;
         let conversion = request.object_conversion(definition, made)?;
-        let hidden = match request.skip_references {
-            true => references.clone(),
-            false => BTreeSet::new(),
+        let hidden = if request.skip_references {
+            references.clone()
+        } else {
+            BTreeSet::new()
         };
         let selection = request.subset.to_checked_selection(definition)?;
         let shape = object_shape_in_target(made, &renames)?;
@@ -312,7 +315,8 @@ impl Comparison {
 
     /// Reads source and target completely, and counts their differences.
     pub async fn count_differences(&self) -> Result<Changes> {
-        let (mut changes, mut differences) = (Changes::default(), self.difference_reader());
+        let mut changes = Changes::default();
+        let mut differences = self.difference_reader();
         while let Some(some) = differences.next().await? {
             some.changed
                 .iter()
@@ -358,7 +362,8 @@ impl Comparison {
         let keys = self.source.keys.keys_at_once();
         let [source, target] = [&self.source.keys, &self.target.keys].map(|end| {
             let stored = |key: &Key| key.in_tenant(end.stored_tenant(&key.tenant));
-            let (after, until) = (after.as_ref().map(stored), None);
+            let after = after.as_ref().map(stored);
+            let until = None;
             Keys::within(&self.policy, end, vec![Bounds::Keys { after, until }])
                 .with_page_size(keys)
         });
@@ -395,13 +400,15 @@ impl Comparison {
     /// Decides from its times whether an object that only the source has was lost by the copy or added since its start.
     /// With a filter, the update time decides, because an old object may match only since it was changed.
     fn classify_source_only_object(&self, times: Times) -> Change {
-        let then = match self.is_filtered {
-            true => times.updated,
-            false => times.created,
+        let then = if self.is_filtered {
+            times.updated
+        } else {
+            times.created
         };
-        match then < self.began - SKEW {
-            true => Change::Lost,
-            false => Change::Added,
+        if then < self.began - SKEW {
+            Change::Lost
+        } else {
+            Change::Added
         }
     }
 
@@ -547,7 +554,8 @@ impl Differences<'_> {
         &mut self,
         mut walk: Option<&mut KeyWalk>,
     ) -> Result<Option<ComparedGroup>> {
-        let (mut found, mut doubtful) = (ComparedGroup::default(), Vec::new());
+        let mut found = ComparedGroup::default();
+        let mut doubtful = Vec::new();
         while found.ends_step.is_none()
             && found.changed.len() + doubtful.len() < self.of.objects_per_request()
         {

@@ -55,11 +55,9 @@ impl CollectionCopy<'_> {
     /// Fails if an object exists in the target and differs from the source. `--on-conflict fail` runs this check before
     /// anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let (now, made, mut tenants) = (
-            self.read_both_schemas().await?,
-            facts.result_of_create_stage()?,
-            self.copied_tenants(facts)?,
-        );
+        let now = self.read_both_schemas().await?;
+        let made = facts.result_of_create_stage()?;
+        let mut tenants = self.copied_tenants(facts)?;
         let existing = &made.active | &made.inactive;
         tenants.retain(|it| existing.contains(&self.request.tenant_in_target(it)));
         let comparison = |tenants: &[Tenant]| {
@@ -72,10 +70,8 @@ impl CollectionCopy<'_> {
             Ok(comparison)
         };
         let progress = self.open_stage_progress("check conflicts", facts).await?;
-        let (live, mut count) = (
-            &self.seen.live,
-            self.load_difference_count_progress(&progress, &tenants)?,
-        );
+        let live = &self.seen.live;
+        let mut count = self.load_difference_count_progress(&progress, &tenants)?;
         let scope = TenantScope::new(&live.policy, &self.target.folder, &live.client, &live.name);
         let is_inactive = |it: &Tenant| self.seen.to_activate.contains(it);
         for window in group_tenants_into_windows(tenants.iter(), is_inactive) {
@@ -96,7 +92,8 @@ impl CollectionCopy<'_> {
             0 => Ok(()),
             count => {
                 self.target.forget_all_stage_progress()?;
-                let (name, words) = (&self.target.name, self.target.rules.words);
+                let name = &self.target.name;
+                let words = self.target.rules.words;
                 Err(conflict_error(name, words, count, None).with_nothing_written())
             }
         }
@@ -110,10 +107,8 @@ impl CollectionCopy<'_> {
         facts: &'s MemberFacts,
     ) -> OperationFuture<'s, StageProgress> {
         Box::pin(async move {
-            let (objects, tenants) = (
-                self.source_object_count().unwrap_or(u64::MAX),
-                self.seen.chosen.len(),
-            );
+            let objects = self.source_object_count().unwrap_or(u64::MAX);
+            let tenants = self.seen.chosen.len();
             let progress = self
                 .target
                 .open_stage_progress(stage, objects, tenants)
@@ -140,7 +135,8 @@ impl CollectionCopy<'_> {
         let (mut changes, tenants, now) = erased(self.compare_all_tenants(facts)).await?;
         let copied_earlier = facts.changes.map_or(0, |it| it.copied_late);
         changes.copied_late = changes.copied_late.max(copied_earlier);
-        let (seen, verifies) = (&self.seen, self.is_to_be_verified()?);
+        let seen = &self.seen;
+        let verifies = self.is_to_be_verified()?;
         changes.has_unread_tenants =
             tenants
                 .closed
@@ -193,7 +189,8 @@ impl CollectionCopy<'_> {
         &self,
         facts: &MemberFacts,
     ) -> Result<(Changes, SourceTenants, Definitions)> {
-        let (followed, mut rounds) = (facts.followed_tenant_changes(), 0);
+        let followed = facts.followed_tenant_changes();
+        let mut rounds = 0;
         loop {
             // The active tenants come last, because applications may write to them at any moment.
             erased(self.compare_inactive_tenants(facts)).await?;
@@ -304,10 +301,8 @@ impl CollectionCopy<'_> {
                 .deleted_tenants
                 .contains(&self.request.tenant_in_target(it))
         });
-        let (name, policy) = (
-            &self.request.collection,
-            self.session.context().policy.apart(),
-        );
+        let name = &self.request.collection;
+        let policy = self.session.context().policy.apart();
         let stage = self.open_stage_progress("compare", facts).await?;
         let mut late = self
             .resume_copying_missing_objects(&stage, now, &tenants, &comparison)
@@ -373,7 +368,8 @@ impl CollectionCopy<'_> {
 
     /// Runs `--verify`: compares the contents of every copied object with the source, and stores the result in `facts`.
     pub async fn verify_contents(&self, facts: &mut MemberFacts) -> Result<()> {
-        let (presence, mut copied) = (&self.seen.presence, self.copied_tenants(facts)?);
+        let presence = &self.seen.presence;
+        let mut copied = self.copied_tenants(facts)?;
         presence.track_tenants(&copied);
         presence.refresh_deactivations_and_deletions().await?;
         copied.retain(|it| !presence.is_deleted(it) && !facts.shared.deleted_tenants.contains(it));
@@ -455,7 +451,8 @@ impl CollectionCopy<'_> {
         facts.shared.verification = Some(made);
         facts.saw_source_change |= saw_change;
         if saw_change || has_watched && switches_aliases(&self.target.folder.state()?) {
-            (facts.caught_up_by, facts.shared.checked_by) = (None, None);
+            facts.caught_up_by = None;
+            facts.shared.checked_by = None;
         }
         Ok(())
     }

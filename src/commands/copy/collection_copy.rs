@@ -147,7 +147,8 @@ impl CollectionCopy<'_> {
 
     /// Reads the current schemas of the source and the target from their servers.
     pub async fn read_both_schemas(&self) -> Result<Definitions> {
-        let (name, version) = (&self.request.collection, self.source_version.clone());
+        let name = &self.request.collection;
+        let version = self.source_version.clone();
         let source =
             lookup::read_required_schema(self.session, &self.source, name, version).await?;
         let policy = self.session.context().policy;
@@ -180,7 +181,8 @@ impl CollectionCopy<'_> {
                 self.target.add_properties_and_update_identity(new)
             })
             .await?;
-        let (name, words) = (&self.target.name, new.describe_names_and_types());
+        let name = &self.target.name;
+        let words = new.describe_names_and_types();
         let note = format!("new in the source and added to `{name}`: {words}");
         self.session.emit_note(&note);
         Ok(made)
@@ -270,10 +272,8 @@ impl CollectionCopy<'_> {
         if let Some(moved) = &self.request.moved {
             return Ok(vec![moved.from.clone()]);
         }
-        let (tenants, followed) = (
-            &facts.full_create_stage_result()?.tenants,
-            facts.followed_tenant_changes(),
-        );
+        let tenants = &facts.full_create_stage_result()?.tenants;
+        let followed = facts.followed_tenant_changes();
         let created: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
         let is_copied = |tenant: &&Tenant| {
             let was_copied = created.contains(tenant.as_str());
@@ -397,7 +397,8 @@ impl CollectionCopy<'_> {
     /// Gives up copying a collection whose source was deleted: undoes the job's temporary changes in the target, and
     /// marks the collection as finished. The target keeps the objects that were copied so far.
     pub async fn abandon_after_source_deletion(&self, facts: &mut MemberFacts) -> Result<()> {
-        let (target, name) = (&self.target, &self.request.collection);
+        let target = &self.target;
+        let name = &self.request.collection;
         for owed in obligations::obligations_in_collection(&target.folder, &self.source, name)? {
             target.folder.discharge(&owed)?;
         }
@@ -410,7 +411,8 @@ impl CollectionCopy<'_> {
         .await?;
         target.deactivate_and_list_inactive_tenants().await?;
         target.inactive.clear_created_tenants_record()?;
-        (facts.shared.is_released, facts.is_source_deleted) = (true, true);
+        facts.shared.is_released = true;
+        facts.is_source_deleted = true;
         target.forget_obligations_for_collection()
     }
 
@@ -446,14 +448,13 @@ impl CollectionCopy<'_> {
     /// Creates the source's aliases for the target if both have the same name, and counts the objects that were left
     /// out because they had expired.
     pub async fn create_aliases_and_count_expired(&self, facts: &MemberFacts) -> Result<Settled> {
-        let (aliases, unlisted) = match self.request.name == self.request.collection {
-            true => {
-                self.source
-                    .visible_aliases(&self.request.collection)
-                    .await?
-            }
+        let (aliases, unlisted) = if self.request.name == self.request.collection {
+            self.source
+                .visible_aliases(&self.request.collection)
+                .await?
+        } else {
             // A copy under another name gets no aliases, because they belong to the collection with the old name.
-            false => (Vec::new(), None),
+            (Vec::new(), None)
         };
         Ok(Settled {
             expired: self.count_expired_source_objects(facts).await?,

@@ -44,10 +44,8 @@ impl Ends {
         target: &Server,
         requests: &[CopyOptions],
     ) -> Result<Vec<Self>> {
-        let (source, target) = (
-            source.new_client(Role::Source)?,
-            target.new_client(Role::Target)?,
-        );
+        let source = source.new_client(Role::Source)?;
+        let target = target.new_client(Role::Target)?;
         let writes_source =
             |one: &&CopyOptions| requests.iter().any(|it| it.collection == one.name);
         if source.address() == target.address()
@@ -126,7 +124,8 @@ impl CollectionPlan {
             .iter()
             .map(|it| (it.collection.clone(), it.name.clone()));
         let renames = Renames::of(names)?;
-        let (mut known, mut group) = (known.into_iter(), Vec::new());
+        let mut known = known.into_iter();
+        let mut group = Vec::new();
         for (member, (request, ends)) in (0..).zip(requests.iter().zip(ends)) {
             let known = known.next().unwrap_or_default();
             group.push(
@@ -312,7 +311,8 @@ impl CollectionPlan {
         session: &Session,
         group: &[CollectionPlan],
     ) -> Result<()> {
-        let (name, Ends { source, target, .. }) = (&self.request.name, &self.ends);
+        let name = &self.request.name;
+        let Ends { source, target, .. } = &self.ends;
         let Some(namesake) = group.iter().find(|it| it.request.collection == *name) else {
             return Ok(());
         };
@@ -322,7 +322,8 @@ impl CollectionPlan {
         if !same.is_proven() || identity::are_different_clusters(&policy, source, target).await? {
             return Ok(());
         }
-        let (one, two) = (source.address(), target.address());
+        let one = source.address();
+        let two = target.address();
         Err(Error::new(
             Kind::Usage,
             format!("source and target are the same collection: `{name}` at {one} and at {two}"),
@@ -347,7 +348,8 @@ impl CollectionPlan {
             .filter(|it| it.target.schema_to_merge_into().is_none());
         for other in created.filter(is_referenced) {
             if let Some(tenant) = other.seen.skipped.iter().find(is_copied) {
-                let (from, to) = (&self.request.collection, &other.request.collection);
+                let from = &self.request.collection;
+                let to = &other.request.collection;
                 return Err(incompatible_error(
                     format!(
                         "`{from}` refers to `{to}`, whose inactive tenant `{tenant}` would be left out"
@@ -361,7 +363,8 @@ impl CollectionPlan {
 
     /// Fails if the target would have tenants and the copied objects have none, or the reverse.
     fn check_multi_tenancy_matches(&self) -> Result<()> {
-        let (source, name) = (&self.request.collection, &self.request.name);
+        let source = &self.request.collection;
+        let name = &self.request.name;
         let objects_have_tenants = match &self.request.moved {
             Some(moved) => moved.to != Tenant::NONE,
             None => self.ends.found.definition.has_tenants()?,
@@ -391,7 +394,8 @@ impl CollectionPlan {
         group: &[CollectionPlan],
         earlier: Option<&Earlier>,
     ) -> Result<()> {
-        let (request, Ends { source, target, .. }) = (&self.request, &self.ends);
+        let request = &self.request;
+        let Ends { source, target, .. } = &self.ends;
         self.check_block_time_limit()?;
         self.warn_if_aliasing_partial_copy(session);
         identity::warn_of_unfinished_writers(session, source, &request.collection).await?;
@@ -457,7 +461,8 @@ fn derive_wanted_schema(
     source: &Definition,
     renames: &Renames,
 ) -> Result<WantedSchema> {
-    let (reshape, mut definition) = (&request.reshape, with_names(source, renames)?);
+    let reshape = &request.reshape;
+    let mut definition = with_names(source, renames)?;
     // A patch with a list of properties replaces the selected ones, so the selection comes first. A patch by name may
     // concern any property, so the selection comes after it.
     let is_by_name = !reshape.property_patches().is_empty();

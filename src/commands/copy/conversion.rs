@@ -41,8 +41,10 @@ impl CollectionPlan {
     /// reads the source only until that is decided. A dry run reads all of it, to count the objects that would be
     /// rejected.
     pub(super) async fn check_objects_fit_schema(&mut self, session: &Session) -> Result<()> {
-        let (request, source) = (&self.request, &self.ends.found.definition);
-        let (reshape, target) = (&request.reshape, &self.target.wanted.definition);
+        let request = &self.request;
+        let source = &self.ends.found.definition;
+        let reshape = &request.reshape;
+        let target = &self.target.wanted.definition;
         if self.is_standby || reshape.patch.is_none() && reshape.schema.is_none() {
             return Ok(());
         }
@@ -119,7 +121,8 @@ impl CollectionPlan {
     /// Fails if the source has a vector for which the target's schema has no counterpart, unless `--skip-vectors` is
     /// given.
     fn check_vectors_have_counterparts(&self, conversion: Option<&Conversion>) -> Result<()> {
-        let (source, target) = (&self.ends.found.definition, &self.target.wanted.definition);
+        let source = &self.ends.found.definition;
+        let target = &self.target.wanted.definition;
         let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));
         for vector in vector_names(target)? {
             known.extend(possible_source_vector_names(target, &vector)?);
@@ -148,7 +151,8 @@ impl CollectionPlan {
         look: &mut ConversionFindings,
         reads_all: bool,
     ) -> Result<()> {
-        let (live, counts) = (&self.seen.live, self.seen.counts.iter().cloned());
+        let live = &self.seen.live;
+        let counts = self.seen.counts.iter().cloned();
         let source = live
             .new_object_source(Fields::Properties, self.seen.active_tenants().cloned())
             .counted(counts);

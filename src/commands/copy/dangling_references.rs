@@ -22,7 +22,8 @@ impl CollectionCopy<'_> {
         facts: &MemberFacts,
         group: &[CollectionCopy<'_>],
     ) -> Result<BTreeSet<Key>> {
-        let (mut found, target) = (BTreeSet::new(), &self.target);
+        let mut found = BTreeSet::new();
+        let target = &self.target;
         if !self.has_references()
             || !target.definition.has_tenants()?
             || self.is_live_migration()?
@@ -46,7 +47,8 @@ impl CollectionCopy<'_> {
         let runs = Vec::from_iter(rejected.chunk_by(|one, two| one.tenant == two.tenant));
         for keys in runs {
             self.session.stop.check()?;
-            let (tenant, mut inactive) = ([keys[0].tenant.clone()], Vec::new());
+            let tenant = [keys[0].tenant.clone()];
+            let mut inactive = Vec::new();
             let names = [tenant[0].to_string()];
             for other in group {
                 let is_needed = other.number == self.number || target.refers_to(&other.target.name);
@@ -96,7 +98,8 @@ impl CollectionCopy<'_> {
             computed: comparison.computed.clone(),
             ..ContentHasher::ignoring_properties(end.shape.clone(), BTreeSet::new())
         };
-        let (source, target) = (&comparison.source, &comparison.target);
+        let source = &comparison.source;
+        let target = &comparison.target;
         let mut dangling = DanglingReferenceFinder::new(
             &self.source,
             &comparison.policy,
@@ -105,10 +108,8 @@ impl CollectionCopy<'_> {
         );
         let mut found = Vec::new();
         for keys in keys.chunks(comparison.objects_per_request()) {
-            let (ours, theirs) = (
-                source.read_objects_tolerating_unreadable(keys).await?,
-                target.read_objects_tolerating_unreadable(keys).await?,
-            );
+            let ours = source.read_objects_tolerating_unreadable(keys).await?;
+            let theirs = target.read_objects_tolerating_unreadable(keys).await?;
             let ours = hasher(source).hash_objects(&*ours.objects)?;
             let theirs = hasher(target).hash_objects(&*theirs.objects)?;
             found.extend(

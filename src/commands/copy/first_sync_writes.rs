@@ -63,10 +63,8 @@ impl SentObjects {
     /// Reads the standby, and returns the key of the first object whose contents the job has not sent; `None` if all
     /// are the job's own.
     pub async fn find_first_unsent_object(&self, standby: &End) -> Result<Option<Key>> {
-        let (mut intended, mut found) = (
-            self.intended.reader_for_range(None, None),
-            self.found.reader_for_range(None, None),
-        );
+        let mut intended = self.intended.reader_for_range(None, None);
+        let mut found = self.found.reader_for_range(None, None);
         let mut pages =
             standby
                 .live

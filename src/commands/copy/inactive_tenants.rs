@@ -41,7 +41,8 @@ impl CollectionCopy<'_> {
         compare: OperationFuture<'s, ChangesByTenant>,
     ) -> OperationFuture<'s, Vec<Tenant>> {
         Box::pin(async move {
-            let (live, folder) = (&self.seen.live, &self.target.folder);
+            let live = &self.seen.live;
+            let folder = &self.target.folder;
             let names = Vec::from_iter(window.iter().map(Tenant::to_string));
             let scope = TenantScope::new(&live.policy, folder, &live.client, &live.name);
             scope.activate_tenants(&names).await?;
@@ -103,8 +104,8 @@ impl CollectionCopy<'_> {
             self.session.stop.check()?;
             let comparison = comparison(window)?;
             let count = async {
-                let (mut found, mut differences) =
-                    (ChangesByTenant::new(), comparison.difference_reader());
+                let mut found = ChangesByTenant::new();
+                let mut differences = comparison.difference_reader();
                 while let Some(group) = differences.next().await? {
                     for (key, change) in group.changed {
                         let tenant = self.request.tenant_in_source(&key.tenant);
@@ -128,10 +129,8 @@ impl CollectionCopy<'_> {
     /// Returns those of the source's `inactive` tenants that do not rest. Those that the target has lost are left out,
     /// because they are reported as such.
     pub(super) fn due_tenants(&self, facts: &MemberFacts, inactive: &[Tenant]) -> Vec<Tenant> {
-        let (mut due, lost) = (
-            self.watch.due_among(inactive),
-            &facts.shared.deleted_tenants,
-        );
+        let mut due = self.watch.due_among(inactive);
+        let lost = &facts.shared.deleted_tenants;
         due.retain(|it| !lost.contains(&self.request.tenant_in_target(it)));
         due
     }

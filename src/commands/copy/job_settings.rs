@@ -196,7 +196,8 @@ pub(super) fn recorded_skipped_vectors(state: &State, member: Member) -> Result<
 
 /// Returns the settings of `--block-writes` from the job's state; `None` if no attempt was given that flag.
 pub(super) fn recorded_write_block_settings(state: &State) -> Result<Option<BlockWrites>> {
-    let (limit, drain) = (BLOCK_WRITES.of(state)?, DRAIN.of(state)?);
+    let limit = BLOCK_WRITES.of(state)?;
+    let drain = DRAIN.of(state)?;
     Ok(limit.map(|limit| BlockWrites {
         at_most: Duration::from_millis(limit),
         stays: LEAVE_BLOCKED.is_in(state),

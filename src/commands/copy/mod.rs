@@ -131,7 +131,8 @@ async fn copy_and_tell_if_retryable(
         let mut operation =
             CopyOperation::connect(driver.session, source, target, requests).await?;
         operation.access = driver.access;
-        let (identity, ends) = (&operation.identity, operation.source_and_target_clients()?);
+        let identity = &operation.identity;
+        let ends = operation.source_and_target_clients()?;
         Box::pin(sync::stopped_job::cancel_reverse_sync(
             driver.session,
             identity,
@@ -390,7 +391,8 @@ impl Operation for CopyOperation<'_> {
         self.refuse_used_or_dangling_targets(group, earlier).await?;
         // Name both servers, because either address may come from the environment.
         let ends = self.source_and_target_clients()?;
-        let (source, target) = (ends.source.address(), ends.target.address());
+        let source = ends.source.address();
+        let target = ends.target.address();
         if source != target {
             let note = format!("the copy reads from {source} and writes to {target}");
             session.emit_note(&note);
@@ -451,7 +453,8 @@ impl Operation for CopyOperation<'_> {
         group: &mut Vec<CollectionPlan>,
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
-        let (group, ends) = (&*group, self.source_and_target_clients()?);
+        let group = &*group;
+        let ends = self.source_and_target_clients()?;
         let mut marks = Vec::new();
         for planned in group {
             let name = &planned.request.collection;

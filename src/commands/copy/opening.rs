@@ -45,7 +45,9 @@ fn open_collection_copy<'a>(
     target: Target<'a>,
     state: &State,
 ) -> Result<CollectionCopy<'a>> {
-    let (request, source, folder) = (&planned.request, planned.ends.source, &target.folder);
+    let request = &planned.request;
+    let source = planned.ends.source;
+    let folder = &target.folder;
     let source_name = request.collection.clone();
     let source_guard = IdentityGuard::for_copy_source(source.clone(), source_name, folder.clone())?;
     // New witnesses may replace rewritten ones only if the final comparison would show every foreign object, and no
@@ -89,7 +91,8 @@ fn open_collection_copy<'a>(
         target,
     };
     if member.seen.presence.may_activate && member.is_live_migration()? {
-        let (source, target) = (member.seen.live.clone(), &member.target);
+        let source = member.seen.live.clone();
+        let target = &member.target;
         member.source_guard.allow_witness_replacement(source);
         target
             .guard

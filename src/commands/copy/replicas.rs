@@ -100,12 +100,10 @@ impl CollectionCopy<'_> {
         let doing = "copy the objects that were not listed before";
         self.session.reporter.event(&Event::Stage { doing });
         stage.record_note(COPIES_LATE, &true)?;
-        let (progress, mut copied) = (
-            stage
-                .with_basis(&COPIES_LATE)?
-                .with_steps_surviving_writes(),
-            0,
-        );
+        let progress = stage
+            .with_basis(&COPIES_LATE)?
+            .with_steps_surviving_writes();
+        let mut copied = 0;
         let mut walk = progress.resume_key_walk(|step: u64| copied += step)?;
         for (window, in_target) in self.divide_tenants_into_windows(tenants) {
             if let Some(last) = in_target.last().filter(|it| walk.has_keys_left_in(it)) {
@@ -128,7 +126,8 @@ impl CollectionCopy<'_> {
         let mut differences = copier
             .comparison
             .difference_reader_after_key(walk.cursor().cloned());
-        let (mut copied, mut recorded) = (0, 0);
+        let mut copied = 0;
+        let mut recorded = 0;
         while let Some(found) = differences.next_group_tracking_progress(Some(walk)).await? {
             let missing = found.changed.into_iter();
             let missing =

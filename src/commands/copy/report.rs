@@ -228,7 +228,8 @@ impl CollectionCopy<'_> {
 
     /// Describes the objects that only the target of a merge has, and also such tenants if applications move there.
     fn describe_what_merge_keeps(&self, facts: &MemberFacts) -> Result<Vec<String>> {
-        let (created, mut notes) = (facts.full_create_stage_result()?, Vec::new());
+        let created = facts.full_create_stage_result()?;
+        let mut notes = Vec::new();
         let existing = &created.made.active | &created.made.inactive;
         if let others @ 1.. = facts.compare_stage_result()?.others {
             let mut compared = self.copied_tenants(facts)?;
@@ -285,7 +286,8 @@ impl CollectionCopy<'_> {
             }
         }
         if let Some(time) = left_blocked::total_blocked_time(folder)? {
-            let (name, time) = (&self.request.collection, humantime::format_duration(time));
+            let name = &self.request.collection;
+            let time = humantime::format_duration(time);
             notes.push(format!(
                 "interrupted attempts had left writes to `{name}` blocked for up to {time} in total"
             ));

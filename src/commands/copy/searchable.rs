@@ -58,7 +58,8 @@ impl CopiedObjects<'_> {
     /// Collects the keys of the objects that the job has written, without the rejected ones. If the recorded keys are
     /// too few, as after a power failure or on another machine, the source is listed too.
     async fn collect_written_keys(&self) -> Result<Versions> {
-        let (member, versions) = (self.member, self.member.open_source_versions_file()?);
+        let member = self.member;
+        let versions = self.member.open_source_versions_file()?;
         let keys = member.target.open_emptied_keys_file("written")?;
         keys.add_versions_from_file(&versions)?;
         if keys.count().await? < self.accepted {
@@ -69,12 +70,10 @@ impl CopiedObjects<'_> {
             tenants.retain(|it| {
                 now.active.binary_search(it).is_ok() || member.seen.to_activate.contains(it)
             });
-            let (source, policy) = (
-                member
-                    .open_source(&tenants, Fields::Keys)
-                    .without_count_checks(),
-                member.session.context().policy,
-            );
+            let source = member
+                .open_source(&tenants, Fields::Keys)
+                .without_count_checks();
+            let policy = member.session.context().policy;
             let mut pages = Pages::new(&policy, "list ids", &source, vec![Bounds::ALL_KEYS], PAGE);
             while let Some(page) = pages.next().await? {
                 keys.set_version_of_keys(&page.keys, Version::Uncertain)?;
@@ -90,11 +89,9 @@ impl CopiedObjects<'_> {
     /// Copies the objects with these keys once more, if the source still has them. Returns the objects that the target
     /// has rejected.
     async fn recopy_and_return_rejects(&self, keys: &[Key]) -> Result<Vec<Reject>> {
-        let (member, now, mut results) = (
-            self.member,
-            self.member.read_both_schemas().await?,
-            Vec::new(),
-        );
+        let member = self.member;
+        let now = self.member.read_both_schemas().await?;
+        let mut results = Vec::new();
         let copier = Copier::new(member, &now, member.build_comparison(&now, &[])?)?;
         let active = member
             .compare_and_activate_tenants(self.facts, &self.facts.followed_tenant_changes())

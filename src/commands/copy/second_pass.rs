@@ -30,7 +30,8 @@ impl<'a> CollectionCopy<'a> {
         facts: &MemberFacts,
         versions: Arc<Versions>,
     ) -> Result<ConflictSink> {
-        let (target, path) = (&self.target, self.unwritten_keys_file_path()?);
+        let target = &self.target;
+        let path = self.unwritten_keys_file_path()?;
         let is_recorded = self.request.merge
             && self.has_references()
             && (path.exists() || !target.may_have_received_batches(job));
@@ -48,10 +49,8 @@ impl<'a> CollectionCopy<'a> {
         if !is_recorded {
             return Ok(sink);
         }
-        let (left, overwrites) = (
-            Versions::open(&path)?,
-            target.rules.may_overwrite_existing(),
-        );
+        let left = Versions::open(&path)?;
+        let overwrites = target.rules.may_overwrite_existing();
         JobFolder::sync_parent_folder(&path)?;
         Ok(sink.with_unwritten_keys_callback(move |keys| {
             if overwrites {
@@ -69,11 +68,9 @@ impl<'a> CollectionCopy<'a> {
         &'a self,
         facts: &'a MemberFacts,
     ) -> Result<SecondPassMember<'a, PassSource>> {
-        let (path, rejected, rules) = (
-            self.unwritten_keys_file_path()?,
-            self.rejected_keys(facts)?,
-            self.target.rules,
-        );
+        let path = self.unwritten_keys_file_path()?;
+        let rejected = self.rejected_keys(facts)?;
+        let rules = self.target.rules;
         let sinks = self.build_sink_factory(
             &self.source_definition,
             &facts.result_of_create_stage()?.definition,

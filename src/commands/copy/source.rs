@@ -128,9 +128,10 @@ impl PassSource {
 /// Replaces a transient error of the target by one that has only its message, so that the engine does not skip an
 /// object of the source as unreadable. Other errors are returned unchanged.
 fn strip_transient_error_details(error: Error) -> Error {
-    match error.is_transient() {
-        true => Error::transient(error.message()),
-        false => error,
+    if error.is_transient() {
+        Error::transient(error.message())
+    } else {
+        error
     }
 }
 

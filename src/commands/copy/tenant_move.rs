@@ -15,7 +15,8 @@ impl CopyOptions {
     /// Returns the options with `moved` set, if `--tenant-for-all` or the schema patch puts the objects of this
     /// `source` into another tenant or into none.
     pub(super) fn with_derived_tenant_move(&self, source: &Definition) -> Result<CopyOptions> {
-        let (name, mut request) = (self.tenant_for_all.as_deref(), self.clone());
+        let name = self.tenant_for_all.as_deref();
+        let mut request = self.clone();
         if name.is_none() && !(self.reshape.disables_multi_tenancy() && source.has_tenants()?) {
             return Ok(request);
         }

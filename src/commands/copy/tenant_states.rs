@@ -31,7 +31,8 @@ impl CollectionCopy<'_> {
         if !self.follows_tenant_states()? {
             return Ok(());
         }
-        let (made, inactive) = (facts.result_of_create_stage()?, &self.target.inactive);
+        let made = facts.result_of_create_stage()?;
+        let inactive = &self.target.inactive;
         let existed = |it: &Tenant| made.active.contains(it) || made.inactive.contains(it);
         let own = tenants
             .iter()
@@ -41,7 +42,8 @@ impl CollectionCopy<'_> {
 
     /// Activates in the target the tenants that applications have active in the source, and returns the others.
     async fn activate_tenants_in_use(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
-        let (folder, name) = (&self.target.folder, &self.request.collection);
+        let folder = &self.target.folder;
+        let name = &self.request.collection;
         let own = tenants_active_only_for_job(folder, &self.source, name).await?;
         let now = self
             .compare_tenants(facts, &facts.followed_tenant_changes())
@@ -85,7 +87,8 @@ impl CollectionCopy<'_> {
             return Ok(());
         }
         self.allow_deactivation(facts, &self.activate_tenants_in_use(facts).await?)?;
-        let (inactive, filled) = (&self.target.inactive, self.tenants_with_objects(facts)?);
+        let inactive = &self.target.inactive;
+        let filled = self.tenants_with_objects(facts)?;
         inactive.deactivate_all_idle_tenants().await?;
         inactive.treat_created_as_existing(filled).await?;
         self.set_left_to_applications(true)

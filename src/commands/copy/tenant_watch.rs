@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn a_tenant_rests_until_a_later_listing_shows_it_active_or_lacks_it() {
-        let (watch, all) = (TenantWatch::default(), ["a", "b", "c"].map(Tenant::named));
+        let watch = TenantWatch::default();
+        let all = ["a", "b", "c"].map(Tenant::named);
         let mut listed = pair_tenants_with_status(["a"], TenantStatus::Cold);
         listed.extend(pair_tenants_with_status(["b"], TenantStatus::Hot));
         let earlier = Instant::now().checked_sub(LOOK_INTERVAL).unwrap();

@@ -71,7 +71,8 @@ impl CollectionCopy<'_> {
     pub(super) fn record_uncompared_tenants(&self, tenants: &SourceTenants) -> Result<()> {
         let names = tenants.new.iter().map(|it| &it.name).chain(&tenants.closed);
         let names = some_of(&Vec::from_iter(names.map(String::as_str)));
-        let (folder, note) = (&self.target.folder, UNCOMPARED.of_member(self.number));
+        let folder = &self.target.folder;
+        let note = UNCOMPARED.of_member(self.number);
         if note.of(&folder.state()?)?.unwrap_or_default() != names {
             folder.update_state(|state| note.set(state, &names))?;
         }
@@ -94,7 +95,8 @@ impl CollectionCopy<'_> {
     /// Returns the current state of the single tenant that is copied under another name. Fails if it was deleted from
     /// the source.
     async fn fetch_moved_tenant_state(&self, tenant: &Tenant) -> Result<SourceTenants> {
-        let (name, mut found) = (&self.request.collection, SourceTenants::default());
+        let name = &self.request.collection;
+        let mut found = SourceTenants::default();
         let all = self.watch.look(&self.source, name).await?;
         let is_inactive = self.rule_for_inactive_tenants()?;
         match all
@@ -136,14 +138,10 @@ impl CollectionCopy<'_> {
         facts: &MemberFacts,
         followed: &FollowedTenants,
     ) -> Result<SourceTenants> {
-        let (found, inactive) = (
-            self.compare_tenants(facts, followed).await?,
-            &self.target.inactive,
-        );
-        let (mut needed, is_move) = (
-            self.request.tenants_in_target(&found.active),
-            self.is_live_migration()?,
-        );
+        let found = self.compare_tenants(facts, followed).await?;
+        let inactive = &self.target.inactive;
+        let mut needed = self.request.tenants_in_target(&found.active);
+        let is_move = self.is_live_migration()?;
         needed.retain(|it| is_move || !inactive.is_borrowed_tenant(it));
         inactive
             .activate_until_job_ends(&Vec::from_iter(needed))

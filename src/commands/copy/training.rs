@@ -26,11 +26,10 @@ impl CollectionCopy<'_> {
         &self,
         facts: &MemberFacts,
     ) -> Result<SourceTraining> {
-        let (folder, name) = (self.target.folder.clone(), self.request.collection.clone());
-        let (tenants, meaning) = (
-            self.copied_tenants(facts)?,
-            self.compare_quantizers_with_source()?,
-        );
+        let folder = self.target.folder.clone();
+        let name = self.request.collection.clone();
+        let tenants = self.copied_tenants(facts)?;
+        let meaning = self.compare_quantizers_with_source()?;
         let in_target = Vec::from_iter(tenants.iter().map(|it| self.request.tenant_in_target(it)));
         Ok(Box::new(move || {
             let states = quantizers::recorded_training_states(&folder, &name, &tenants)?;
@@ -56,10 +55,8 @@ impl CollectionCopy<'_> {
         let in_target =
             |(tenant, count): &(Tenant, u64)| (self.request.tenant_in_target(tenant), *count);
         let totals = Vec::from_iter(self.seen.counts.iter().map(in_target));
-        let (made, source) = (
-            &facts.full_create_stage_result()?.made.definition,
-            self.source_training_state_reader(facts)?,
-        );
+        let made = &facts.full_create_stage_result()?.made.definition;
+        let source = self.source_training_state_reader(facts)?;
         self.target
             .build_activating_training_sink(sink, job, made, source, &totals)
     }
@@ -78,7 +75,8 @@ impl CollectionCopy<'_> {
         else {
             return Ok(());
         };
-        let (live, tenants) = (&self.seen.live, BTreeSet::from_iter(tenants));
+        let live = &self.seen.live;
+        let tenants = BTreeSet::from_iter(tenants);
         let look = || Box::pin(quantizers::fetch_training_states(live, &tenants));
         let states = live.policy.run("ask for the state of the indexes", look);
         let states: BTreeMap<Tenant, Option<bool>> = states.await?;

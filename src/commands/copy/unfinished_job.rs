@@ -64,9 +64,11 @@ impl CopyOperation<'_> {
         ends: &Ends,
         earlier: &Earlier,
     ) -> Result<()> {
-        let (session, is_continued) = (self.session, earlier.will_be_resumed());
+        let session = self.session;
+        let is_continued = earlier.will_be_resumed();
         let (folder, state) = earlier.folder_and_state();
-        let (client, name) = (&ends.source, &request.collection);
+        let client = &ends.source;
+        let name = &request.collection;
         if !is_continued {
             blocked_writes::mark_blocks_as_temporary(folder)?;
         }
@@ -135,7 +137,8 @@ pub(super) async fn check_dry_run_resumable(
     group: &[CollectionPlan],
     earlier: &Earlier,
 ) -> Result<()> {
-    let (policy, is_continued) = (session.context().policy, earlier.will_be_resumed());
+    let policy = session.context().policy;
+    let is_continued = earlier.will_be_resumed();
     let (folder, state) = earlier.folder_and_state();
     let check = async |client: &Client, name: &CollectionName, marks: IdentityMarks| {
         match identify_collection(&policy, client, name, &marks).await? {
@@ -146,8 +149,10 @@ pub(super) async fn check_dry_run_resumable(
         }
     };
     for planned in group.iter().filter(|it| !it.is_standby) {
-        let (request, ends) = (&planned.request, &planned.ends);
-        let (source, target) = (&request.collection, &request.name);
+        let request = &planned.request;
+        let ends = &planned.ends;
+        let source = &request.collection;
+        let target = &request.name;
         if is_continued {
             check(
                 &ends.source,

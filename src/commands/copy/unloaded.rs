@@ -22,7 +22,8 @@ pub(in crate::commands) async fn copy_loaded_collections(
     [source, target]: [&Server; 2],
     requests: &[CopyOptions],
 ) -> (Result<Outcome>, Vec<LeftOut>) {
-    let (mut request, mut all) = (driver.request.clone(), requests.to_vec());
+    let mut request = driver.request.clone();
+    let mut all = requests.to_vec();
     let mut left_out = Vec::new();
     // Applications move to all collections at once, or to none.
     let moves_together = |it: &CopyOptions| it.switch_alias.is_some() || it.block_writes.is_some();
@@ -61,13 +62,14 @@ async fn find_collections_to_omit(
     all: &[CopyOptions],
     first: &Error,
 ) -> Result<Vec<LeftOut>> {
-    let (source, target) = (
-        source.new_client(Role::Source)?,
-        target.new_client(Role::Target)?,
-    );
-    let (mut left_out, mut unloaded, mut collections) = (Vec::new(), Vec::new(), Vec::new());
+    let source = source.new_client(Role::Source)?;
+    let target = target.new_client(Role::Target)?;
+    let mut left_out = Vec::new();
+    let mut unloaded = Vec::new();
+    let mut collections = Vec::new();
     for (place, request) in all.iter().enumerate() {
-        let (mut found, mut targets) = (None, BTreeSet::new());
+        let mut found = None;
+        let mut targets = BTreeSet::new();
         for (client, name) in [(&source, &request.collection), (&target, &request.name)] {
             let is_first = first
                 .unloaded()
@@ -98,7 +100,8 @@ async fn find_collections_to_omit(
         collections.push((&request.collection, targets));
     }
     for it in ReferenceGraph::among(&collections).dependents(&unloaded) {
-        let (name, cause) = (&all[it.collection].collection, &all[it.cause].collection);
+        let name = &all[it.collection].collection;
+        let cause = &all[it.cause].collection;
         let error = Error::new(
             first.kind(),
             format!("`{name}` is left out, because it refers to `{cause}`"),

@@ -155,7 +155,8 @@ impl Copy<'_> {
         job: &Job,
         facts: &CopyFacts,
     ) -> Result<Vec<CollectionOutcome>> {
-        let (mut finished, mut all) = (Vec::new(), Vec::new());
+        let mut finished = Vec::new();
+        let mut all = Vec::new();
         for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
             if facts.shared.is_released {
                 let judged = member.collection_outcome(job, facts)?;
@@ -172,7 +173,8 @@ impl Copy<'_> {
     }
 
     fn stages_around_passes(&self, facts: &CopyFacts) -> Result<(Vec<Stage>, Vec<Stage>)> {
-        let (state, is_sync) = (self.receiver.folder.state()?, self.is_sync());
+        let state = self.receiver.folder.state()?;
+        let is_sync = self.is_sync();
         let any = |is: fn(&CollectionCopy<'_>) -> bool| self.receiver.members.iter().any(is);
         // Once an alias was switched, applications write to the target, and nothing may be copied any more.
         let may_block = |facts: &MemberFacts| {
@@ -363,10 +365,8 @@ impl Supplier for CollectionCopy<'_> {
     }
 
     fn tenants_to_create(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
-        let (mut tenants, followed) = (
-            facts.full_create_stage_result()?.tenants.clone(),
-            facts.followed_tenant_changes(),
-        );
+        let mut tenants = facts.full_create_stage_result()?.tenants.clone();
+        let followed = facts.followed_tenant_changes();
         tenants.retain(|tenant| followed.target_has_tenant(&tenant.name, true));
         tenants.retain(|tenant| !followed.created.contains(&tenant.name));
         tenants.extend(pair_tenants_with_status(
@@ -389,7 +389,8 @@ impl Supplier for CollectionCopy<'_> {
 
     fn merge_command_for_hint(&self, tenant: &Tenant) -> PrintedCommand {
         let request = &self.request;
-        let (from, to) = (self.source.address(), self.target.client.address());
+        let from = self.source.address();
+        let to = self.target.client.address();
         let in_source = request.tenant_in_source(tenant);
         let tenant = in_source
             .name()
@@ -434,7 +435,8 @@ impl Supplier for CollectionCopy<'_> {
         Box::pin(async move {
             if self.target.definition.has_tenants()? {
                 // The tenants have their final states, and the source may have activated an inactive one since.
-                let (inactive, filled) = (&self.target.inactive, self.tenants_with_objects(facts)?);
+                let inactive = &self.target.inactive;
+                let filled = self.tenants_with_objects(facts)?;
                 inactive.load_existing_inactive_tenants(filled).await?;
                 self.target.deactivate_and_list_inactive_tenants().await?;
             }

@@ -462,7 +462,8 @@ mod tests {
     #[test]
     fn the_error_of_an_unfinished_job_names_one_way_to_end_it() {
         let job = JobId::parse("0123abcd").unwrap();
-        let (resume, cancel) = (printed::jobs_resume(&job), printed::jobs_cancel(&job));
+        let resume = printed::jobs_resume(&job);
+        let cancel = printed::jobs_cancel(&job);
         let hint = |error| with_way_to_end(error, &job).hint().unwrap().to_owned();
         let refusal = || Error::new(Kind::TargetRefused, "x");
         let give_up = format!("to give the job up, run `{cancel}`");

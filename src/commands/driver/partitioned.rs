@@ -142,7 +142,8 @@ impl<'a> PartitionedJobShares<'a> {
                 }
                 let state = folder.update_state(|state| {
                     SHARE.set(state, &index);
-                    (state.total, state.stopped) = (None, None);
+                    state.total = None;
+                    state.stopped = None;
                 })?;
                 // Other shares may overwrite the witness objects, which gives them new times.
                 for name in restore_target_collections(&state)? {
@@ -328,7 +329,9 @@ pub(crate) fn sum_up_share_progress(
         });
         local.write_progress(&whole.job, progress.to_string().as_bytes())?;
         local.open_job(&whole.job)?.note_state(|state| {
-            (state.tally, state.retries, state.stage) = (tally, retries, stage);
+            state.tally = tally;
+            state.retries = retries;
+            state.stage = stage;
         })?;
         checkpoint.record_process_running_share(&whole.job, holder);
     }

@@ -166,7 +166,8 @@ impl Earlier {
 
     /// The error for a partitioned job that cannot continue. One task cannot start over for all.
     pub fn partitioned_restart_error(&self) -> Error {
-        let (job, mut message) = (&self.state.job, String::new());
+        let job = &self.state.job;
+        let mut message = String::new();
         if let Fate::Replaced(Some(why)) = &self.fate {
             // The text after the last semicolon says that the job starts over, which a partitioned one does not.
             message = format!("{}; ", why.rsplit_once("; ").map_or(&**why, |it| it.0));

@@ -111,7 +111,8 @@ pub(super) fn archive_name_timestamp(start: jiff::Timestamp) -> String {
 
 /// The catalogue entry of an archive that elysiactl has written.
 pub(super) fn entry_from_archive(archive: &Archive) -> Entry {
-    let (header, (_, name)) = (archive.header(), archive.place());
+    let header = archive.header();
+    let (_, name) = archive.place();
     let options = &header.options;
     let mark = archive.assurance().and_then(Assurance::tag);
     let is_half_filled = options
@@ -193,10 +194,8 @@ pub(in crate::commands) fn describe_backup_filters(options: &Options) -> String 
 
 /// A text that says what the archive is limited to. Two archives with the same text can replace each other.
 fn describe_archive_scope(archive: &Archive) -> String {
-    let (mut parts, left_out) = (
-        phrases_for_backup_filters(&archive.header().options),
-        left_out_tenant_names(archive),
-    );
+    let mut parts = phrases_for_backup_filters(&archive.header().options);
+    let left_out = left_out_tenant_names(archive);
     if !left_out.is_empty() {
         // The text has a hash of the left-out tenants, because their names may be very many, and an archive that lacks
         // other tenants holds other data.

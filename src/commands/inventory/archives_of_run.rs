@@ -37,7 +37,8 @@ impl<'a> Chooser<'a> {
 
     /// The runs of the server that the user has named, or of all servers, oldest first.
     fn runs_of_wanted_server(&self) -> impl DoubleEndedIterator<Item = &'a RunRecord> + use<'a> {
-        let (all, server) = (self.holdings.runs.iter(), self.server);
+        let all = self.holdings.runs.iter();
+        let server = self.server;
         all.filter(move |run| server.is_none_or(|it| run.cluster == it))
     }
 
@@ -194,7 +195,8 @@ impl<'a> Chooser<'a> {
             )));
         }
         let archives = ArchivesBySeal::from_listing(&self.stock.listing);
-        let (mut paths, mut gaps) = (Paths::new(), Vec::new());
+        let mut paths = Paths::new();
+        let mut gaps = Vec::new();
         for member in run
             .collections
             .iter()
@@ -272,12 +274,15 @@ impl<'a> Chooser<'a> {
         gaps: &[(&RunMember, ArchiveFate)],
         has_others: bool,
     ) -> Error {
-        let (mut reasons, mut remedies, mut flags) = (Vec::new(), Vec::new(), Vec::new());
+        let mut reasons = Vec::new();
+        let mut remedies = Vec::new();
+        let mut flags = Vec::new();
         // The nearest archive may be later than the time that was asked for.
         let choice = catalog::choose_archives_to_restore(&self.stock.holdings, &run.cluster);
         let mut can_be_filled = has_others;
         for (member, remains) in gaps {
-            let (name, code) = (&member.name, member.exit_code.filter(|code| *code != 0));
+            let name = &member.name;
+            let code = member.exit_code.filter(|code| *code != 0);
             let code = code.map(|code| format!(", exit code {code}"));
             reasons.push(format!(
                 "`{name}` ({}{})",
@@ -301,9 +306,10 @@ impl<'a> Chooser<'a> {
                 }
             }
         }
-        let kind = match gaps.iter().any(|(_, remains)| remains.is_damaged()) {
-            true => Kind::Difference,
-            false => Kind::NotFound,
+        let kind = if gaps.iter().any(|(_, remains)| remains.is_damaged()) {
+            Kind::Difference
+        } else {
+            Kind::NotFound
         };
         let list = |texts: &[String]| some_of(&Vec::from_iter(texts.iter().map(String::as_str)));
         let message = format!(
@@ -311,9 +317,14 @@ impl<'a> Chooser<'a> {
             describe_run_briefly(run),
             list(&reasons)
         );
-        let hint = match can_be_filled {
-            true => format!("to restore it with the nearest archives ({}), run `{}`", list(&remedies), PrintedCommand::same().with(flags)),
-            false => "there is no other archive of these collections; check the destination, or bring its files back".to_owned(),
+        let hint = if can_be_filled {
+            format!(
+                "to restore it with the nearest archives ({}), run `{}`",
+                list(&remedies),
+                PrintedCommand::same().with(flags)
+            )
+        } else {
+            "there is no other archive of these collections; check the destination, or bring its files back".to_owned()
         };
         Error::new(kind, message)
             .with_kept("nothing was changed")

@@ -190,7 +190,8 @@ impl Chooser<'_> {
     /// Returns the path of the last complete archive of each selected collection, even of a collection that was deleted
     /// since.
     fn choose_latest_archives(&self) -> Result<Paths> {
-        let (mut names, mut unsaved) = (BTreeSet::new(), Vec::new());
+        let mut names = BTreeSet::new();
+        let mut unsaved = Vec::new();
         for choice in &self.choices {
             for (name, chosen) in choice.selected_collections(&self.selector) {
                 if chosen.archives.is_empty() {
@@ -213,9 +214,10 @@ impl Chooser<'_> {
         self.stock
             .refuse_unmatched_patterns(&self.choices, &self.selector.names)?;
         if names.is_empty() {
-            return Err(match self.selector.exclude.is_empty() {
-                true => no_archives_error(&*self.stock.storage),
-                false => nothing_selected_error(),
+            return Err(if self.selector.exclude.is_empty() {
+                no_archives_error(&*self.stock.storage)
+            } else {
+                nothing_selected_error()
             });
         }
         if let Some(until) = self.until {
@@ -273,10 +275,8 @@ impl Chooser<'_> {
         chosen: &CollectionChoice<'_>,
         place: usize,
     ) {
-        let (name, file) = (
-            chosen.collection,
-            &self.holdings.entry_of_archive(place).file,
-        );
+        let name = chosen.collection;
+        let file = &self.holdings.entry_of_archive(place).file;
         if let Some(Absence::Deleted { run, .. }) = chosen.absence {
             return self.emit_note(&format!(
                 "`{file}` is older than the last run: `{name}` was not on the server during {}; pass --exclude {name} if it was deleted on purpose",

@@ -120,7 +120,8 @@ impl Description {
 
     /// Describes an archive that was opened without its key.
     fn from_archive(archive: &Archive) -> Self {
-        let (header, summary) = (archive.header(), restore_point_summary(archive));
+        let header = archive.header();
+        let summary = restore_point_summary(archive);
         let listed = archive
             .tenants()
             .len()
@@ -266,14 +267,16 @@ fn fingerprint_and_parts(
     storage: &dyn Storage,
     name: &str,
 ) -> Result<(String, Vec<(String, u64)>)> {
-    let (mut hasher, mut parts) = (blake3::Hasher::new(), Vec::new());
+    let mut hasher = blake3::Hasher::new();
+    let mut parts = Vec::new();
     let mut sealed = name.to_owned();
     if storage.is_folder(name)? {
         sealed = format!("{name}/{MANIFEST}");
         for (file, length) in storage.list(name)? {
-            let files = match ["objects", "objects.parquet", "index", "deleted"].contains(&&*file) {
-                true => storage.list(&format!("{name}/{file}"))?,
-                false => vec![(file.clone(), length)],
+            let files = if ["objects", "objects.parquet", "index", "deleted"].contains(&&*file) {
+                storage.list(&format!("{name}/{file}"))?
+            } else {
+                vec![(file.clone(), length)]
             };
             hasher.update(&to_bytes(&files)?);
             if file.starts_with("objects") {

@@ -50,10 +50,8 @@ fn duckdb_query(archive: &Archive, base: Option<&Archive>) -> String {
     let Some(base) = base else {
         return format!("SELECT * FROM {own}");
     };
-    let (base, deleted) = (
-        sql_file_list(base, PARTS, "parquet"),
-        sql_file_list(archive, "deleted", "csv"),
-    );
+    let base = sql_file_list(base, PARTS, "parquet");
+    let deleted = sql_file_list(archive, "deleted", "csv");
     let key = "concat_ws('/', id, tenant)";
     format!(
         "SELECT * FROM read_parquet({base}) WHERE {key} NOT IN (SELECT {key} FROM {own} UNION ALL \

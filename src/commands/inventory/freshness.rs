@@ -121,7 +121,8 @@ pub(crate) fn check_freshness_of_collections(
     stock
         .refuse_unmatched_patterns(&choices, &scope.collections)
         .map_err(as_stale)?;
-    let (mut all, mut files) = (BTreeMap::new(), BTreeSet::new());
+    let mut all = BTreeMap::new();
+    let mut files = BTreeSet::new();
     for choice in &choices {
         let mut selected = choice.selected_collections(&selector);
         selected.retain(|it| !(selector.all && choice.has_name_moved(it.1)));
@@ -204,7 +205,8 @@ pub(super) fn judge_collection_freshness(
     max_age: Duration,
     now: Timestamp,
 ) -> Result<Vec<CheckedCollection>> {
-    let (holdings, runs) = (&stock.holdings, &stock.holdings.runs);
+    let holdings = &stock.holdings;
+    let runs = &stock.holdings.runs;
     let is_recent = |start| is_within_max_age(start, max_age, now);
     let over = ended_or_abandoned_runs(session, choice, is_recent);
     let mut damage = BTreeMap::new();
@@ -273,7 +275,8 @@ fn ended_or_abandoned_runs(
         let own = own.filter(|id| session.state.run_folder_path(id).exists());
         own.is_some_and(|id| matches!(session.state.is_run_locked(&id), Ok(false)))
     };
-    let (mut over, mut later) = (BTreeSet::new(), BTreeSet::new());
+    let mut over = BTreeSet::new();
+    let mut later = BTreeSet::new();
     for (rank, run) in choice.unfiltered_backup_runs_of_server().rev() {
         let is_last = later.insert(&run.selector);
         if run.end.is_some() || !is_last || !is_recent(run.started) || was_killed_here(&run.id) {

@@ -135,9 +135,10 @@ impl Listing {
         listing
             .archives
             .sort_by_cached_key(|Archived { entry, .. }| {
-                let as_full = match catalog::is_differential_archive_name(&entry.file) {
-                    true => catalog::swap_full_and_diff(&entry.file),
-                    false => entry.file.clone(),
+                let as_full = if catalog::is_differential_archive_name(&entry.file) {
+                    catalog::swap_full_and_diff(&entry.file)
+                } else {
+                    entry.file.clone()
                 };
                 (entry.collection.clone(), entry.timestamp, as_full)
             });
@@ -272,9 +273,10 @@ impl Listing {
             }
             chosen.extend(found.into_iter().map(str::to_owned));
         }
-        match patterns.is_empty() {
-            true => Ok(all.into_iter().map(str::to_owned).collect()),
-            false => Ok(chosen),
+        if patterns.is_empty() {
+            Ok(all.into_iter().map(str::to_owned).collect())
+        } else {
+            Ok(chosen)
         }
     }
 
@@ -361,7 +363,8 @@ impl ArchiveReader<'_> {
         let is_oldest = |name| split(name).is_some_and(|it| oldest.get(it.0) == Some(&it.1));
         let rounds: (Vec<(&str, u64)>, Vec<_>) = older.iter().partition(|it| is_oldest(it.0));
         for round in [rounds.0, rounds.1] {
-            let (mut large, mut with_many_parts) = (BTreeSet::new(), BTreeSet::new());
+            let mut large = BTreeSet::new();
+            let mut with_many_parts = BTreeSet::new();
             for (&name, listed) in &all {
                 if let (Some((collection, _)), Ok(Some((_, _, Some(origin))))) =
                     (split(name), listed)
@@ -400,7 +403,8 @@ impl ArchiveReader<'_> {
         length: u64,
         stays_open: bool,
     ) -> Result<Listed> {
-        let (storage, is_deleted) = (self.storage, self.deleted.contains(name));
+        let storage = self.storage;
+        let is_deleted = self.deleted.contains(name);
         let known = self
             .known
             .get(name)

@@ -172,7 +172,8 @@ pub(super) fn outdated_archives(holdings: &Holdings, paths: &[PathBuf]) -> BTree
             .iter()
             .filter_map(|it| Some((it.file_name()?.to_str()?, it))),
     );
-    let (timeline, mut saved) = (&holdings.timeline, BTreeSet::new());
+    let timeline = &holdings.timeline;
+    let mut saved = BTreeSet::new();
     let mut newest_first = Vec::from_iter(0..holdings.archives.len());
     timeline.sort_newest_first(&mut newest_first);
     let mut outdated = BTreeSet::new();
@@ -236,14 +237,12 @@ pub(crate) fn accept_losses(
         return Ok(files);
     }
     stock.listing.relabel_alias_backups(&[]);
-    let (
-        DestinationContents {
-            storage,
-            listing,
-            holdings,
-        },
-        now,
-    ) = (&stock, Timestamp::now());
+    let DestinationContents {
+        storage,
+        listing,
+        holdings,
+    } = &stock;
+    let now = Timestamp::now();
     let groups = GroupHistory::for_all_groups(listing, &**storage, now);
     let choices = catalog::choose_archives_for_each_server(holdings);
     for file in &files {

@@ -166,12 +166,10 @@ impl DestinationContents {
         chosen: &CollectionChoice<'_>,
         taken: usize,
     ) -> Result<()> {
-        let (holdings, mut newer) = (
-            choice.holdings,
-            choice
-                .newer_archives_passed_over(chosen, Some(taken))
-                .into_iter(),
-        );
+        let holdings = choice.holdings;
+        let mut newer = choice
+            .newer_archives_passed_over(chosen, Some(taken))
+            .into_iter();
         let refused = newer.find(|at| holdings.archives[*at].condition == Condition::Refused);
         let Some(error) =
             refused.and_then(|at| self.error_from_opening_archive(holdings.entry_of_archive(at)))
@@ -196,10 +194,8 @@ pub(super) fn skipped_newer_archive_warnings(
     taken: usize,
     is_restored: impl Fn(&str) -> bool,
 ) -> Vec<String> {
-    let (holdings, mut all) = (
-        choice.holdings,
-        choice.newer_archives_passed_over(chosen, Some(taken)),
-    );
+    let holdings = choice.holdings;
+    let mut all = choice.newer_archives_passed_over(chosen, Some(taken));
     all.retain(|at| {
         let collection = &holdings.entry_of_archive(*at).collection;
         collection == chosen.collection || !is_restored(collection)
@@ -220,10 +216,8 @@ pub(super) fn skipped_newer_archive_warnings(
 }
 
 fn skipped_newer_archive_message(holdings: &Holdings, taken: usize, place: usize) -> String {
-    let (file, newer) = (
-        &holdings.entry_of_archive(taken).file,
-        &holdings.archives[place],
-    );
+    let file = &holdings.entry_of_archive(taken).file;
+    let newer = &holdings.archives[place];
     let why = match (newer.condition, newer.entry.job_still_filling_collection()) {
         (Condition::Damaged | Condition::Unreadable, _) => "is damaged".to_owned(),
         (Condition::Refused, _) => "cannot be read".to_owned(),

@@ -133,7 +133,8 @@ impl ArchiveFolder {
         later: &Entry,
         most: usize,
     ) -> impl Iterator<Item = Description> + use<'_> {
-        let (start, later) = (archive_name_timestamp(later.timestamp), later.clone());
+        let start = archive_name_timestamp(later.timestamp);
+        let later = later.clone();
         let own = timestamp_in_archive_name(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.good_archives_before(&later.collection, own, most);
         earlier.filter(move |Description { entry, .. }| {
@@ -164,7 +165,8 @@ pub(in crate::commands) fn warn_if_shrunk_or_unencrypted(
                 .find(|it| object_counts_to_compare(it, &later).is_some())
         {
             let sizes = object_counts_to_compare(&earlier, &later);
-            let (earlier, later) = (earlier.entry, later.entry);
+            let earlier = earlier.entry;
+            let later = later.entry;
             if folder.has_encrypted_report(&earlier) && !folder.has_encrypted_report(&later) {
                 session.warn(&format!(
                     "`{}` is not encrypted, and `{}` is; was --encrypt-to or --passphrase-file left out?",

@@ -48,10 +48,8 @@ impl Overview {
         let names = stock.listing.names.keys().map(String::as_str);
         let mut drills = DrillMark::read_marks_among_file_names(&*stock.storage, names)?;
         drills.retain(|it| catalog::counts_for_cluster(&it.cluster, cluster));
-        let (choice, now) = (
-            catalog::choose_archives_to_restore(&stock.holdings, cluster),
-            Timestamp::now(),
-        );
+        let choice = catalog::choose_archives_to_restore(&stock.holdings, cluster);
+        let now = Timestamp::now();
         let selected = choice.selected_collections(selector);
         Ok(Some(Overview {
             collections: judge_collection_freshness(

@@ -58,7 +58,8 @@ impl ArchivesInUse {
         storage: &Arc<dyn Storage>,
         names: impl Iterator<Item = &'a str>,
     ) -> Self {
-        let (id, reader) = (identity.key(), format!("a backup by {}", Holder::this()));
+        let id = identity.key();
+        let reader = format!("a backup by {}", Holder::this());
         let begin = |name| Reading::begin(storage, name, (&id, &reader), FOR_RESTORES).ok();
         ArchivesInUse {
             readings: names.filter_map(begin).collect(),

@@ -138,7 +138,9 @@ pub(in crate::commands) fn open_for_check(
     // Only the earlier mark still has the seal. A failure is ignored, because the error itself reports the damage.
     let earlier = VERIFIED.read_any_version(&**storage, name);
     if let Ok(Some(mut mark)) = earlier {
-        (mark.is_good, mark.is_intact, mark.time) = (false, false, Timestamp::now());
+        mark.is_good = false;
+        mark.is_intact = false;
+        mark.time = Timestamp::now();
         let _ = mark.save(&**storage, name);
     }
     Err(error.with_kind(Kind::Difference))
@@ -218,7 +220,8 @@ fn last_verification(archive: &Archive) -> Result<Option<Verification>> {
 
 fn new_verification(archive: &Archive, is_intact: bool, differs: bool) -> Verification {
     let mut found = Verification::new(archive.hash(), is_intact && !differs, Timestamp::now());
-    (found.differs_from_source, found.is_intact) = (differs, is_intact && differs);
+    found.differs_from_source = differs;
+    found.is_intact = is_intact && differs;
     found
 }
 
@@ -272,7 +275,8 @@ pub(in crate::commands) fn add_to_catalogue(archive: &Archive) -> Result<()> {
     if archive.envelope().is_some() {
         return Ok(());
     }
-    let (new, (storage, _)) = (entry_from_archive(archive), archive.place());
+    let new = entry_from_archive(archive);
+    let (storage, _) = archive.place();
     // At an append-only destination, each backup would add a copy of the whole file. The next `backups ls` adds the
     // archive.
     if storage.is_append_only() {

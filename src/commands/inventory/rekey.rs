@@ -31,7 +31,8 @@ pub(crate) fn rekey(
         session.stop.check()?;
         let gone = || Error::new(Kind::NotFound, "the archive was deleted meanwhile");
         let archive = Archive::find_ours(&storage, file)?.ok_or_else(gone)?;
-        let (envelope, name) = (archive.envelope().ok_or_else(gone)?, recipients.key_file());
+        let envelope = archive.envelope().ok_or_else(gone)?;
+        let name = recipients.key_file();
         if envelope.outline.key_files.contains(&name) {
             match envelope.verify_added_key_file(&name) {
                 Err(error) if error.kind() == Kind::Difference => {}
@@ -50,7 +51,8 @@ pub(crate) fn rekey(
     };
     let mut rekeyed = Vec::new();
     for archived in &listing.archives {
-        let (file, outline) = (&archived.entry.file, listing.outline_of_archive(archived));
+        let file = &archived.entry.file;
+        let outline = listing.outline_of_archive(archived);
         if let Some(encryption) = outline.features.encryption {
             let has_key = encryption.recipients == *recipients;
             rekeyed.push((

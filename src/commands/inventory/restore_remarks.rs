@@ -27,7 +27,8 @@ impl Chooser<'_> {
         result: &mut ChosenArchives,
         is_everything: bool,
     ) {
-        let (holdings, paths) = (self.holdings, BTreeSet::from_iter(&result.paths));
+        let holdings = self.holdings;
+        let paths = BTreeSet::from_iter(&result.paths);
         let files = BTreeSet::from_iter(paths.iter().filter_map(|it| it.file_name()?.to_str()));
         let mut taken = BTreeMap::new();
         for (place, it) in holdings.archives.iter().enumerate() {
@@ -37,7 +38,8 @@ impl Chooser<'_> {
         }
         let mut passed = Vec::new();
         for (&name, &place) in &taken {
-            let (entry, path) = (holdings.entry_of_archive(place), self.archive_path(place));
+            let entry = holdings.entry_of_archive(place);
+            let path = self.archive_path(place);
             let own = self
                 .choices
                 .iter()
@@ -145,7 +147,8 @@ impl Chooser<'_> {
     }
 
     fn warn_of_references_across_runs(&self, taken: &BTreeMap<&str, usize>) {
-        let (holdings, mut mixed) = (self.holdings, BTreeSet::new());
+        let holdings = self.holdings;
+        let mut mixed = BTreeSet::new();
         for (&name, &place) in taken {
             let run = holdings.timeline.run_that_made_archive(place);
             for target in holdings.archives[place]
@@ -211,11 +214,10 @@ impl Chooser<'_> {
             matches!(chosen.absence, Some(Absence::Deleted { is_loss: true, .. }))
                 && !self.holdings.archives[*at].is_accepted
         };
-        let loss = match all.iter().any(is_loss) {
-            true => {
-                "; half of the server's objects or more were lost, and nobody has accepted this loss"
-            }
-            false => "",
+        let loss = if all.iter().any(is_loss) {
+            "; half of the server's objects or more were lost, and nobody has accepted this loss"
+        } else {
+            ""
         };
         let described = Vec::from_iter(described.iter().map(String::as_str));
         let them = if all.len() == 1 { "it" } else { "them" };

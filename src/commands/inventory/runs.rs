@@ -242,7 +242,8 @@ pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Res
         runs,
         Timestamp::now(),
     );
-    let (runs, mut witnesses) = (&holdings.runs, BTreeSet::new());
+    let runs = &holdings.runs;
+    let mut witnesses = BTreeSet::new();
     for choice in catalog::choose_archives_for_each_server(&holdings) {
         for chosen in choice.collections.values() {
             if let Some(Absence::Deleted { run, .. }) = chosen.absence {

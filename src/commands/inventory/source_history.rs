@@ -183,7 +183,8 @@ impl<'a> GroupHistory<'a> {
             .filter_map(|it| it.last().copied())
             .collect();
         if let [earlier, .., later] = Vec::from_iter(ends)[..] {
-            let (one, two) = (self.archive_entry(earlier), self.archive_entry(later));
+            let one = self.archive_entry(earlier);
+            let two = self.archive_entry(later);
             session.warn(&format!(
                 "`{}` and `{}` come from two clusters that are both named {}; the archives of \
                  both are kept; give each its own --cluster-label, or, if the first one is gone, \

@@ -288,7 +288,8 @@ fn unreadable_archives(listing: &Listing) -> Vec<CatalogArchive> {
     let holding = |(file, error): &(String, Error)| {
         let mut entry = Entry::from_archive_name(file)?;
         if let Some((collection, cluster)) = known.get(&entry.collection) {
-            (entry.collection, entry.cluster) = ((*collection).to_owned(), (*cluster).to_owned());
+            entry.collection = (*collection).to_owned();
+            entry.cluster = (*cluster).to_owned();
         }
         Some(match error.kind() {
             Kind::Difference => CatalogArchive::new(entry, Condition::Unreadable),

@@ -108,10 +108,8 @@ pub(super) fn tenants_of_archive(archive: &Archive) -> TenantsOfArchive {
 
 /// The tenants of an archive according to its header and its table of contents.
 fn tenants_listed_in_contents(archive: &Archive) -> TenantsOfArchive {
-    let (names, states) = (
-        BTreeSet::from_iter(left_out_tenant_names(archive)),
-        archive.tenants(),
-    );
+    let names = BTreeSet::from_iter(left_out_tenant_names(archive));
+    let states = archive.tenants();
     let entries = archive
         .trailer()
         .into_iter()

@@ -24,18 +24,21 @@ impl<'a> Chooser<'a> {
                 .map(|it| it.1),
         );
         if selected.is_empty() {
-            return Err(match choice.collections.is_empty() {
-                true => self
-                    .no_archive_before_time_error()
-                    .unwrap_or_else(|| no_archives_error(&*self.stock.storage)),
-                false => nothing_selected_error(),
+            return Err(if choice.collections.is_empty() {
+                self.no_archive_before_time_error()
+                    .unwrap_or_else(|| no_archives_error(&*self.stock.storage))
+            } else {
+                nothing_selected_error()
             });
         }
-        let (mut paths, mut deleted, mut replaced) = (Paths::new(), Vec::new(), Vec::new());
+        let mut paths = Paths::new();
+        let mut deleted = Vec::new();
+        let mut replaced = Vec::new();
         // The archives of the collections that an error has named with the others of their loss.
         let mut told = BTreeSet::new();
         for chosen in selected {
-            let (name, obstacle) = (chosen.collection, choice.obstacle_to_restore(chosen));
+            let name = chosen.collection;
+            let obstacle = choice.obstacle_to_restore(chosen);
             if let Some((name, path)) = self.user_chosen_archive(chosen, obstacle) {
                 paths.insert(name, path);
             } else if chosen.archive.is_some_and(|at| told.contains(&at))
@@ -204,7 +207,8 @@ impl<'a> Chooser<'a> {
         chosen: &CollectionChoice<'_>,
         obstacle: Obstacle,
     ) -> Error {
-        let (holdings, name) = (self.holdings, chosen.collection);
+        let holdings = self.holdings;
+        let name = chosen.collection;
         // Without its only collection, the command would have nothing to do.
         let has_others = choice.selected_collections(&self.selector).len() > 1;
         let offer_exclusion = |words: &str| {
@@ -290,10 +294,8 @@ impl<'a> Chooser<'a> {
     /// `last` is the index of the last archive of one of these collections.
     fn deleted_collections_error(&self, choice: &Choice<'_>, last: usize) -> Error {
         let holdings = self.holdings;
-        let (entry, mut all) = (
-            holdings.entry_of_archive(last),
-            choice.archives_of_collections_deleted_together(last),
-        );
+        let entry = holdings.entry_of_archive(last);
+        let mut all = choice.archives_of_collections_deleted_together(last);
         all.retain(|at| {
             let name = holdings.entry_of_archive(*at).collection.as_str();
             self.selector.selects(name)

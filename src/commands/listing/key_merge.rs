@@ -171,7 +171,8 @@ mod tests {
         while let Some((_, pair)) = merge.next().await.unwrap() {
             pairs.push(pair);
         }
-        let (first, second) = (Pair::First, Pair::Second);
+        let first = Pair::First;
+        let second = Pair::Second;
         let both = Pair::Both(3, 3);
         assert_eq!(
             pairs,

@@ -38,7 +38,8 @@ impl<V> Default for PageItems<V> {
 impl<V> PageItems<V> {
     /// Replaces the items by those of the next page. Call this after the last item of the current page was handed out.
     pub fn replace_with_next_page(&mut self, items: Vec<(Key, V)>, unselected: Vec<Key>) {
-        (self.items, self.unselected) = (items.into_iter(), unselected.into_iter().peekable());
+        self.items = items.into_iter();
+        self.unselected = unselected.into_iter().peekable();
     }
 
     /// The next item; `None` at the end of the page.

@@ -34,7 +34,8 @@ pub(crate) async fn count_unarchived_objects(
     let archived = archive.source();
     let archived = Keys::within(policy, &archived, key_ordered_archive_lanes(archive));
     let live = Keys::of(policy, live);
-    let (mut keys, mut found) = (KeyMerge::new(archived, live), Unarchived::default());
+    let mut keys = KeyMerge::new(archived, live);
+    let mut found = Unarchived::default();
     while let Some((_, pair)) = keys.next().await? {
         let updated = match pair {
             Pair::Second(now) => now.updated,
@@ -77,7 +78,8 @@ pub(crate) async fn count_distinct_ids(
     live: &impl Source,
     progress: &StageProgress,
 ) -> Result<u64> {
-    let (mut ids, mut new) = (BTreeSet::new(), Vec::new());
+    let mut ids = BTreeSet::new();
+    let mut new = Vec::new();
     let walk = progress.resume_key_walk(|step: Vec<ObjectId>| ids.extend(step))?;
     let mut scan = KeyScan::resume(policy, live, walk);
     while let Some(page) = scan.next().await? {
@@ -204,7 +206,8 @@ pub(crate) async fn count_and_list_first(
     most: usize,
 ) -> Result<(u64, Vec<(Key, Times)>)> {
     let mut live = Keys::of(policy, live);
-    let (mut count, mut first) = (0, Vec::new());
+    let mut count = 0;
+    let mut first = Vec::new();
     while let Some((key, times)) = live.next().await? {
         if times != Times::default() {
             count += 1;

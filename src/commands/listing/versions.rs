@@ -127,7 +127,8 @@ impl Versions {
 
     /// Records all versions of the `other` file. They replace earlier versions of the same objects.
     pub fn add_versions_from_file(&self, other: &Versions) -> Result<()> {
-        let (mut reader, mut run) = (other.reader_for_range(None, None), Vec::new());
+        let mut reader = other.reader_for_range(None, None);
+        let mut run = Vec::new();
         while let Some(entry) = reader.next_key_and_version()? {
             run.push(entry);
             if run.len() == MAX_RUN {
@@ -162,7 +163,8 @@ impl Versions {
 
     /// The number of objects that have a version. Reads the whole file.
     pub async fn count(&self) -> Result<u64> {
-        let (mut recorded, mut count) = (self.reader_for_range(None, None), 0);
+        let mut recorded = self.reader_for_range(None, None);
+        let mut count = 0;
         while recorded.next().await?.is_some() {
             count += 1;
         }
@@ -214,7 +216,8 @@ impl Versions {
         keys: impl IntoIterator<Item = &'k Key>,
     ) -> Result<BTreeSet<Key>> {
         let sorted = Vec::from_iter(BTreeSet::from_iter(keys.into_iter().cloned()));
-        let (mut recorded, mut found) = (self.reader_for_keys(&sorted), BTreeSet::new());
+        let mut recorded = self.reader_for_keys(&sorted);
+        let mut found = BTreeSet::new();
         for key in sorted {
             found.extend(recorded.version_of_key(&key)?.map(|_| key));
         }

@@ -336,7 +336,8 @@ impl<'a> StaleReplicaCheck<'a> {
                 .await?;
         }
         self.counts.reset_and_count_before_read().await?;
-        let (tenants, before) = (self.counts.tenants.iter(), self.counts.before.clone());
+        let tenants = self.counts.tenants.iter();
+        let before = self.counts.before.clone();
         let start = ReadStart {
             counts: before.map(|counts| tenants.cloned().zip(counts).collect()),
             suspects: self.counts.suspects.clone(),
@@ -358,7 +359,8 @@ impl<'a> StaleReplicaCheck<'a> {
                 .collect()
         });
         check.suspects = start.suspects;
-        (self.began, self.has_repeated) = (start.began, start.has_repeated);
+        self.began = start.began;
+        self.has_repeated = start.has_repeated;
     }
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or

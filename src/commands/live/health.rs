@@ -85,12 +85,13 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
         plan.words("read-only", words);
     }
     plan.member("read_only_shards", json!(shards.ok()));
-    match is_ready {
-        true => Ok(plan),
-        false => Err(Error::new(
+    if is_ready {
+        Ok(plan)
+    } else {
+        Err(Error::new(
             Kind::Exhausted,
             format!("{} is not ready", client.address()),
-        )),
+        ))
     }
 }
 

@@ -246,9 +246,10 @@ pub(crate) fn warn_if_counting_by_listing(session: &Session, client: &Client) {
 /// The name of the protocol over which objects will be written, "gRPC" or "REST", as far as it is known before the
 /// first write.
 pub(crate) fn write_protocol_name(client: &Client) -> &'static str {
-    match client.reaches_grpc() {
-        true => "gRPC",
-        false => "REST",
+    if client.reaches_grpc() {
+        "gRPC"
+    } else {
+        "REST"
     }
 }
 
@@ -461,7 +462,8 @@ pub(crate) fn match_tenant_patterns<'a, 'p>(
     patterns: &'p [String],
     names: impl Iterator<Item = &'a str> + Clone,
 ) -> (BTreeSet<String>, Option<&'p String>) {
-    let (mut chosen, mut unmatched) = (BTreeSet::new(), None);
+    let mut chosen = BTreeSet::new();
+    let mut unmatched = None;
     let all = BTreeSet::from_iter(names.clone());
     for pattern in patterns {
         // A printed command may name thousands of tenants, and each search by pattern reads all names.

@@ -61,9 +61,10 @@ impl<M: Supplier> Receiver<'_, M> {
         let target = member.target();
         self.record_deleted_tenants(member, facts).await?;
         if switches {
-            let stage = match facts.common_facts().has_old_verification(target.attempt) {
-                true => Stage::Verify,
-                false => Stage::MakeSearchable,
+            let stage = if facts.common_facts().has_old_verification(target.attempt) {
+                Stage::Verify
+            } else {
+                Stage::MakeSearchable
             };
             Box::pin(self.run_collection_stage(stage, job, member, facts)).await?;
         }
@@ -102,7 +103,8 @@ impl<M: Supplier> Receiver<'_, M> {
     /// Says for each collection whether applications already reach its target. They reach a target without an alias
     /// through references, as soon as any alias of the group has moved.
     pub async fn find_switched_targets(&self, group: &[(&M, &mut M::Facts)]) -> Result<Vec<bool>> {
-        let (policy, mut own) = (self.session.context().policy, Vec::new());
+        let policy = self.session.context().policy;
+        let mut own = Vec::new();
         for (member, _) in group {
             let target = member.target();
             own.push(match target.recorded_alias_switch()? {
@@ -118,7 +120,8 @@ impl<M: Supplier> Receiver<'_, M> {
     /// otherwise moves none. Records for each alias whether it leads to its target.
     pub async fn switch_aliases(&self, job: &Job, group: &mut [(&M, &mut M::Facts)]) -> Result<()> {
         // The checks between the tries are no progress, or a switch that always fails would be retried for ever.
-        let (policy, mut tries) = (self.session.context().policy.apart(), None);
+        let policy = self.session.context().policy.apart();
+        let mut tries = None;
         let switched = loop {
             let in_use = self.find_switched_targets(group).await?;
             let check = Box::pin(self.check_before_switch(job, group, &in_use));
@@ -221,7 +224,8 @@ impl Target<'_> {
 /// True if the end of the job needs a check of this collection that only an earlier attempt has made. `switches` is true
 /// if the job switches an alias.
 fn is_outdated<M: Supplier>(member: &M, facts: &M::Facts, switches: bool) -> bool {
-    let (target, facts) = (member.target(), facts.common_facts());
+    let target = member.target();
+    let facts = facts.common_facts();
     let is_count_old = facts.checked_by != Some(target.attempt);
     if !member.has_last_check() {
         return false;

@@ -179,9 +179,10 @@ impl RestoreOrCopyWording {
         if self.new_target_alternative.is_empty() {
             return self.new_target_hint.to_owned();
         }
-        let replace = match self.offers_replace {
-            true => " --replace to make it equal to the archive,",
-            false => "",
+        let replace = if self.offers_replace {
+            " --replace to make it equal to the archive,"
+        } else {
+            ""
         };
         format!(
             "pass --merge to {} into it,{replace} or {}",

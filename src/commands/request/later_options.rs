@@ -51,7 +51,8 @@ fn remove_defaulted_later_members(
         return;
     };
     members.retain(|name, value| {
-        let (path, below) = (format!("{prefix}{name}"), format!("{prefix}{name}."));
+        let path = format!("{prefix}{name}");
+        let below = format!("{prefix}{name}.");
         if released.split(' ').any(|it| it.starts_with(&below)) {
             remove_defaulted_later_members(value, &defaults[name], released, &below);
         }

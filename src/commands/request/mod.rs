@@ -238,7 +238,8 @@ impl Work {
     /// A hash that is equal for two backups or clears that have the same options, whichever collections they name. A
     /// new option at its default does not change it.
     pub fn hash_of_options(&self) -> Result<String> {
-        let (mut work, mut hasher) = (self.clone(), blake3::Hasher::new());
+        let mut work = self.clone();
+        let mut hasher = blake3::Hasher::new();
         work.make_paths_absolute()?;
         for (place, ids) in work.selected_id_sets() {
             if let Some(name) =

@@ -73,12 +73,11 @@ impl Work {
         &self,
         other: &Work,
     ) -> Result<Vec<(String, String, String)>> {
-        let (ours, theirs) = (
-            self.option_values_by_name()?,
-            other.option_values_by_name()?,
-        );
+        let ours = self.option_values_by_name()?;
+        let theirs = other.option_values_by_name()?;
         if self.kind() != other.kind() {
-            let (ours, theirs) = (self.kind().to_string(), other.kind().to_string());
+            let ours = self.kind().to_string();
+            let theirs = other.kind().to_string();
             return Ok(vec![("job".to_owned(), ours, theirs)]);
         }
         let differing = ours.into_iter().filter_map(|(name, ours)| {

@@ -37,7 +37,8 @@ impl RestoreOptions {
             (self.is_append_only, Flag::AppendOnly),
             (self.subset.ids.is_some(), Flag::Open("ids", "IDS")),
         ]);
-        let (subset, for_all) = (&self.subset, &self.reading.tenant_for_all);
+        let subset = &self.subset;
+        let for_all = &self.reading.tenant_for_all;
         let backup_to = self.backup_to.as_ref();
         flags.extend(subset.filter.clone().map(Flag::Where));
         flags.extend(for_all.clone().map(Flag::TenantForAll));
@@ -77,7 +78,8 @@ impl RestoreOptions {
     }
 
     fn flags_for_objects(&self) -> Vec<Flag> {
-        let (reading, columns) = (&self.reading, &self.columns);
+        let reading = &self.reading;
+        let columns = &self.columns;
         let mut flags = selected_flags([
             (self.skip_vectors, Flag::SkipVectors),
             (self.skip_references, Flag::SkipReferences),

@@ -127,7 +127,9 @@ pub(crate) struct RestoreAllRequest {
 impl RestoreOptions {
     /// Changes these options so that the restore adds the objects to an existing empty collection, and overwrites none.
     pub(crate) fn enable_merge_into_empty(&mut self) {
-        (self.fills, self.merge, self.force_schema) = (true, true, true);
+        self.fills = true;
+        self.merge = true;
+        self.force_schema = true;
         self.on_conflict = ConflictPolicy::Skip;
     }
 

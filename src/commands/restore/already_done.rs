@@ -35,7 +35,8 @@ pub(super) async fn earlier_outcome_if_unchanged(
     group: &[ArchivePlan],
     state: &State,
 ) -> Result<Option<Outcome>> {
-    let (is_merge, different) = (state.spec.identity.merge, Verdict::Different.exit_code());
+    let is_merge = state.spec.identity.merge;
+    let different = Verdict::Different.exit_code();
     if is_merge && state.exit_code == Some(different)
         || !are_finished_targets_unchanged(session, &super::target_plans(group), state).await?
     {
@@ -209,7 +210,8 @@ pub(super) async fn verify_skipped_collection(
     }
     let name = &planned.target.name;
     let was_verified = stage::WANTED.is_in(state);
-    let (mut found, mut unread) = (Comparison::default(), 0);
+    let mut found = Comparison::default();
+    let mut unread = 0;
     if planned.request.restores_objects(&planned.archive) {
         let changed_since = if was_verified {
             // Every object was equal at the end of the job.

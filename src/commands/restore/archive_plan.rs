@@ -32,7 +32,8 @@ use crate::weaviate::{Client, Collection};
 impl RestoreOperation<'_> {
     /// Looks up the target collection of every archive on the server, and returns a plan for each archive.
     pub(in crate::commands) async fn plan_targets(&self) -> Result<Vec<ArchivePlan>> {
-        let (client, group) = (&self.client, &self.group);
+        let client = &self.client;
+        let group = &self.group;
         let policy = self.session.context().policy;
         let find_all = Box::pin(async {
             let mut found = Vec::new();
@@ -60,7 +61,8 @@ impl Group {
         version: &str,
         found: Vec<(Collection, Option<()>)>,
     ) -> Result<Vec<ArchivePlan>> {
-        let (mut all, parts) = (Vec::new(), requests.iter().zip(&self.parts));
+        let mut all = Vec::new();
+        let parts = requests.iter().zip(&self.parts);
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
             let part = part.converted_to_target_schema(request, &there)?;
             let request = &request.with_renamed_tenant_selected(&part.archive);
@@ -130,7 +132,8 @@ impl ArchivePlan {
     /// Warns if the record beside the archive says that it differed from its collection, and notes that for the
     /// verdict. A record that cannot be read stops no restore, so it is not worth a long wait.
     pub(super) fn warn_of_recorded_difference(&mut self, session: &Session, places: &Places) {
-        let (request, archive) = (&self.request, &self.stored);
+        let request = &self.request;
+        let archive = &self.stored;
         if request.skip_data || request.retry.is_some() || !archive.is_ours() {
             return;
         }
@@ -160,7 +163,9 @@ impl ArchivePlan {
         session: &Session,
         earlier: Option<&Earlier>,
     ) -> Result<()> {
-        let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
+        let request = &self.request;
+        let client = &self.target.client;
+        let name = &self.target.name;
         for warning in foreign_file_gaps::partition_column_warnings(self)
             .into_iter()
             .chain(foreign_file_gaps::erased_properties_warning(self))
@@ -216,7 +221,9 @@ impl ArchivePlan {
 
     /// The tenants that the restore writes objects to. Reads the archive only if its table of contents does not tell.
     pub(super) async fn tenants_to_write(&self, session: &Session) -> Result<BTreeSet<Tenant>> {
-        let (request, archive, target) = (&self.request, &self.archive, &self.target);
+        let request = &self.request;
+        let archive = &self.archive;
+        let target = &self.target;
         if !request.has_anything_to_restore() || !target.fitted.definition.has_tenants()? {
             return Ok(BTreeSet::new());
         }

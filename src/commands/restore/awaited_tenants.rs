@@ -69,7 +69,8 @@ impl ArchivePlan {
     /// Marks the tenants of a restore point that the job is about to create as awaited, so that they count as missing
     /// if the job never finishes.
     pub(super) fn mark_tenants_as_awaited(&self) {
-        let (request, address) = (&self.request, self.target.client.address());
+        let request = &self.request;
+        let address = self.target.client.address();
         let Some(sources) = &request.tenant_sources else {
             return;
         };
@@ -102,13 +103,15 @@ impl CollectionRestore<'_> {
         job: &Job,
         facts: &MemberFacts,
     ) -> Result<BTreeSet<String>> {
-        let (request, archive) = (&self.request, &self.archive);
+        let request = &self.request;
+        let archive = &self.archive;
         if !request.restores_tenants_in_place(archive, &self.target.name) {
             return Ok(BTreeSet::new());
         }
         let address = self.target.client.address();
         let may_await = !request.restores_to_unrelated_server(archive, address);
-        let (mut missing, mut dwindled) = (BTreeSet::new(), BTreeSet::new());
+        let mut missing = BTreeSet::new();
+        let mut dwindled = BTreeSet::new();
         if may_await {
             missing = self.find_tenants_server_lacks().await?;
         }
@@ -144,7 +147,9 @@ impl CollectionRestore<'_> {
 
     /// The tenants that the server lacks after this restore, although an archive may hold them.
     async fn find_tenants_server_lacks(&self) -> Result<BTreeSet<String>> {
-        let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
+        let request = &self.request;
+        let client = &self.target.client;
+        let name = &self.target.name;
         if !request.is_restore_point && (request.merge || !request.tenants.is_empty()) {
             return Ok(BTreeSet::new());
         }
@@ -178,7 +183,9 @@ impl CollectionRestore<'_> {
         let mut names = BTreeSet::from_iter(sources.left_alone.keys().cloned());
         names.retain(|it| may_await || !reported.contains(it));
         let server = self.session.server_handle(&self.target.client);
-        let (mut active, mut inactive, mut uncounted) = (Vec::new(), Vec::new(), sources.uncounted);
+        let mut active = Vec::new();
+        let mut inactive = Vec::new();
+        let mut uncounted = sources.uncounted;
         for state in server.states_among(&self.target.name, &names).await? {
             match state.status {
                 TenantStatus::Hot => active.push(state.name),

@@ -74,7 +74,9 @@ impl ArchivePlan {
         session: &Session,
         lacking: &mut Vec<(String, String)>,
     ) -> Result<Vec<Caution>> {
-        let (request, archive, rules) = (&self.request, &self.archive, self.target.rules);
+        let request = &self.request;
+        let archive = &self.archive;
+        let rules = self.target.rules;
         let mut all = self.target.wanted.cautions.clone();
         if !request.restores_objects(archive) || request.retry.is_some() {
             return Ok(all);

@@ -98,8 +98,10 @@ impl CollectionRestore<'_> {
     /// as the archive and its holders have the same units, and their objects are selected and converted in the same
     /// way.
     pub fn open_archive_scan_progress(&self, stage: &str) -> Result<StageProgress> {
-        let (archive, request) = (&self.archive, &self.request);
-        let (objects, tenants) = (archive.object_count(), archive.tenants().len());
+        let archive = &self.archive;
+        let request = &self.request;
+        let objects = archive.object_count();
+        let tenants = archive.tenants().len();
         let units = archive.trailer().map(|it| &it.integrity);
         // A recorded `Selection` lacks the ids and filters, which the identity of a job describes.
         let blank = job::Identity::of(job::JobKind::Restore, "", "");
@@ -164,7 +166,8 @@ impl CollectionRestore<'_> {
         _: &SafetyProof,
         facts: &'s MemberFacts,
     ) -> Result<SinkFactory<'s>> {
-        let (target, taken) = (&self.target, facts.selected_archive_part()?);
+        let target = &self.target;
+        let taken = facts.selected_archive_part()?;
         let mut hasher =
             archived_object_hasher(&target.definition, &target.renames, &taken.selection)?;
         // A resumed job may have got `--force-schema`, which does not apply to a merge of selected properties.
@@ -213,7 +216,8 @@ impl CollectionRestore<'_> {
             } => Some(key.clone()),
             _ => None,
         };
-        let (count, first) = (found.counts.different, found.shown.iter().find_map(differs));
+        let count = found.counts.different;
+        let first = found.shown.iter().find_map(differs);
         if count == 0 {
             return Ok(());
         }

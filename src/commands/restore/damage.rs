@@ -93,7 +93,8 @@ impl RestoreOperation<'_> {
     /// With `--resume`, looks for an unfinished job that differs from this command only in archives that were damaged,
     /// and gives that job the archives of this command, so that it can be continued.
     pub(super) fn swap_damaged_job_archives(&self) -> Result<()> {
-        let (session, wanted) = (self.session, &self.group.identity);
+        let session = self.session;
+        let wanted = &self.group.identity;
         if session.unfinished != Unfinished::Resume || session.is_dry_run {
             return Ok(());
         }
@@ -129,7 +130,8 @@ impl RestoreOperation<'_> {
     /// Marks the archives that the restore has found damaged, and returns `error`. If the error is about such damage,
     /// its hint gets the command that finishes the restore from older archives.
     pub(super) fn mark_damage_and_add_hint(&self, driver: &Driver<'_>, error: Error) -> Error {
-        let (session, identity) = (self.session, &self.group.identity);
+        let session = self.session;
+        let identity = &self.group.identity;
         let jobs = unfinished::with_same_ends(&session.state, identity).unwrap_or_default();
         let job = jobs.into_iter().next();
         let failed = error.member().or((!identity.is_group()).then_some(0));

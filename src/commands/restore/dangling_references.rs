@@ -30,12 +30,14 @@ pub(super) async fn count_dangling_rejects(
     {
         return Ok(0);
     }
-    let (mut whole, referring) = (BTreeMap::new(), backups_of_held_tenants(member));
+    let mut whole = BTreeMap::new();
+    let referring = backups_of_held_tenants(member);
     for it in group
         .iter()
         .filter(|it| it.has_objects() && it.request.retry.is_none())
     {
-        let (archive, target) = (&it.archive, &it.target);
+        let archive = &it.archive;
+        let target = &it.target;
         let is_stored = job.tally_of(it.number).rejected == 0 && !target.is_set_aside(job);
         if archive.is_ours() && archive.is_complete() && !target.rules.is_selection && is_stored {
             let mut read = selected_backed_up_tenants(archive, &it.selection)?;
@@ -83,7 +85,8 @@ pub(super) async fn count_provably_dangling_rejects(
     facts: &MemberFacts,
     is_whole: &(dyn Fn(&CollectionName, &Tenant) -> bool + Sync),
 ) -> Result<u64> {
-    let (target, policy) = (&member.target, member.session.context().policy);
+    let target = &member.target;
+    let policy = member.session.context().policy;
     let rejected = member.rejected_keys()?;
     if rejected.is_empty() || !target.definition.has_tenants()? {
         return Ok(0);
@@ -99,7 +102,8 @@ pub(super) async fn count_provably_dangling_rejects(
     while let Some(page) = pages.next().await? {
         for tenant in BTreeSet::from_iter(page.keys.iter().map(|key| key.tenant.clone())) {
             member.session.stop.check()?;
-            let (tenant, own) = ([tenant], [target.inactive.clone()]);
+            let tenant = [tenant];
+            let own = [target.inactive.clone()];
             let in_use = target
                 .activate_tenants_in_collections(&[&own[..], &target.referred].concat(), &tenant)
                 .await?;

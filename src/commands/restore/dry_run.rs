@@ -35,7 +35,8 @@ pub(super) async fn dry_run(
         .filter(|_| selects)
         .map(|it| it.count);
     let mut plan = plan::build_plan_with_counts(planned, &conflicts, selected);
-    let (archive, selection) = (&planned.archive, &planned.selection);
+    let archive = &planned.archive;
+    let selection = &planned.selection;
     let objects = selected.unwrap_or_else(|| planned.expected_object_count());
     estimate::add_restore_estimate(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
@@ -115,7 +116,8 @@ async fn count_conflicts(
     let comparison = diff::verify_restore(&quiet, part);
     let found = session.stop.cuts_short(comparison).await;
     let found = found.map_err(diff::as_target_error)?;
-    let (different, new) = (found.counts.different, found.counts.missing);
+    let different = found.counts.different;
+    let new = found.counts.missing;
     let others = different + new + found.counts.repeated;
     Ok(ConflictCounts {
         different,

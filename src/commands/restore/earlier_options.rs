@@ -47,7 +47,8 @@ impl EarlierRestore {
     }
 
     pub(super) fn load_for_job(session: &Session, job: State) -> Result<Option<Self>> {
-        let (jobs, id) = (&session.state, &job.job);
+        let jobs = &session.state;
+        let id = &job.job;
         let request = Request::load(&jobs.folder(id), |name| jobs.read_about(id, name))?;
         Ok(request.and_then(|request| EarlierRestore::from_request(job, request)))
     }

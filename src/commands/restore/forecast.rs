@@ -81,7 +81,8 @@ impl<'a> Forecaster<'a> {
         }
         let mut request = RestoreOptions::new(archive.path());
         request.opened = Some(archive);
-        let (requests, nothing) = ([request], vec![(Collection::Missing, None)]);
+        let requests = [request];
+        let nothing = vec![(Collection::Missing, None)];
         let group = Group::open_archives(&self.session, &requests)?;
         for mut planned in
             group.plan_each_archive(&requests, &self.client, self.version, nothing)?

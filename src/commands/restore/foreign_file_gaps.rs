@@ -10,7 +10,8 @@ use crate::weaviate::Collection;
 /// A warning that names the properties which existing objects lose, because a merge replaces them by rows without
 /// values for them: the column is empty, or the user has consented to the loss. `None` if they lose nothing.
 pub(super) fn erased_properties_warning(planned: &ArchivePlan) -> Option<String> {
-    let (request, archive) = (&planned.request, &planned.archive);
+    let request = &planned.request;
+    let archive = &planned.archive;
     let (columns, Collection::Found(there)) =
         (archive.columns()?, &planned.target.current_collection)
     else {
@@ -41,7 +42,8 @@ pub(super) fn erased_properties_warning(planned: &ArchivePlan) -> Option<String>
 
 /// Refuses a merge of selected properties that would erase other properties, or vectors, of existing objects.
 pub(super) async fn refuse_erasing_merge(session: &Session, planned: &ArchivePlan) -> Result<()> {
-    let (target, precheck) = (&planned.target, planned.new_precheck(session));
+    let target = &planned.target;
+    let precheck = planned.new_precheck(session);
     let Some(there) = target.schema_to_merge_into() else {
         return Ok(());
     };

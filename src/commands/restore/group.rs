@@ -31,7 +31,8 @@ impl Group {
     /// job.
     pub fn open_archives(session: &Session, requests: &[RestoreOptions]) -> Result<Self> {
         let policy = session.context().policy;
-        let (mut archives, mut pairs) = (Vec::new(), Vec::new());
+        let mut archives = Vec::new();
+        let mut pairs = Vec::new();
         for request in requests {
             let archive = match &request.opened {
                 Some(archive) => archive.clone(),
@@ -148,7 +149,8 @@ impl RestoreOperation<'_> {
     /// on the server. Each is returned as its index in the job, with the error. Such archives are left out if other
     /// archives of the same command cannot be read.
     pub async fn archives_lacking_reference_targets(&self) -> Result<Vec<(usize, Error)>> {
-        let (mut group, mut found) = (self.plan_targets().await?, Vec::new());
+        let mut group = self.plan_targets().await?;
+        let mut found = Vec::new();
         while let Err(error) =
             check_reference_properties(self.session, &super::target_plans(&group)).await
         {

@@ -121,7 +121,8 @@ impl RestoreOperation<'_> {
             }
         }
         if !searches.is_empty() {
-            let (session, shared) = (self.session.clone(), self.destinations.clone());
+            let session = self.session.clone();
+            let shared = self.destinations.clone();
             let search = move || search_all_holders(&session, shared.as_ref(), searches);
             let searched = run_on_blocking_thread(search).await?;
             found.extend(searched.into_iter().map(|it| (it.0, Some(it.1))));
@@ -232,7 +233,8 @@ impl RestoreOperation<'_> {
         let server = self.session.server_handle(&self.client);
         let there = server.clone().collection(name).await?;
         let mut wanted = request.selected_tenants_archive_omits(&archive);
-        let (mut existing, mut replaced) = (ExistingTenants::default(), BTreeSet::new());
+        let mut existing = ExistingTenants::default();
+        let mut replaced = BTreeSet::new();
         if let Collection::Found(found) = &there
             && request.merge
             && !request.fills
@@ -276,9 +278,10 @@ impl RestoreOperation<'_> {
             wanted,
             existing,
             replaced,
-            check: match is_refused {
-                true => HolderCheck::Outline,
-                false => HolderCheck::Contents,
+            check: if is_refused {
+                HolderCheck::Outline
+            } else {
+                HolderCheck::Contents
             },
         })
     }

@@ -41,9 +41,11 @@ impl ArchiveToRestore {
         there: &Collection,
     ) -> Result<ArchiveToRestore> {
         let mut part = self.clone();
-        let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
+        let archived = self.archive.last_definition();
+        let reshape = &request.reshape;
         reshape.complete_and_validate_schema(archived, &mut part.wanted)?;
-        let (wanted, coerce_dates) = (&part.wanted.definition, request.reading.coerce_dates);
+        let wanted = &part.wanted.definition;
+        let coerce_dates = request.reading.coerce_dates;
         if !self.archive.is_ours() || reshape.schema.is_some() {
             check_all_distance_metrics(wanted)?;
         }
@@ -99,7 +101,8 @@ impl ArchiveToRestore {
             && let Some(wider) = schema_with_undeclared_columns(&definition, &part.archive)?
         {
             told.reading.definitions = vec![wider.clone()];
-            (part.archive, definition) = (self.archive.defined_by(&told)?, wider);
+            part.archive = self.archive.defined_by(&told)?;
+            definition = wider;
         }
         if let Some(moved) = self.archive.tenant_move() {
             part.archive = part.archive.moved(moved.clone());
@@ -239,9 +242,10 @@ pub(super) fn build_restore_job_identity(
     );
     // The program decides whether an empty collection is filled or a new one is created, so the identity is the same
     // for both.
-    let (merge, conflict) = match *fills {
-        true => (false, ConflictPolicy::default()),
-        false => (*merge, *on_conflict),
+    let (merge, conflict) = if *fills {
+        (false, ConflictPolicy::default())
+    } else {
+        (*merge, *on_conflict)
     };
     Ok(subset.add_to_job_identity(Identity {
         settings,

@@ -145,9 +145,10 @@ impl CollectionRestore<'_> {
         }
         let is_part = self.request.skip_data || self.request.subset.selects_objects();
         if !is_part && !is_scratch_collection(&self.target.name) {
-            let when = match not_searched.is_empty() {
-                true => "to add them once their archives can be used",
-                false => "to add them from older archives",
+            let when = if not_searched.is_empty() {
+                "to add them once their archives can be used"
+            } else {
+                "to add them from older archives"
             };
             let adding = self.tenant_restore_command(
                 group,
@@ -156,12 +157,11 @@ impl CollectionRestore<'_> {
                 MAX_PRINTED_TENANTS,
             )?;
             notes.extend(adding.map(|command| format!("{when}, run {command}")));
-            let mode = match self.request.replace {
-                true => vec![Flag::Replace, Flag::Verify],
-                false => {
-                    let policy = Flag::on_conflict(self.request.on_conflict);
-                    vec![Flag::Merge, policy, Flag::Verify]
-                }
+            let mode = if self.request.replace {
+                vec![Flag::Replace, Flag::Verify]
+            } else {
+                let policy = Flag::on_conflict(self.request.on_conflict);
+                vec![Flag::Merge, policy, Flag::Verify]
             };
             let left_alone = |it: &CollectionRestore<'_>| {
                 it.unrestored_tenants_by_cause(|cause| *cause == GapCause::OnServer)
@@ -261,7 +261,8 @@ pub(super) async fn warn_of_missing_tenants(
 ) -> Result<bool> {
     let mut lacking = Vec::new();
     for planned in group {
-        let (archive, target) = (&planned.stored, &planned.target);
+        let archive = &planned.stored;
+        let target = &planned.target;
         let Collection::Found(found) = &target.current_collection else {
             continue;
         };

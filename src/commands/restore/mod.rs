@@ -157,7 +157,8 @@ pub(super) fn restore<'a>(
             if !questions.is_empty() {
                 let mut requests = operation.requests;
                 for request in &mut requests {
-                    (request.reading.flat, request.opened) = (true, None);
+                    request.reading.flat = true;
+                    request.opened = None;
                 }
                 operation = RestoreOperation::open_archives(session, server, requests)?;
             }

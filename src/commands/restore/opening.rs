@@ -54,7 +54,8 @@ impl CommonRestoreOptions<'_> {
         }
         self.refuse_one_name_for_many(&files)?;
         let open = |file: &PathBuf| {
-            let (found, file) = (self.open_collections_in_file(session, file), file.clone());
+            let found = self.open_collections_in_file(session, file);
+            let file = file.clone();
             found.into_iter().map(move |found| (file.clone(), found))
         };
         let opened = Vec::from_iter(files.iter().flat_map(open));
@@ -94,7 +95,8 @@ impl CommonRestoreOptions<'_> {
         archived: &[CollectionName],
         requests: &[RestoreOptions],
     ) -> Result<()> {
-        let (given, mut unused) = (&self.options.reading.definitions, Vec::new());
+        let given = &self.options.reading.definitions;
+        let mut unused = Vec::new();
         for name in given.iter().map(Definition::name) {
             let name = name?;
             let is_target = requests.iter().any(|it| it.name.as_ref() == Some(&name));

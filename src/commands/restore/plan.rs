@@ -32,7 +32,8 @@ pub(super) fn build_plan_with_counts(
     selected: Option<u64>,
 ) -> Plan {
     let request = &planned.request;
-    let (archive, name) = (&planned.archive, &planned.target.name);
+    let archive = &planned.archive;
+    let name = &planned.target.name;
     let path = request.archive.display();
     let mut plan = Plan::new(match &request.retry {
         None if request.replace => format!("make collection `{name}` equal to `{path}`"),

@@ -59,7 +59,8 @@ pub(super) fn empty_archives_question(
     group: &[ArchivePlan],
     earlier: Option<&Earlier>,
 ) -> Option<Question> {
-    let (mut plan, mut flags) = (Plan::new("restore empty archives"), Vec::new());
+    let mut plan = Plan::new("restore empty archives");
+    let mut flags = Vec::new();
     for planned in group.iter().filter(|it| !it.request.skip_data) {
         if let Some(Shrinkage {
             later,
@@ -153,7 +154,8 @@ pub(super) async fn describe_unconfirmed_vector_cost(
 /// A text with the number of objects without `properties` in a file of another program. `None` if there are none, or if
 /// the user has passed `--flat`.
 fn describe_missing_properties_key(planned: &ArchivePlan) -> Option<String> {
-    let (request, count) = (&planned.request, planned.archive.foreign()?.flat);
+    let request = &planned.request;
+    let count = planned.archive.foreign()?.flat;
     let is_open = count > 0 && !request.reading.flat && request.restores_objects(&planned.archive);
     is_open.then(|| format!("{} without `properties`", counted(count, "object")))
 }

@@ -88,7 +88,8 @@ struct WrittenLane {
 
 impl WrittenLane {
     fn from_receipts(job: &Job, lane: &Lane) -> Self {
-        let (mut at, mut batches) = (0, Vec::new());
+        let mut at = 0;
+        let mut batches = Vec::new();
         // A lane commits its batches in order.
         for receipt in job.receipts.iter().filter(|it| it.lane == lane.id) {
             batches.push((at, receipt.written.clone()));

@@ -86,9 +86,10 @@ pub(super) fn extend_hint_for_refused_options(request: &RestoreOptions, error: E
     }
     refused.sort();
     let flags = Vec::from_iter(refused.iter().map(|it| it.flag())).join(" or ");
-    let change = match request.replace {
-        true => "pass --merge in the place of --replace",
-        false => "leave out --switch-alias",
+    let change = if request.replace {
+        "pass --merge in the place of --replace"
+    } else {
+        "leave out --switch-alias"
     };
     // The completed hint has no remedy, so the other collections of a group do not complete it again.
     let hint = format!(
@@ -108,12 +109,15 @@ pub(super) fn refuse_incompatible_options(request: &RestoreOptions) -> Result<()
     match replace_or_switch_flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
         Some((flag, (_, other))) => {
             let refused = refuse(format!("{flag} cannot be used with {other}"));
-            refused.map_err(|error| match *other == RESHAPING {
-                true => error.with_hint(
-                    "to apply --schema-patch or another such change, pass --merge instead, \
+            refused.map_err(|error| {
+                if *other == RESHAPING {
+                    error.with_hint(
+                        "to apply --schema-patch or another such change, pass --merge instead, \
                      or restore under a new --name",
-                ),
-                false => error,
+                    )
+                } else {
+                    error
+                }
             })
         }
         None => Ok(()),

@@ -37,9 +37,10 @@ impl CollectionRestore<'_> {
         verdict = verdict.max(self.verdict_on_vanished_objects(notes)?);
         notes.extend(dangling_references_note(facts.dangling));
         if references.rejected > facts.dangling {
-            let what = match self.target.rules.may_overwrite_existing() {
-                true => "not written, or without their references:",
-                false => "references not written: those of",
+            let what = if self.target.rules.may_overwrite_existing() {
+                "not written, or without their references:"
+            } else {
+                "references not written: those of"
             };
             notes.push(format!(
                 "{what} {}; rejects.jsonl has the reasons",
@@ -165,7 +166,8 @@ impl CollectionRestore<'_> {
 
     /// The verdict on the restored objects that have vanished during the job. Names them in `notes`.
     fn verdict_on_vanished_objects(&self, notes: &mut Vec<String>) -> Result<Verdict> {
-        let (absent, request) = (self.target.objects_recorded_as_missing()?, &self.request);
+        let absent = self.target.objects_recorded_as_missing()?;
+        let request = &self.request;
         if absent.count == 0 {
             return Ok(Verdict::Complete);
         }
@@ -191,7 +193,8 @@ impl CollectionRestore<'_> {
         facts: &MemberFacts,
         notes: &mut Vec<String>,
     ) -> Verdict {
-        let (request, mut verdict) = (&self.request, Verdict::Complete);
+        let request = &self.request;
+        let mut verdict = Verdict::Complete;
         if !request.replace {
             if request.merge && request.retry.is_none() && facts.others > 0 {
                 let least = if tally.rejected > 0 { "at least " } else { "" };
@@ -237,7 +240,8 @@ impl CollectionRestore<'_> {
         facts: &MemberFacts,
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
-        let (accepted, rejected) = (tally.accepted, tally.rejected);
+        let accepted = tally.accepted;
+        let rejected = tally.rejected;
         let taken = facts.selected_archive_part()?;
         let made = facts.result_of_create_stage()?;
         let after = facts.final_object_count()?;
@@ -333,7 +337,8 @@ impl CollectionRestore<'_> {
             ));
         }
         remarks.extend(describe_tenants_backup_omitted(&self.archive));
-        let (request, archived) = (&self.request, &self.archive.header().collection);
+        let request = &self.request;
+        let archived = &self.archive.header().collection;
         let takes_its_place = self.target.name == *archived || request.switch_alias.is_some();
         if request.has_later_backup && takes_its_place && !request.skip_data && !has_changed_nothing
         {

@@ -123,13 +123,16 @@ fn restrict_to_rejects(
 ) -> Result<()> {
     let is_merge = state.spec.identity.merge;
     // In a collection that the earlier job has created, every other object is newer.
-    let began = match is_merge {
-        true => SERVER_START_TIME.of(state)?,
-        false => None,
+    let began = if is_merge {
+        SERVER_START_TIME.of(state)?
+    } else {
+        None
     };
     for (member, request) in (0..).zip(requests) {
         request.merge = true;
-        (request.replace, request.backup_to, request.switch_alias) = (false, None, None);
+        request.replace = false;
+        request.backup_to = None;
+        request.switch_alias = None;
         // The earlier job has already applied `--ids`.
         request.subset.ids = None;
         if began.is_none() {
@@ -218,11 +221,14 @@ async fn identify_by_active_tenants(
     folder: &JobFolder,
     planned: &ArchivePlan,
 ) -> Result<(IdentityMarks, Option<Error>)> {
-    let (state, policy) = (&folder.state()?, session.context().policy);
-    let (client, name) = (&planned.target.client, &planned.target.name);
+    let state = &folder.state()?;
+    let policy = session.context().policy;
+    let client = &planned.target.client;
+    let name = &planned.target.name;
     let mut marks = IdentityMarks::read(folder, state, name)?;
     // The definition may have been corrected so that the server accepts the objects.
-    (marks.definition, marks.left) = (None, None);
+    marks.definition = None;
+    marks.left = None;
     let same = identify_collection(&policy, client, name, &marks).await?;
     let refused = |why: &str| {
         let what = format!(
@@ -386,7 +392,8 @@ impl InheritedRejects {
             if target.tenants_to_activate.is_empty() {
                 continue;
             }
-            let (client, name) = (&planned.target.client, &planned.target.name);
+            let client = &planned.target.client;
+            let name = &planned.target.name;
             // With this file, a tenant stays active if an application writes to it meanwhile.
             OwnWritesFile::open(folder, name)?;
             let check = Box::pin(async {

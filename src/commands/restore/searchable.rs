@@ -27,7 +27,8 @@ const LAST_COUNT: &str = "count";
 impl CollectionRestore<'_> {
     /// Whether the vector compression of the archived collection was trained, as far as that applies to the target.
     fn archived_compression_training(&self) -> Result<Training> {
-        let (archive, is_selection) = (&self.archive, self.target.rules.is_selection);
+        let archive = &self.archive;
+        let is_selection = self.target.rules.is_selection;
         let likeness = self
             .target
             .compare_quantizers_with_source(archive.last_definition(), is_selection)?;
@@ -155,7 +156,8 @@ impl CollectionRestore<'_> {
         let progress = self
             .target
             .open_stage_progress("list missing", tally.accepted, tenants);
-        let (progress, count) = (progress.await?, facts.final_object_count()?);
+        let progress = progress.await?;
+        let count = facts.final_object_count()?;
         // If the count has fallen since the last attempt, further objects may be missing from the part that is listed.
         let earlier: Option<u64> = progress.last_note(LAST_COUNT)?;
         if earlier.is_some_and(|earlier| count < earlier) {
@@ -178,7 +180,8 @@ struct RestoredObjects<'a> {
 impl RestoredObjects<'_> {
     /// The keys that the job has written. The archive is read once more only if the stored list lacks some of them.
     async fn load_or_rebuild_keys(&self) -> Result<Versions> {
-        let (member, policy) = (self.member, self.member.session.context().policy);
+        let member = self.member;
+        let policy = self.member.session.context().policy;
         let rejected = member.rejected_keys()?;
         let keys = member.open_written_keys_file()?;
         let taken = self.facts.selected_archive_part()?;
@@ -234,7 +237,8 @@ impl IndexStageJob for RestoredObjects<'_> {
 
     fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async move {
-            let (member, policy) = (self.member, self.member.session.context().policy);
+            let member = self.member;
+            let policy = self.member.session.context().policy;
             let source = member.source_of_objects(self.facts, keys.iter().cloned().collect())?;
             let sinks = member.sink_factory(self.facts)?;
             let objects = sinks.object_sink_without_references()?;

@@ -29,7 +29,8 @@ impl ArchivePlan {
         };
         let archived = &self.archive.header().collection;
         let mut known = target.plan_alias_switch(session, alias, archived).await?;
-        let (client, name) = (&target.client, &target.name);
+        let client = &target.client;
+        let name = &target.name;
         let refusal =
             |kind, message: String| Error::new(kind, message).with_kept("nothing was changed");
         let is_visible = target.is_alias_already_switched() && !target.collection_exists();

@@ -153,7 +153,8 @@ impl CollectionRestore<'_> {
         };
         let spans = job.receipts.iter().filter(is_own).flat_map(|it| &it.span);
         let written = spans.flat_map(|(first, last)| {
-            let (first, last) = (&first.tenant, &last.tenant);
+            let first = &first.tenant;
+            let last = &last.tenant;
             tenants.range::<Tenant, _>(first.min(last)..=first.max(last))
         });
         written.cloned().collect()
@@ -178,7 +179,8 @@ impl CollectionRestore<'_> {
             changes.mixed = mixed.cloned().collect();
         }
         let changes = Arc::new(changes);
-        let (own, mut result) = (changes.clone(), Ok(()));
+        let own = changes.clone();
+        let mut result = Ok(());
         // One destination that refuses its mark must not keep the other from getting one.
         for storage in run_on_blocking_thread(move || own.open_destinations()).await? {
             let marked = self.mark_at_destination(&changes, storage, asks_server, is_whole);
@@ -220,7 +222,8 @@ impl CollectionRestore<'_> {
 
     /// The states of those of these `tenants` that the server has. There are none if it lacks the collection.
     async fn existing_tenants_among(&self, tenants: &BTreeSet<Tenant>) -> Result<Vec<TenantState>> {
-        let (client, name) = (&self.target.client, &self.target.name);
+        let client = &self.target.client;
+        let name = &self.target.name;
         let server = self.session.server_handle(client);
         if !matches!(server.clone().collection(name).await?, Collection::Found(_)) {
             return Ok(Vec::new());

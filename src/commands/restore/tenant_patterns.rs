@@ -45,7 +45,8 @@ impl OpenedArchives {
         session: &Session,
         is_continued: bool,
     ) -> Result<()> {
-        let (mut misfits, mut fitting) = (Vec::new(), BTreeSet::new());
+        let mut misfits = Vec::new();
+        let mut fitting = BTreeSet::new();
         for (place, request) in self.requests.iter().enumerate() {
             let Some(archive) = request
                 .opened
@@ -66,7 +67,8 @@ impl OpenedArchives {
             let (own, words): (Vec<_>, Vec<_>) = request.tenants.iter().cloned().partition(fits);
             fitting.extend(own);
             if !words.is_empty() {
-                let (request, archive) = (request.clone(), archive.clone());
+                let request = request.clone();
+                let archive = archive.clone();
                 misfits.push(UnmatchedPatterns {
                     place,
                     request,
@@ -148,7 +150,8 @@ impl OpenedArchives {
     }
 
     fn drop_unmatched_patterns(&mut self, session: &Session, misfits: &[UnmatchedPatterns]) {
-        let (mut places, mut untouched) = (BTreeSet::new(), Vec::new());
+        let mut places = BTreeSet::new();
+        let mut untouched = Vec::new();
         for misfit in misfits {
             let words = &mut self.requests[misfit.place].tenants;
             if words.iter().all(|it| misfit.words.contains(it)) {
@@ -178,7 +181,8 @@ async fn tenants_of_archive(
 ) -> Result<Option<BTreeSet<String>>> {
     let mut names = BTreeSet::from_iter(archive.tenants().iter().map(|it| it.name.clone()));
     if !archive.is_ours() {
-        let (source, policy) = (archive.source(), session.context().policy);
+        let source = archive.source();
+        let policy = session.context().policy;
         let mut pages = archive_pages(&policy, &source);
         while let Some(page) = pages.next().await? {
             session.stop.check()?;
@@ -300,7 +304,8 @@ impl UnmatchedPatterns {
         older: &CatalogArchive,
         word: String,
     ) -> MatchInOlderArchive {
-        let (name, file) = (self.archive.header().collection.as_str(), &older.entry.file);
+        let name = self.archive.header().collection.as_str();
+        let file = &older.entry.file;
         let message = format!(
             "the archive `{}` has no tenant `{word}`, but the older `{file}` of {} has it",
             self.archive.place().1,

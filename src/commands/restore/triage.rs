@@ -71,7 +71,8 @@ impl RestoreOperation<'_> {
         mut held: BTreeSet<String>,
         restarted: Option<&EarlierRestore>,
     ) -> Result<Triaged> {
-        let (mut group, mut all) = (self.plan_targets().await?, Vec::new());
+        let mut group = self.plan_targets().await?;
+        let mut all = Vec::new();
         let finished = self.finished_restores(&group)?;
         for planned in &group {
             all.push(
@@ -144,7 +145,8 @@ impl RestoreOperation<'_> {
         restarted: Option<&EarlierRestore>,
         finished: &[EarlierRestore],
     ) -> Result<Triage> {
-        let (session, name) = (self.session, &planned.target.name);
+        let session = self.session;
+        let name = &planned.target.name;
         for alias in planned.request.aliases_to_create(&planned.archive) {
             refuse_collection_named_like_alias(session, &self.client, &alias, name, None).await?;
         }
@@ -237,7 +239,9 @@ impl RestoreOperation<'_> {
         planned: &ArchivePlan,
         finished: &[EarlierRestore],
     ) -> Result<Option<(EarlierRestore, Option<Verdict>)>> {
-        let (session, target, request) = (self.session, &planned.target, &planned.request);
+        let session = self.session;
+        let target = &planned.target;
+        let request = &planned.request;
         let own = finished
             .iter()
             .filter_map(|it| Some((it, it.options_if_same_archive(planned)?)));
@@ -260,9 +264,10 @@ impl RestoreOperation<'_> {
                 }
             }
             let has_same_tenants = options.tenants == request.tenants;
-            let is_whole = match job.spec.identity.merge {
-                true => unmerged.is_empty() && (has_same_tenants || is_all_in_holders),
-                false => has_same_tenants,
+            let is_whole = if job.spec.identity.merge {
+                unmerged.is_empty() && (has_same_tenants || is_all_in_holders)
+            } else {
+                has_same_tenants
             };
             if !is_whole {
                 continue;
@@ -387,7 +392,8 @@ impl RestoreOperation<'_> {
     /// collection that the others refer to must be restored only if it is missing on the server.
     pub async fn collections_needing_no_write(&self) -> Result<BTreeSet<usize>> {
         let group = self.plan_targets().await?;
-        let (mut collections, mut needed) = (Vec::new(), Vec::new());
+        let mut collections = Vec::new();
+        let mut needed = Vec::new();
         let existing = group.iter().filter(|it| it.target.collection_exists());
         let existing = BTreeSet::from_iter(existing.map(|it| &it.target.name));
         for (place, planned) in group.iter().enumerate() {

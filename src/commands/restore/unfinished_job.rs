@@ -33,9 +33,12 @@ pub(super) async fn decide_whether_job_continues(
         return Ok(Fate::Continues);
     }
 
-    let holds_nothing_of_others = async |found: &Definition| match PLANNED.is_in(&earlier.state) {
-        true => Box::pin(is_target_empty_or_overlapping(session, planned, found)).await,
-        false => has_only_archived_objects(session, planned).await,
+    let holds_nothing_of_others = async |found: &Definition| {
+        if PLANNED.is_in(&earlier.state) {
+            Box::pin(is_target_empty_or_overlapping(session, planned, found)).await
+        } else {
+            has_only_archived_objects(session, planned).await
+        }
     };
     planned
         .target
@@ -93,7 +96,8 @@ impl RestoreOperation<'_> {
     /// Refuses a new `--replace` while an unfinished job merges another archive into the same collection. A backup
     /// since that job began may have made the half-restored state the latest archive.
     pub(super) fn refuse_replace_during_other_merge(&self) -> Result<()> {
-        let (session, wanted) = (self.session, &self.group.identity);
+        let session = self.session;
+        let wanted = &self.group.identity;
 
         if !self.requests.iter().any(|it| it.replace) {
             return Ok(());
@@ -102,7 +106,8 @@ impl RestoreOperation<'_> {
         else {
             return Ok(());
         };
-        let (id, other) = (&job.job, &job.spec.identity);
+        let id = &job.job;
+        let other = &job.spec.identity;
         let message = format!(
             "job {id} is unfinished and restores `{}` from `{}`, and this command would take `{}`",
             other.target, other.source, wanted.source

@@ -32,7 +32,8 @@ impl RestoreOperation<'_> {
         server: &Server,
         requests: &[RestoreOptions],
     ) -> (Result<Outcome>, Vec<LeftOut>) {
-        let (mut request, mut all) = (driver.request.clone(), requests.to_vec());
+        let mut request = driver.request.clone();
+        let mut all = requests.to_vec();
         let mut left_out = Vec::new();
         loop {
             let driver = Driver {
@@ -71,7 +72,8 @@ impl RestoreOperation<'_> {
     /// Finds the collections to leave out, each with its index in the job: first those that refer to a target which is
     /// not loaded, then the unloaded targets themselves. `first` is the error that one unloaded target has caused.
     async fn find_unloaded_and_dependents(&self, first: &Error) -> Vec<(usize, LeftOut)> {
-        let (mut found, parts) = (Vec::new(), &self.group.parts);
+        let mut found = Vec::new();
+        let parts = &self.group.parts;
         for (place, part) in parts.iter().enumerate() {
             let name = &part.name;
             let mut own = None;
@@ -153,7 +155,8 @@ impl RestoreOperation<'_> {
         let Some((request, part)) = all.find(|it| it.1.name.as_str() == unloaded.collection) else {
             return error;
         };
-        let (archive, header) = (&part.archive, part.archive.header());
+        let archive = &part.archive;
+        let header = part.archive.header();
         let rules = request.rules_for_writing_target(archive);
         let is_whole = archive.is_ours()
             && archive.is_complete()

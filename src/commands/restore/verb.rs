@@ -68,7 +68,9 @@ impl Restore<'_> {
     /// Runs the stage `Create`: checks every archive, and only then creates or checks the target collections.
     async fn run_create_stage(&self, job: &Job, facts: &mut RestoreFacts) -> Result<()> {
         self.record_merge_start_time().await?;
-        let (mut all, mut targets, mut expected) = (Vec::new(), Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut targets = Vec::new();
+        let mut expected = 0;
         for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
             if facts.result_of_create_stage().is_ok() {
                 expected += facts.selected_archive_part()?.expected;
@@ -134,10 +136,13 @@ impl Restore<'_> {
     /// Gives a verdict to each collection that was not set aside after a failure, and stores the report entries of all
     /// collections.
     fn record_verdicts(&self, job: &Job, facts: &RestoreFacts) -> Result<()> {
-        let (mut finished, mut judged) = (Vec::new(), Vec::new());
-        let (group, all_facts) = (&self.receiver.members, &facts.members);
+        let mut finished = Vec::new();
+        let mut judged = Vec::new();
+        let group = &self.receiver.members;
+        let all_facts = &facts.members;
         for (member, facts) in group.iter().zip(all_facts) {
-            let (name, tally) = (member.target.name.clone(), job.tally_of(member.number));
+            let name = member.target.name.clone();
+            let tally = job.tally_of(member.number);
             let references = job
                 .references
                 .get(&member.number)
@@ -236,7 +241,8 @@ impl Verb for Restore<'_> {
     }
 
     async fn run(&self, stage: Stage, job: &Job, mut facts: RestoreFacts) -> Result<RestoreFacts> {
-        let (receiver, all) = (&self.receiver, &mut facts.members);
+        let receiver = &self.receiver;
+        let all = &mut facts.members;
         all.resize_with(receiver.members.len(), MemberFacts::default);
         let due = receiver
             .prepare_collections_for_stage(stage, job, all)
@@ -277,7 +283,9 @@ impl Verb for Restore<'_> {
             // After a disaster, small collections should not wait for a large one.
             open.sort_by_key(|it| it.0.archive.object_count());
         }
-        let (mut expected, mut sources, mut sinks) = (0, Vec::new(), Vec::new());
+        let mut expected = 0;
+        let mut sources = Vec::new();
+        let mut sinks = Vec::new();
         if pass == Pass::References {
             let mut all = Vec::new();
             for (member, facts) in open {
@@ -286,7 +294,8 @@ impl Verb for Restore<'_> {
             }
             return Ok(build_source_and_sink(all).await?.expecting(Some(expected)));
         }
-        let (state, mut of_shares) = (self.receiver.folder.state()?, None::<Vec<_>>);
+        let state = self.receiver.folder.state()?;
+        let mut of_shares = None::<Vec<_>>;
         for (member, facts) in open {
             let source = member.open_archive_source(facts).await;
             let source = source.map_err(|it| it.of_member(member.number))?;
@@ -464,7 +473,8 @@ impl Supplier for CollectionRestore<'_> {
         group: &'s [Self],
     ) -> OperationFuture<'s, ()> {
         Box::pin(async move {
-            let (request, target) = (&self.request, &self.target);
+            let request = &self.request;
+            let target = &self.target;
             match stage {
                 Stage::CheckConflicts => self.refuse_conflicts(facts).await?,
                 Stage::Delete if request.replace => {

@@ -91,10 +91,8 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &JobList) ->
     for name in &run.collections {
         let job = run.job_for_collection(listed, name);
         let found = job.and_then(|job| listed.get(&job.job));
-        let (status, code) = (
-            found.map_or("not started", status),
-            job.and_then(State::last_exit_code),
-        );
+        let status = found.map_or("not started", status);
+        let code = job.and_then(State::last_exit_code);
         let mut words = job.map_or(status.to_owned(), |job| {
             format!("{status}, job {}", job.job)
         });
@@ -291,10 +289,8 @@ async fn take_over_job(
     else {
         return Ok(None);
     };
-    let (server, job) = (
-        with_lease_check(session, server)?,
-        state_of_job(&session.state, id)?,
-    );
+    let server = with_lease_check(session, server)?;
+    let job = state_of_job(&session.state, id)?;
     if job.is_done && session.state.obligations_of(id)?.is_empty() {
         return Ok(None);
     }

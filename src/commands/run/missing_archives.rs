@@ -53,7 +53,8 @@ pub(crate) fn refuse_missing_archive(session: &Session, job: &State) -> Result<(
 }
 
 fn missing_archive_error(job: &State, path: &Path) -> Error {
-    let (id, path) = (&job.job, path.display());
+    let id = &job.job;
+    let path = path.display();
     let mut hint = format!(
         "job {id} is unfinished and needs `{path}`: put it back and run `{}`, or end the job with `{}`",
         printed::jobs_resume(id),

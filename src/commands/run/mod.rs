@@ -126,7 +126,8 @@ impl Caller {
         named: NamedBy<'_>,
         outcomes: &mut Outcomes,
     ) -> Result<()> {
-        let (session, request) = (driver.session, driver.request);
+        let session = driver.session;
+        let request = driver.request;
         let limited = |server: &Server| {
             let mut server = checkpoint::with_lease_check(session, server)?;
             server.connection.allow_degraded |= request.limits.allow_degraded;
@@ -152,8 +153,8 @@ impl Caller {
                 Box::pin(restored).await
             }
             Work::Copy(all) => {
-                let (source, mut target) =
-                    (limited(self.servers.source_of_copy()?)?, server.clone());
+                let source = limited(self.servers.source_of_copy()?)?;
+                let mut target = server.clone();
                 let is_same = source.connection.url == target.connection.url;
                 target.replicas = source
                     .replicas
@@ -203,7 +204,8 @@ impl Caller {
         named: NamedBy<'_>,
         outcomes: &mut Outcomes,
     ) -> Result<()> {
-        let (session, request) = (driver.session, driver.request);
+        let session = driver.session;
+        let request = driver.request;
         refuse_invalid_request(request)?;
         let rules = match request.access {
             Some(_) => Some(Box::pin(access::read_rules_for_backup(session, server)).await?),
@@ -280,7 +282,8 @@ impl Caller {
         new: &NewArchives,
         outcomes: &mut Outcomes,
     ) {
-        let (session, request) = (driver.session, driver.request);
+        let session = driver.session;
+        let request = driver.request;
         let names = &request.work.collections_with_own_job();
         let slots = waiting
             .len()

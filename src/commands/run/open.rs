@@ -58,13 +58,12 @@ impl<'a> Run<'a> {
         server: &Server,
         named: Option<&RunState>,
     ) -> Result<Self> {
-        let (session, request) = (driver.session, driver.request);
+        let session = driver.session;
+        let request = driver.request;
         let client = server.new_client(Role::Target)?;
         let address = client.address().to_owned();
-        let (key, options) = (
-            hash_of_command(request, &address)?,
-            request.work.hash_of_options()?,
-        );
+        let key = hash_of_command(request, &address)?;
+        let options = request.work.hash_of_options()?;
         let key = match named {
             Some(run) => run.key.clone(),
             None => key_with_cluster_label(driver, key, &options)?,
@@ -84,10 +83,8 @@ impl<'a> Run<'a> {
             None => run_to_continue(driver, &key, &options)?,
         };
         check_destinations(driver, named.or(continued.as_ref().map(|it| &it.1)))?;
-        let (names, is_clear) = (
-            request.work.collections_with_own_job(),
-            request.work.kind() == JobKind::Clear,
-        );
+        let names = request.work.collections_with_own_job();
+        let is_clear = request.work.kind() == JobKind::Clear;
         let confirmed = match named {
             _ if !is_clear => None,
             Some(run) => Some(ConfirmedCollections::read(session, &run.id)?),
@@ -184,10 +181,12 @@ impl<'a> Run<'a> {
         new: &NewArchives,
         outcomes: &mut Outcomes,
     ) -> Result<Vec<usize>> {
-        let (session, mut due) = (self.session, Vec::new());
+        let session = self.session;
+        let mut due = Vec::new();
         let jobs = JobList::for_run(&session.state, &self.state.id)?;
         for job in self.state.deselected_jobs(&jobs) {
-            let (id, name) = (&job.job, job.collection());
+            let id = &job.job;
+            let name = job.collection();
             session.warn(&format!(
                 "`{name}` is no longer selected, and its job is unfinished; run `{}` if it \
                      was deleted",
@@ -253,10 +252,8 @@ impl<'a> Run<'a> {
     /// Records the result of the run. The last error gets the command that continues the run, unless its job has added
     /// one.
     pub fn record_result(mut self, outcomes: &mut Outcomes) -> Result<()> {
-        let (code, jobs) = (
-            outcomes.exit_code(),
-            JobList::for_run(&self.session.state, &self.state.id)?,
-        );
+        let code = outcomes.exit_code();
+        let jobs = JobList::for_run(&self.session.state, &self.state.id)?;
         if !is_resumable_exit_code(code) && self.state.members(&jobs).next().is_none() {
             return self.folder.remove();
         }
@@ -315,7 +312,8 @@ async fn take_over_run_log(
 /// Returns the runs with this key, oldest first. Finished runs are listed only back to the latest one that has
 /// succeeded or expired. A damaged run is left out, because it must not stop the next scheduled command.
 fn recent_runs_with_key(session: &Session, key: &str) -> Result<Vec<RunState>> {
-    let (jobs, mut runs) = (&session.state, Vec::new());
+    let jobs = &session.state;
+    let mut runs = Vec::new();
     let read = |id: &JobId| RunState::read(jobs, id).ok().flatten();
     jobs.run_index.visit_unindexed_folders(|id| {
         let run = read(id)?;

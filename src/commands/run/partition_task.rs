@@ -86,7 +86,8 @@ impl<'a> PartitionTask<'a> {
     /// Carries out this task's part of the partitioned job, and adds the result to `outcomes`. The job is planned first
     /// if no other task has planned it.
     pub async fn run(&self, outcomes: &mut Outcomes) -> Result<()> {
-        let (session, task) = (self.session(), self.partition.task);
+        let session = self.session();
+        let task = self.partition.task;
         outcomes.is_step = true;
         with_lease_check(session, &self.caller.servers.main)?;
         let whole = self.make_or_await_plan().await?;
@@ -98,10 +99,8 @@ impl<'a> PartitionTask<'a> {
         }
         let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
             .ok_or_else(|| self.cancelled_error())?;
-        let (seed, mut missing) = (
-            shares.snapshot_whole_job(),
-            shares.numbers_of_unfinished_shares()?,
-        );
+        let seed = shares.snapshot_whole_job();
+        let mut missing = shares.numbers_of_unfinished_shares()?;
         let mut own = missing.clone();
         own.retain(|index| task == Task::Share(*index) || task == Task::Rest);
         for index in &own {
@@ -184,8 +183,10 @@ impl<'a> PartitionTask<'a> {
         is_ready: fn(&State) -> bool,
         doing: &str,
     ) -> Result<WholeJobState> {
-        let (session, log) = (self.session(), whole_job_log_name(&self.partition.run_id));
-        let (mut pause, mut has_said) = (Duration::from_millis(100), false);
+        let session = self.session();
+        let log = whole_job_log_name(&self.partition.run_id);
+        let mut pause = Duration::from_millis(100);
+        let mut has_said = false;
         loop {
             self.checkpoint.switch_to_single_log(&log)?;
             match self.read_job_state()? {
@@ -224,7 +225,8 @@ impl<'a> PartitionTask<'a> {
 
     /// Fails if this task's server or settings differ from those of the existing job with the same `--run-id`.
     fn check_settings_match_job(&self, job: &State) -> Result<()> {
-        let (session, id) = (self.session(), &job.job);
+        let session = self.session();
+        let id = &job.job;
         check_server_address_unchanged(
             session,
             job,
@@ -237,7 +239,8 @@ impl<'a> PartitionTask<'a> {
         let recorded = Request::load(&session.state.folder(id), read)?;
         let recorded = recorded.ok_or_else(|| self.cancelled_error())?;
         let mut differences = recorded.work.differing_options(&self.driver.request.work)?;
-        let (then, now) = (SHARES.of(job)?.unwrap_or(0), self.partition.count);
+        let then = SHARES.of(job)?.unwrap_or(0);
+        let now = self.partition.count;
         if then != now {
             differences.push(("partitions".to_owned(), then.to_string(), now.to_string()));
         }
@@ -283,7 +286,8 @@ impl<'a> PartitionTask<'a> {
         index: u32,
         seed: &JobSnapshot,
     ) -> Result<()> {
-        let (session, log) = (self.session(), shares.share_log_name(index));
+        let session = self.session();
+        let log = shares.share_log_name(index);
         self.checkpoint.switch_to_single_log(&log)?;
         let hold = take_over_log(session, self.checkpoint, &log).await?;
         if self.read_job_state()?.is_none() {
@@ -342,7 +346,8 @@ impl<'a> PartitionTask<'a> {
 
     /// Adds the result of a `job` that another process has finished to `outcomes`.
     fn add_finished_job_outcome(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
-        let (session, mut archive) = (self.session(), None);
+        let session = self.session();
+        let mut archive = None;
         if let Work::Backup(all) = &self.driver.request.work {
             let log = whole_job_log_name(&self.partition.run_id);
             if let Some((options, name)) = all.first().zip(ARCHIVE.of(job)?) {
@@ -352,9 +357,10 @@ impl<'a> PartitionTask<'a> {
                     backup::complete_killed_backup_records(session, &storage, job);
                 }
                 let path = storage.path(&name);
-                match storage.exists(&name)? {
-                    true => archive = Some(path),
-                    false => session.warn(&format!("`{}` is gone", path.display())),
+                if storage.exists(&name)? {
+                    archive = Some(path);
+                } else {
+                    session.warn(&format!("`{}` is gone", path.display()))
                 }
             }
         }
@@ -408,7 +414,8 @@ fn describe_missing_shares(missing: &[u32], count: u32) -> String {
             _ => Vec::from_iter(run.iter().map(u32::to_string)).join(", "),
         });
     let verb = if missing.len() == 1 { "is" } else { "are" };
-    let (all, numbers) = (counted(count.into(), "share"), Vec::from_iter(runs));
+    let all = counted(count.into(), "share");
+    let numbers = Vec::from_iter(runs);
     format!(
         "{} of {all} {verb} missing: {}",
         missing.len(),

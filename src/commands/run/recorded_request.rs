@@ -142,7 +142,8 @@ impl RecordedCommand {
                 request.is_forced &= time_since(job.started_at()?) <= request.limits.resume_within
             }
         }
-        let (mut needs, identity) = (request.work.required_access(), &job.spec.identity);
+        let mut needs = request.work.required_access();
+        let identity = &job.spec.identity;
         if identity.merge {
             // The destroyed collections are taken from the job's identity, because the archives of a restore, which may
             // name them, are not open yet.

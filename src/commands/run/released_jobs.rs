@@ -25,7 +25,8 @@ use crate::model::{CollectionName, Definition, IdSet};
 /// The verb and the options of `job`, rebuilt from its state. The caller adds the options that its notes record, as for
 /// every job.
 pub(in crate::commands) fn rebuild_job_options(jobs: &StateDir, job: &State) -> Result<Work> {
-    let (identity, subset) = (&job.spec.identity, rebuild_object_selection(jobs, job)?);
+    let identity = &job.spec.identity;
+    let subset = rebuild_object_selection(jobs, job)?;
     Ok(match identity.kind {
         JobKind::Backup => Work::Backup(vec![rebuild_backup_options(identity, subset)?]),
         JobKind::Restore => Work::Restore(rebuild_restore_options(jobs, job, &subset)?),

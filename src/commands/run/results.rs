@@ -190,7 +190,8 @@ fn apply_verdict_from_report(result: &mut CollectionResult, entry: &Value) {
     let was_compared = !entry["digests"].is_null() || !entry["target_digest"].is_null();
     let is_equal = code == Some(0) || result.is_verified == Some(true);
     result.is_verified = was_compared.then_some(is_equal);
-    (result.exit_code, result.error) = (code, None);
+    result.exit_code = code;
+    result.error = None;
 }
 
 /// Whether the comparison of `job` has found no difference, as `jobs show` reports it; `None` if there was none.

@@ -25,7 +25,8 @@ use crate::storage;
 /// the run once. If the run is the restart of a failed one, all its complete archives are marked, because the earlier
 /// run has made the first ones.
 pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Result<()> {
-    let (jobs, mut counted) = (JobList::for_run(&session.state, &run.id)?, BTreeSet::new());
+    let jobs = JobList::for_run(&session.state, &run.id)?;
+    let mut counted = BTreeSet::new();
     for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
         let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
         if run.kind == JobKind::Backup && is_repeat {
@@ -43,7 +44,8 @@ pub(super) async fn apply_retention(
     new: &NewArchives,
     outcomes: &mut Outcomes,
 ) {
-    let (mut requests, mut proofs) = (Vec::<PruneRequest>::new(), Vec::new());
+    let mut requests = Vec::<PruneRequest>::new();
+    let mut proofs = Vec::new();
     for (name, outcome) in outcomes
         .finished()
         .filter(|(_, outcome)| outcome.exit_code == 0)
@@ -59,7 +61,8 @@ pub(super) async fn apply_retention(
         if let Some(options) = all.iter().find(|it| it.collection.as_str() == name)
             && let (Some(policy), Some(archive)) = (options.retention_policy(), archive)
         {
-            let (from, archive) = (&options.destination, archive.to_string_lossy().into_owned());
+            let from = &options.destination;
+            let archive = archive.to_string_lossy().into_owned();
             match requests
                 .iter_mut()
                 .find(|it| it.from == *from && it.policy == policy)
@@ -76,7 +79,8 @@ pub(super) async fn apply_retention(
     }
     let mut waiting = Vec::new();
     for request in requests {
-        let (own, asked) = (session.clone(), request.clone());
+        let own = session.clone();
+        let asked = request.clone();
         match run_on_blocking_thread(move || plan_prune(&own, &asked, Timestamp::now())).await {
             Ok(mut plan) => {
                 if prune_proven_groups(session, (&request, &mut plan), &proofs, outcomes).await {
@@ -116,7 +120,9 @@ async fn check_new_archive(
     request: &PruneRequest,
     name: &str,
 ) -> Result<IntactArchive> {
-    let (session, from, name) = (session.clone(), request.from.clone(), name.to_owned());
+    let session = session.clone();
+    let from = request.from.clone();
+    let name = name.to_owned();
     run_on_blocking_thread(move || {
         let storage = storage::open(&from, &session.context().policy)?;
         let archive = record::open_for_check(&storage, &name)?;
@@ -149,14 +155,12 @@ async fn prune_proven_groups(
         return true;
     }
     let leftovers = std::mem::take(&mut plan.leftovers);
-    let (own, request, part) = (
-        session.clone(),
-        request.clone(),
-        PrunePlan {
-            verdicts,
-            leftovers,
-        },
-    );
+    let own = session.clone();
+    let request = request.clone();
+    let part = PrunePlan {
+        verdicts,
+        leftovers,
+    };
     let pruned = run_on_blocking_thread(move || {
         prune(&own, &request, &part, Timestamp::now()).map(|pruned| (part, pruned))
     });

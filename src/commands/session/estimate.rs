@@ -255,9 +255,10 @@ fn approximate_size_text(bytes: u64) -> String {
         unit += 1;
     }
     let decimals = usize::from(value < 9.95 && unit > 0);
-    let rounded = match value >= 100.0 {
-        true => (value / 10.0).round() * 10.0,
-        false => value,
+    let rounded = if value >= 100.0 {
+        (value / 10.0).round() * 10.0
+    } else {
+        value
     };
     format!("about {rounded:.decimals$} {}", units[unit])
 }

@@ -26,9 +26,10 @@ pub(in crate::commands) fn describe_job_progress(
         state.total.filter(|_| !lacks_some),
         "object",
     );
-    let target = match state.spec.identity.is_group() {
-        true => "the target collections",
-        false => "the target collection",
+    let target = if state.spec.identity.is_group() {
+        "the target collections"
+    } else {
+        "the target collection"
     };
     match job.kind() {
         ExactKind::Repair => "what was repaired so far".to_owned(),

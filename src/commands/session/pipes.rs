@@ -116,11 +116,10 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
 /// Deletes the folder of an archive from standard input or for standard output, unless an unfinished job still needs
 /// that folder to resume.
 pub fn release(session: &Session, folder: &Path) -> Result<()> {
-    match unfinished_job_needs_path(session, folder)? {
-        true => Ok(()),
-        false => {
-            disk::remove_folder(folder).doing(|| format!("cannot delete `{}`", folder.display()))
-        }
+    if unfinished_job_needs_path(session, folder)? {
+        Ok(())
+    } else {
+        disk::remove_folder(folder).doing(|| format!("cannot delete `{}`", folder.display()))
     }
 }
 
@@ -137,9 +136,10 @@ fn prepare_pipes_folder(session: &Session) -> Result<PathBuf> {
         let path = entry.path();
         if is_old && !unfinished_job_needs_path(session, &path)? {
             // An entry that cannot be deleted does no harm.
-            let _ = match path.is_dir() {
-                true => fs::remove_dir_all(path),
-                false => fs::remove_file(path),
+            let _ = if path.is_dir() {
+                fs::remove_dir_all(path)
+            } else {
+                fs::remove_file(path)
             };
         }
     }

@@ -119,7 +119,8 @@ fn sort_by_frequency(kinds: BTreeMap<String, RejectGroup>) -> Vec<RejectGroup> {
 fn add_reject_to_group(kinds: &mut BTreeMap<String, RejectGroup>, id: String, words: String) {
     let mut reason = reason_of(&words);
     if kinds.len() >= MAX_REASONS && !kinds.contains_key(&reason.words) {
-        (reason.words, reason.hint) = (String::new(), None);
+        reason.words = String::new();
+        reason.hint = None;
     }
     let words = match reason.words.as_str() {
         "" => "other reasons".to_owned(),

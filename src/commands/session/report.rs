@@ -156,7 +156,8 @@ fn tenant_report_entries<'a>(
         None => true,
         Some(chosen) => chosen.contains(&Tenant::named(name)),
     };
-    let (left_out, mut listed) = (left_out_tenants(trailer), 0);
+    let left_out = left_out_tenants(trailer);
+    let mut listed = 0;
     let is_left_out = |name: &str| left_out.contains(&TenantHash::from_name(name));
     let lines = trailer
         .tenants

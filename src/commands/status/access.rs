@@ -26,7 +26,8 @@ impl StatusContext<'_> {
         if self.request.is_narrowed || is_recovering {
             return Vec::new();
         }
-        let (storage, last) = (&*overview.stock.storage, last_run_with_roles(self.choice));
+        let storage = &*overview.stock.storage;
+        let last = last_run_with_roles(self.choice);
         let watched = self.choice.holdings.runs.iter().filter(|run| {
             let is_last = last.is_some_and(|it| it.id == run.id) && !run.is_access_settled();
             is_last || run.cluster == self.choice.server && run.has_vanished_access()

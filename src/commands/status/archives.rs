@@ -261,10 +261,8 @@ impl StatusContext<'_> {
                 .unwrap_or(&it.collection)
         }));
         let place = self.request.from.display();
-        let (holdings, places) = (
-            self.choice.holdings,
-            restored.iter().filter_map(|it| it.archive),
-        );
+        let holdings = self.choice.holdings;
+        let places = restored.iter().filter_map(|it| it.archive);
         let summaries = places.clone().flat_map(|at| &holdings.archives[at].summary);
         let named = summaries
             .flat_map(|it| it.named_archives())

@@ -91,14 +91,15 @@ impl<'a> StatusContext<'a> {
     /// narrowed the request, and otherwise all that the destination knows, because `col restore --all` ignores the
     /// profile's list.
     pub fn collections_to_check_for_restore(&self) -> Vec<&'a CollectionChoice<'a>> {
-        match self.request.is_narrowed {
-            true => Vec::from_iter(
+        if self.request.is_narrowed {
+            Vec::from_iter(
                 self.choice
                     .selected_collections(&self.request.selector)
                     .into_iter()
                     .map(|it| it.1),
-            ),
-            false => self.choice.collections.values().collect(),
+            )
+        } else {
+            self.choice.collections.values().collect()
         }
     }
 

@@ -126,10 +126,10 @@ impl StatusContext<'_> {
                 "a restore has changed inactive tenants of `{name}`, and no backup has read them since: {}",
                 join_first_few_names(&changed)
             );
-            findings.push(match is_skipping {
-                true => Finding::problem("backups", message, self.due_tenants_backup_command()),
-                false => Finding::neutral_note("backups", message + "; the next backup will")
-                    .always_shown(),
+            findings.push(if is_skipping {
+                Finding::problem("backups", message, self.due_tenants_backup_command())
+            } else {
+                Finding::neutral_note("backups", message + "; the next backup will").always_shown()
             });
         }
         let counts = |mark: &&RestoreMark| {

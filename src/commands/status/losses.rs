@@ -76,7 +76,8 @@ impl StatusContext<'_> {
     ) -> LossBreakdown {
         let point = self.choice.holdings.restore_point_entry(before);
         // There is a loss, even if encrypted archives hide its size.
-        let (size, left) = (self.choice.holdings.point_size(before), left.unwrap_or(0));
+        let size = self.choice.holdings.point_size(before);
+        let left = left.unwrap_or(0);
         let gone = size.estimate.saturating_sub(left).max(1);
         let deleted = self
             .history

@@ -72,7 +72,8 @@ impl StatusContext<'_> {
     /// missing collection that is tied by references to a shrunk one is restored by the merge command of the shrunk
     /// one.
     pub fn commands_to_restore_missing(&self, names: &[&str]) -> String {
-        let (mut alone, mut commands) = (names.to_vec(), Vec::new());
+        let mut alone = names.to_vec();
+        let mut commands = Vec::new();
         let present = self.server.iter().flat_map(|it| &it.collections);
         for place in present.filter_map(|it| self.last_archive_before_loss(it)) {
             let merged = self.archives_to_merge_together(place);
@@ -94,7 +95,8 @@ impl StatusContext<'_> {
     /// collection that is tied to its collection by references and has also lost data.
     pub(super) fn archives_to_merge_together(&self, place: usize) -> Vec<usize> {
         reachable_from(place, |at| {
-            let (first, own) = (self.collection_at(place), self.collection_at(at));
+            let first = self.collection_at(place);
+            let own = self.collection_at(at);
             let linked = self.choice.collections.keys().filter(|other| {
                 ![first, own].contains(other) && self.are_collections_linked(own, other)
             });
@@ -123,7 +125,8 @@ impl StatusContext<'_> {
 
     /// The index of the usable archive of the collection `name` from the run that made the archive at index `beside`.
     fn archive_of_same_run(&self, name: &str, beside: usize) -> Option<usize> {
-        let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
+        let chosen = self.choice.collections.get(name)?;
+        let holdings = self.choice.holdings;
         let run = holdings.timeline.run_that_made_archive(beside)?;
         chosen.archives.iter().copied().rfind(|at| {
             holdings.archives[*at].is_usable_for_restore()
@@ -164,7 +167,8 @@ impl StatusContext<'_> {
     /// collection is gone, has lost half of its objects, or has lost tenants that it had in the backup run that made
     /// the archive at index `beside`.
     fn archive_holding_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
-        let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
+        let chosen = self.choice.collections.get(name)?;
+        let holdings = self.choice.holdings;
         if let Some(before) = self.last_archive_before_loss(name) {
             return Some(before);
         }

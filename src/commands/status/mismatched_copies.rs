@@ -118,11 +118,10 @@ impl StatusContext<'_> {
         chosen: &CollectionChoice<'_>,
         target: &str,
     ) -> Option<MismatchedTenants> {
-        let (stock, holdings) = (&self.overview?.stock, self.choice.holdings);
-        let (place, other) = (
-            chosen.archive?,
-            self.choice.collections.get(target)?.archive?,
-        );
+        let stock = &self.overview?.stock;
+        let holdings = self.choice.holdings;
+        let place = chosen.archive?;
+        let other = self.choice.collections.get(target)?.archive?;
         let summaries = [place, other]
             .into_iter()
             .flat_map(|at| &holdings.archives[at].summary);
@@ -132,7 +131,8 @@ impl StatusContext<'_> {
             .collect();
         let ours = stock.read_archive_tenants(place).ok()?;
         let theirs = stock.read_archive_tenants(other).ok()?;
-        let (ours, theirs) = (ours.record.as_ref()?, theirs.record.as_ref()?);
+        let ours = ours.record.as_ref()?;
+        let theirs = theirs.record.as_ref()?;
         let filled = ours.tenants.iter().filter(|it| it.1.objects != Some(0));
         let mismatched = filled.filter_map(|(tenant, line)| {
             let referring = match &line.copy {

@@ -216,7 +216,9 @@ impl BackupCheck<'_> {
         mut server: Option<&mut ServerState>,
         all: &mut Vec<Finding>,
     ) -> Result<()> {
-        let (session, client, request) = (self.session, self.client, self.request);
+        let session = self.session;
+        let client = self.client;
+        let request = self.request;
         let nothing = Holdings::new(Vec::new(), Vec::new(), Timestamp::now());
         let holdings = overview.map_or(&nothing, |it| &it.stock.holdings);
         let choice = catalog::choose_archives_to_restore(holdings, cluster);
@@ -272,7 +274,9 @@ impl BackupCheck<'_> {
         overview: &Overview,
         server: &ServerState,
     ) -> Result<Vec<Finding>> {
-        let (session, request, stock) = (self.session, self.request, &overview.stock);
+        let session = self.session;
+        let request = self.request;
+        let stock = &overview.stock;
         // A client that is derived from the first one knows the server's modules, and does not ask for them again
         // for each collection.
         let target = || Client::after(Some(self.client), self.connection, Role::Target);

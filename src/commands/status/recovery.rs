@@ -290,7 +290,8 @@ pub(super) fn empty_server_problem(other: &RestoreAllForecast<'_>) -> Finding {
 
 /// The backup run whose saved roles and users a restore of the chosen archives would bring back.
 pub(super) fn last_run_with_roles<'a>(choice: &Choice<'a>) -> Option<&'a RunRecord> {
-    let (holdings, newest) = (choice.holdings, choice.newest_chosen_archive()?);
+    let holdings = choice.holdings;
+    let newest = choice.newest_chosen_archive()?;
     let cluster = &holdings.entry_of_archive(newest).cluster;
     let found = holdings.runs.iter().enumerate().rfind(|(rank, run)| {
         run.cluster == *cluster

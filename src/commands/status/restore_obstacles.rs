@@ -82,18 +82,19 @@ impl StatusContext<'_> {
             let message = format!(
                 "`{name}` cannot be restored: it refers to `{target}`, which has no archive"
             );
-            let remedy = match self
+            let remedy = if self
                 .server
                 .is_none_or(|it| it.has_collection_or_alias(target))
             {
-                true => format!(
+                format!(
                     "`{}`, and add it to the nightly backup",
                     self.suggested_backup_command_for(&[target])
-                ),
-                false => format!(
+                )
+            } else {
+                format!(
                     "create `{target}` again and back it up; or restore `{name}` with \
                      --skip-references"
-                ),
+                )
             };
             findings.push(
                 Finding::problem("backups", message, remedy).with_collections(&[name, target]),

@@ -18,7 +18,8 @@ impl StatusContext<'_> {
     pub fn vanished_archived_tenants(&self, place: usize) -> BTreeSet<TenantHash> {
         let name = &self.catalog_entry_at(place).collection;
         let lacking = || {
-            let (present, stock) = (self.server?.tenants.get(name)?, &self.overview?.stock);
+            let present = self.server?.tenants.get(name)?;
+            let stock = &self.overview?.stock;
             let mut listed = BTreeSet::from_iter(stock.read_archive_tenants(place).ok()?.listed());
             for tenant in present.keys() {
                 listed.remove(&TenantHash::from_name(tenant));

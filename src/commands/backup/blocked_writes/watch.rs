@@ -88,7 +88,8 @@ impl BlockWatch {
     }
 
     fn time_limit_error(&self) -> Error {
-        let (name, limit) = (&self.name, humantime::format_duration(self.limit));
+        let name = &self.name;
+        let limit = humantime::format_duration(self.limit);
         Error::new(
             Kind::Exhausted,
             format!("`{name}` was not read within {limit}, the limit of --block-writes-at-most"),

@@ -67,11 +67,9 @@ impl Backup<'_> {
         facts: &BackupFacts,
         progress: &StageProgress,
     ) -> Result<ComparedIds> {
-        let (since, mut found, mut archive) = (
-            self.change_evidence_since_start()?,
-            ComparedIds::default(),
-            None,
-        );
+        let since = self.change_evidence_since_start()?;
+        let mut found = ComparedIds::default();
+        let mut archive = None;
         let mut walk =
             progress.resume_key_walk(|(step, lacking): (ComparedIds, LackingPart)| {
                 found.merge_later_range(step);
@@ -94,10 +92,8 @@ impl Backup<'_> {
                 self.seal_archive(job, facts, None)?;
             }
             let archive = archive.insert(self.open_unfinished_archive(facts)?.sealed()?);
-            let (source, lanes) = (
-                archive.source(),
-                archive_lanes_after_cursor(archive, walk.cursor()),
-            );
+            let source = archive.source();
+            let lanes = archive_lanes_after_cursor(archive, walk.cursor());
             let archived = Keys::within(&self.seen.live.policy, &source, lanes);
             self.compare_remaining_ids(archived, &mut walk, &since, &mut found)
                 .await?;
@@ -129,7 +125,8 @@ impl Backup<'_> {
         let listing = listing.with_earlier_read_counts(&found.listed.counts);
         let live = Keys::within(&self.seen.live.policy, &listing, vec![rest]);
         let archived = KeysAfter::after_key(walk.cursor(), archived);
-        let (mut keys, mut step) = (KeyMerge::new(archived, live), ComparedIds::default());
+        let mut keys = KeyMerge::new(archived, live);
+        let mut step = ComparedIds::default();
         loop {
             let next = keys.next().await?;
             if let Some((key, pair)) = &next {

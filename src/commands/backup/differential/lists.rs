@@ -46,7 +46,8 @@ impl DifferentialLists<'_> {
     }
 
     pub fn add_key_to_read(&mut self, key: Key) -> Result<()> {
-        let (updated, hash) = (0, [0; 32]);
+        let updated = 0;
+        let hash = [0; 32];
         self.survey.wanted += 1;
         self.step.wanted.push(key.clone());
         self.wanted.add(Indexed { key, updated, hash })
@@ -61,8 +62,9 @@ impl DifferentialLists<'_> {
         base: Entries,
         mut on_unchanged: impl FnMut(&Indexed),
     ) -> Result<(KeyWalk, BaseComparisonStep)> {
-        let (mut base, mut sums, mut outcome) =
-            (base.peekable(), BaseComparisonStep::default(), Ok(()));
+        let mut base = base.peekable();
+        let mut sums = BaseComparisonStep::default();
+        let mut outcome = Ok(());
         let walk = progress.resume_key_walk(|step: BaseComparisonStep| {
             sums.changes += step.changes;
             sums.listed.merge_later_listing(step.listed);

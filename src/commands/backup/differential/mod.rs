@@ -359,7 +359,8 @@ fn warrants_full_backup(changes: u64, base: &Base) -> bool {
 /// differential.
 fn describe_too_many_changes(changes: u64, base: &Base) -> Option<String> {
     warrants_full_backup(changes, base).then(|| {
-        let (objects, name) = (grouped(base.objects), &base.name);
+        let objects = grouped(base.objects);
+        let name = &base.name;
         format!("more than a quarter of the {objects} objects in `{name}` have changed")
     })
 }

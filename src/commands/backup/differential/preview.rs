@@ -15,7 +15,8 @@ pub(in crate::commands::backup) async fn add_changes_to_plan(
     planned: &BackupPlan,
     plan: &mut Plan,
 ) -> Result<Option<u64>> {
-    let (session, seen) = (backup.session, &planned.seen);
+    let session = backup.session;
+    let seen = &planned.seen;
     let Some(base) = &planned.lineage.base else {
         return Ok(None);
     };
@@ -35,7 +36,8 @@ pub(in crate::commands::backup) async fn add_changes_to_plan(
     let source = source.only(planned.selection.clone());
     let live = Keys::of(&seen.live.policy, &source).with_page_size(source.keys_at_once());
     let mut pairs = KeyMerge::new(index.entries.after(None), live);
-    let (mut stored, mut deleted) = (0, 0);
+    let mut stored = 0;
+    let mut deleted = 0;
     while let Some((key, pair)) = session.stop.cuts_short(pairs.next()).await? {
         match pair {
             Pair::First(_) => deleted += u64::from(!seen.to_activate.contains(&key.tenant)),

@@ -107,7 +107,8 @@ impl Source for WantedObjects {
         let Some(key) = keys.into_iter().next() else {
             return Ok(None);
         };
-        let (end, reason) = (Cursor::After(key.clone()), reason.to_owned());
+        let end = Cursor::After(key.clone());
+        let reason = reason.to_owned();
         Ok(Some(Page {
             unreadable: vec![Reject { key, reason }],
             end,

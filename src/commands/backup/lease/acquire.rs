@@ -159,7 +159,8 @@ impl LeaseRequest<'_> {
     }
 
     async fn wait_for_lease_change(&self, key: &str, note: &LeaseContent) -> Result<WatchOutcome> {
-        let (silence, stop) = (self.session.silence, &self.session.stop);
+        let silence = self.session.silence;
+        let stop = &self.session.stop;
         let began = Instant::now();
         loop {
             match read_if_present(&**self.storage, key)? {
@@ -239,7 +240,8 @@ impl LeaseRequest<'_> {
             if unfinished::any_writes_archive(&self.session.state, name)? {
                 return Ok(());
             }
-            let (storage, staging) = (&**self.storage, Staging::of(&**self.storage, name));
+            let storage = &**self.storage;
+            let staging = Staging::of(&**self.storage, name);
             let staged = if note.is_append_only {
                 name.to_owned()
             } else {

@@ -88,7 +88,8 @@ impl Lease {
         job: &JobId,
         archive: Option<&String>,
     ) -> Result<Lease> {
-        let (collection, label) = (&request.collection, request.labels.cluster.as_str());
+        let collection = &request.collection;
+        let label = request.labels.cluster.as_str();
         let folder = std::path::absolute(session.state.folder(job))
             .doing(|| "cannot find the state directory".to_owned())?;
         // The folder of a job with a checkpoint lasts only as long as its process.

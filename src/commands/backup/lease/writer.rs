@@ -50,9 +50,10 @@ impl Writer {
 
     /// Removes the object that names this job as the writer, unless it names another job by now.
     pub fn remove_own_writer_file(&self) -> Result<()> {
-        match self.is_current_writer()? {
-            true => self.storage.remove_file(&self.key),
-            false => Ok(()),
+        if self.is_current_writer()? {
+            self.storage.remove_file(&self.key)
+        } else {
+            Ok(())
         }
     }
 }

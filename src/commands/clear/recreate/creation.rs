@@ -55,7 +55,8 @@ impl Recreation {
         proof: &BegunDeletion,
     ) -> Result<bool> {
         let wanted = requests_to_recreate_collection(&kept.definition)?.create;
-        let (is_deleted, is_created) = (AtomicBool::new(false), AtomicBool::new(false));
+        let is_deleted = AtomicBool::new(false);
+        let is_created = AtomicBool::new(false);
         let deletion = async {
             let deleted = self.send_deletion(proof).await;
             is_deleted.store(true, Ordering::Relaxed);
@@ -76,10 +77,11 @@ impl Recreation {
         };
         let creations = join_all((0..CREATORS).map(|_| creation()));
         let (deleted, _) = tokio::join!(deletion, creations);
-        match is_created.into_inner() {
+        if is_created.into_inner() {
             // A successful creation proves the deletion, even if the reply to the deletion was lost.
-            true => Ok(true),
-            false => deleted.map(|()| false),
+            Ok(true)
+        } else {
+            deleted.map(|()| false)
         }
     }
 

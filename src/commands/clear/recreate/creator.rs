@@ -92,19 +92,16 @@ impl Recreation {
         let may_be_ours = is_deleted || must_recreate_collection(&self.folder)?;
         let is_ours = may_be_ours
             && self.compare_with_saved_schema(kept, found)? != SchemaMatch::Other
-            && match self.has_no_active_objects(found).await? {
-                true => {
-                    self.could_have_created_inactive_tenants(kept, found)
-                        .await?
-                }
+            && if self.has_no_active_objects(found).await? {
+                self.could_have_created_inactive_tenants(kept, found)
+                    .await?
+            } else {
                 // A collection with objects is the job's only if applications have filled it since the deletion, and
                 // nothing is left to create.
-                false => {
-                    (is_deleted || self.deletes_objects_newer_than_plan())
-                        && self.was_deleted_on_this_server()?
-                        && !self.has_inactive_tenants(found).await?
-                        && self.has_saved_schema_and_tenants(kept, found).await?
-                }
+                (is_deleted || self.deletes_objects_newer_than_plan())
+                    && self.was_deleted_on_this_server()?
+                    && !self.has_inactive_tenants(found).await?
+                    && self.has_saved_schema_and_tenants(kept, found).await?
             };
         Ok(if is_ours {
             Creator::Ours
@@ -161,9 +158,10 @@ impl Recreation {
     }
 
     async fn has_no_active_objects(&self, found: &Definition) -> Result<bool> {
-        let tenants = match found.has_tenants()? {
-            true => active_tenants_among(&self.client.tenants(&self.name).await?),
-            false => vec![Tenant::NONE],
+        let tenants = if found.has_tenants()? {
+            active_tenants_among(&self.client.tenants(&self.name).await?)
+        } else {
+            vec![Tenant::NONE]
         };
         Ok(self.client.count_in(&self.name, &tenants).await? == 0)
     }

@@ -47,9 +47,10 @@ impl Recreation {
             // object.
             return Ok(());
         }
-        let active = match kept.definition.has_tenants()? {
-            true => active_tenants_among(&tenants),
-            false => vec![Tenant::NONE],
+        let active = if kept.definition.has_tenants()? {
+            active_tenants_among(&tenants)
+        } else {
+            vec![Tenant::NONE]
         };
         let counts = self.client.counts_of(&self.name, &active).await?;
         let planned_counts: HashMap<_, _> = planned.counts.iter().cloned().collect();

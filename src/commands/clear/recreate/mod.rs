@@ -176,7 +176,8 @@ impl Recreation {
     /// differs afterwards. Without `is_checked` (the check ran on another server version, or not at all) the schema is
     /// checked before anything is deleted. Once the deletion is sent, a stop no longer ends the retries.
     pub async fn recreate(&self, session: &Session, is_checked: bool) -> Result<Option<String>> {
-        let (policy, doing) = (session.context().policy, "prepare");
+        let policy = session.context().policy;
+        let doing = "prepare";
         let recreate = || erased(self.try_to_recreate(is_checked));
         match policy.run(doing, recreate).await {
             Err(error) if error.kind() == Kind::Interrupted && self.has_sent_deletion() => {
@@ -215,13 +216,12 @@ impl Recreation {
             // An earlier attempt recorded the deletion but did not carry it out.
             self.drop_recreation_obligation()?;
         }
-        let (kept, is_changed) = match must_recreate_collection(&self.folder)? && !is_original {
+        let (kept, is_changed) = if must_recreate_collection(&self.folder)? && !is_original {
             // The collection may be a re-created one, so keep the recorded schema, which may be the only copy.
-            true => (kept, false),
-            false => {
-                let found = blocked_writes::schema_before_block(&self.folder, found)?;
-                self.refresh_saved_schema(kept, found).await?
-            }
+            (kept, false)
+        } else {
+            let found = blocked_writes::schema_before_block(&self.folder, found)?;
+            self.refresh_saved_schema(kept, found).await?
         };
         if is_changed || !is_checked {
             self.check_schema_with_scratch().await?;

@@ -22,13 +22,12 @@ pub(super) fn compare_schemas_tenants_and_aliases(
     limit: usize,
     found: &mut Comparison,
 ) -> Result<()> {
-    let mut differences = match one.is_archive_without_schema() || two.is_archive_without_schema() {
-        true => {
-            let note = "schemas were not compared: a file of another program has none";
-            found.notes.push(note.to_owned());
-            Vec::new()
-        }
-        false => setting_differences(one, two, names, &mut found.notes)?,
+    let mut differences = if one.is_archive_without_schema() || two.is_archive_without_schema() {
+        let note = "schemas were not compared: a file of another program has none";
+        found.notes.push(note.to_owned());
+        Vec::new()
+    } else {
+        setting_differences(one, two, names, &mut found.notes)?
     };
     found.counts.settings += differences.len() as u64;
     let tenants = tenant_differences(one, two, scope, found);
@@ -52,7 +51,8 @@ fn setting_differences(
     notes: &mut Vec<String>,
 ) -> Result<Vec<Difference>> {
     let renamed = with_names(&one.definition, names)?;
-    let (ours, theirs) = (&renamed, &two.definition);
+    let ours = &renamed;
+    let theirs = &two.definition;
     let mut in_newer = |older: &Definition, newer: &Definition| {
         let mut differences = definition_holds(older, newer)?;
         notes.extend(SettingDifference::take_dropped_tuning(&mut differences));
@@ -73,7 +73,8 @@ fn setting_differences(
     let releases = [one, two].map(|it| it.version.as_str().into());
     differences.extend(SettingDifference::in_repair(ours, theirs, &releases)?);
     let mut details: Vec<String> = differences.iter().map(describe_difference).collect();
-    let (left, right) = (creatable(ours)?.left_out, creatable(theirs)?.left_out);
+    let left = creatable(ours)?.left_out;
+    let right = creatable(theirs)?.left_out;
     details.extend(left.iter().filter(|it| !right.contains(it)).cloned());
     details.extend(right.iter().filter(|it| !left.contains(it)).cloned());
     let setting = |detail: String| Difference::Setting { detail };
@@ -121,7 +122,8 @@ fn auto_tenant_setting_differences(
     one: &Definition,
     two: &Definition,
 ) -> Result<Vec<SettingDifference>> {
-    let (one, two) = (one.value()?, two.value()?);
+    let one = one.value()?;
+    let two = two.value()?;
     let paths = ["autoTenantCreation", "autoTenantActivation"]
         .map(|flag| format!("/multiTenancyConfig/{flag}"));
     let is_on = |value: &Value, path: &str| {
@@ -131,7 +133,8 @@ fn auto_tenant_setting_differences(
             .unwrap_or(false)
     };
     let differing = paths.into_iter().filter_map(|path| {
-        let (one, two) = (is_on(&one, &path), is_on(&two, &path));
+        let one = is_on(&one, &path);
+        let two = is_on(&two, &path);
         (one != two).then(|| SettingDifference {
             path,
             one: one.into(),
@@ -187,13 +190,14 @@ fn alias_differences(
         return Ok(Vec::new());
     }
     let (Some(ours), Some(theirs)) = (&one.aliases, &two.aliases) else {
-        match one.is_live_or_native() && two.is_live_or_native() {
-            true => found
+        if one.is_live_or_native() && two.is_live_or_native() {
+            found
                 .left_out
-                .push("aliases, because the key has no permission to list them".to_owned()),
-            false => found.notes.push(
+                .push("aliases, because the key has no permission to list them".to_owned())
+        } else {
+            found.notes.push(
                 "aliases were not compared: the archive of another program has none".to_owned(),
-            ),
+            )
         }
         return Ok(Vec::new());
     };
@@ -229,7 +233,8 @@ mod tests {
             seen
         };
         for (one, two) in [("1.27.0", "1.32.0"), ("1.32.0", "1.27.0")] {
-            let (names, notes) = (Renames::default(), &mut Vec::new());
+            let names = Renames::default();
+            let notes = &mut Vec::new();
             let found = setting_differences(&end(one, 1), &end(two, 2), &names, notes).unwrap();
             let detail = "/setting: A has 1, B has 2".to_owned();
             assert_eq!(found, [Difference::Setting { detail }], "{one} and {two}");

@@ -113,7 +113,8 @@ pub(super) struct Progress<'a> {
 impl Progress<'_> {
     fn emit_progress_event(&self) {
         let [one, two] = self.read.each_ref().map(|it| it.load(Ordering::Relaxed));
-        let (objects, total) = (one.max(two), self.total);
+        let objects = one.max(two);
+        let total = self.total;
         self.reporter.event(&Event::Compared { objects, total });
     }
 }
@@ -282,10 +283,8 @@ impl<'a> Merge<'a> {
         wanted: &BTreeSet<Key>,
     ) -> Result<BTreeMap<Key, Vec<Part>>> {
         let (one, two) = self.sides.streams();
-        let (ones, mut twos) = (
-            one.parse_wanted_objects(wanted)?,
-            two.parse_wanted_objects(wanted)?,
-        );
+        let ones = one.parse_wanted_objects(wanted)?;
+        let mut twos = two.parse_wanted_objects(wanted)?;
         let compared = ones.into_iter().map(|(key, one)| {
             let mut parts = one.parts_that_differ(&twos.remove(&key).unwrap_or_default());
             parts.retain(|part| is_difference_within_selection(part, &self.selection));
@@ -418,7 +417,8 @@ mod tests {
     fn side(step: u64, held: &Arc<Held>) -> Side {
         let definition = Definition::parse(r#"{"class":"A"}"#.to_owned()).unwrap();
         let shape = Shape::of(&definition).unwrap();
-        let (mut page, held) = (0, held.clone());
+        let mut page = 0;
+        let held = held.clone();
         let next = move || {
             let from = page * OBJECTS;
             page += 1;
@@ -448,7 +448,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn only_two_pages_of_each_side_are_in_memory() {
         let held = Arc::new(Held::default());
-        let (one, two) = (side(1, &held), side(3, &held));
+        let one = side(1, &held);
+        let two = side(3, &held);
         let progress = Progress {
             reporter: &Silent,
             total: None,
@@ -458,7 +459,8 @@ mod tests {
         merge.limit = 5;
         assert!(merge.compare_whole_range(None).await.is_ok());
         // Every third object of the first end is also in the second one, up to the end of the first.
-        let (all, both) = (PAGES * OBJECTS, PAGES * OBJECTS / 3);
+        let all = PAGES * OBJECTS;
+        let both = PAGES * OBJECTS / 3;
         let counts = (merge.counts.missing, merge.counts.extra);
         assert_eq!(counts, (all - both, all - both));
         assert_eq!(merge.shown.len(), 5);

@@ -176,12 +176,11 @@ async fn show_plan_and_compare(
             .left_out
             .extend(doubt.map(|doubt| format!("{}: {doubt}", seen.title)));
     }
-    match wanted.is_archive_the_measure {
-        true => {
-            let said = |what: &String| format!("not compared: {what}");
-            found.notes.extend(scope.narrowed.iter().map(said));
-        }
-        false => found.left_out.extend(scope.narrowed.iter().cloned()),
+    if wanted.is_archive_the_measure {
+        let said = |what: &String| format!("not compared: {what}");
+        found.notes.extend(scope.narrowed.iter().map(said));
+    } else {
+        found.left_out.extend(scope.narrowed.iter().cloned())
     }
     let names = match &wanted.renames {
         Some(renames) => renames.clone(),
@@ -276,14 +275,16 @@ fn comparison_plan(one: &InspectedEnd, two: &InspectedEnd, scope: &Scope) -> Pla
 fn check_digests_confirm_equality(found: &Comparison) -> Result<()> {
     let counts = &found.counts;
     let is_equal = counts.objects() == 0 && counts.unreadable == 0 && counts.explained.is_empty();
-    let (one, two) = (&found.one, &found.two);
+    let one = &found.one;
+    let two = &found.two;
     // The target of a merge may hold other objects.
     let is_whole = one.objects == two.objects;
-    match is_equal && is_whole && one.digest != two.digest {
-        true => Err(Error::new(
+    if is_equal && is_whole && one.digest != two.digest {
+        Err(Error::new(
             Kind::Difference,
             "the objects are equal, but their digests differ",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }

@@ -72,7 +72,8 @@ impl Ends {
             for (_, check) in &mut checks {
                 check.record_counts_before_read().await?;
             }
-            let (mut found, mut unproven) = (before.clone(), Vec::new());
+            let mut found = before.clone();
+            let mut unproven = Vec::new();
             self.compare_sorting_if_needed(&rounds, &mut found).await?;
             for (end, check) in &mut checks {
                 match check.decide_whether_to_reread().await? {
@@ -133,11 +134,11 @@ impl Ends {
     ) -> Result<(), Stop> {
         round.judge.reset_for_new_read();
         let ends = [&self.one, &self.two];
-        let ranges = match round.is_unsorted {
-            true => vec![Bounds::ALL_KEYS],
-            false => self
-                .one
-                .ranges_to_compare_concurrently(&self.two, &round.session.tuning),
+        let ranges = if round.is_unsorted {
+            vec![Bounds::ALL_KEYS]
+        } else {
+            self.one
+                .ranges_to_compare_concurrently(&self.two, &round.session.tuning)
         };
         if round.progress.is_recorded() {
             round

@@ -82,7 +82,8 @@ mod tests {
 
     #[test]
     fn a_reference_to_another_collection_is_different_if_the_name_was_kept() {
-        let (one, two) = (definition("A", &[&["B"]]), definition("A", &[&["B2"]]));
+        let one = definition("A", &[&["B"]]);
+        let two = definition("A", &[&["B2"]]);
         assert_eq!(
             derive_collection_renames(&one, &two).unwrap().name("B"),
             "B"

@@ -272,7 +272,8 @@ impl Sorted {
     }
 
     pub fn next_page(&mut self) -> Result<Option<Page>> {
-        let (mut lines, mut previous) = (Lines::default(), None);
+        let mut lines = Lines::default();
+        let mut previous = None;
         while let Some((key, line)) = self.0.next()? {
             lines.push(&line)?;
             // A page must not end with the first of several equal keys, because a comparison that is resumed after it

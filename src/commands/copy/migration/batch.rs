@@ -132,7 +132,8 @@ impl Copier {
             is_last: true,
         };
         if !page.keys.is_empty() {
-            let (client, name) = (target.client.clone(), target.name.clone());
+            let client = target.client.clone();
+            let name = target.name.clone();
             let eraser = CollectionEraser::new(client, name, target.guard.clone()).thorough();
             let stuck = write_page_with_retries(&self.comparison.policy, &eraser, &page).await?;
             page.keys

@@ -168,7 +168,9 @@ impl<'a> CatchUp<'a> {
     pub async fn run_pass_with_retries(&mut self, writes_blocked: bool) -> Result<()> {
         self.begin_writing().await?;
         self.current.writes_blocked = writes_blocked;
-        let (began, mut restarts, mut repeats) = (Instant::now(), 0, 0);
+        let began = Instant::now();
+        let mut restarts = 0;
+        let mut repeats = 0;
         let mut before = usize::MAX;
         while let Err(error) = erased(self.try_pass_once(restarts > 0)).await {
             // Only a try with the same tenants as the one before is a repeat.
@@ -216,7 +218,8 @@ impl<'a> CatchUp<'a> {
         if keys.is_empty() {
             return Ok(());
         }
-        let (began, copier) = (Instant::now(), self.update_schema_and_build_copier().await?);
+        let began = Instant::now();
+        let copier = self.update_schema_and_build_copier().await?;
         self.copied.set_version_of_keys(&keys, Version::Uncertain)?;
         for some in keys.chunks(copier.comparison.objects_per_request()) {
             let unreadable = copier
@@ -292,9 +295,11 @@ impl<'a> CatchUp<'a> {
 
     /// Applies the changes in the compared tenants to the target, and checks that no replica of the source was stale.
     async fn apply_changes_checking_replicas(&mut self, copier: &Copier) -> Result<()> {
-        let (member, session) = (self.member, self.member.session);
+        let member = self.member;
+        let session = self.member.session;
         let policy = session.context().policy;
-        let (name, waiting) = (&member.request.collection, policy.apart());
+        let name = &member.request.collection;
+        let waiting = policy.apart();
         if self.current.writes_blocked {
             let mut counts =
                 ReadCompletenessCheck::new(&waiting, &member.source, name, self.compared.clone());
@@ -366,7 +371,8 @@ impl<'a> CatchUp<'a> {
         let mut differences = copier.comparison.difference_reader();
         while let Some(found) = differences.next().await? {
             self.record_copied_versions(found.equal)?;
-            let (mut changed, mut deleted) = (Vec::new(), Vec::new());
+            let mut changed = Vec::new();
+            let mut deleted = Vec::new();
             for (key, change) in found.changed {
                 match change {
                     Change::Removed => deleted.push(key),
@@ -385,10 +391,8 @@ impl<'a> CatchUp<'a> {
     async fn apply_changes_listing_source(&mut self, copier: &Copier) -> Result<()> {
         let parts = parallel_listing_ranges(&self.compared).into_iter();
         let lists = parts.map(|part| self.list_changed_and_deleted_keys(&copier.comparison, part));
-        let (parts, group) = (
-            try_join_all(lists).await?,
-            copier.comparison.objects_per_request(),
-        );
+        let parts = try_join_all(lists).await?;
+        let group = copier.comparison.objects_per_request();
         for some in parts.iter().flat_map(|part| part.changed.chunks(group)) {
             self.copy_changed_objects(copier, some).await?;
         }
@@ -422,7 +426,8 @@ impl<'a> CatchUp<'a> {
             &source,
             vec![Bounds::Keys { after, until }],
         );
-        let (mut keys, mut found) = (KeyMerge::new(copied, listed), ChangedKeys::default());
+        let mut keys = KeyMerge::new(copied, listed);
+        let mut found = ChangedKeys::default();
         while let Some((key, pair)) = keys.next().await? {
             match pair {
                 // Deleted tenants are gone from the target, too.
@@ -445,16 +450,18 @@ impl<'a> CatchUp<'a> {
     /// Creates the source's new tenants in the target, and deletes those that the source no longer has. Returns the
     /// source's tenants as they compare with the target afterwards.
     async fn mirror_source_tenants(&mut self) -> Result<SourceTenants> {
-        let (member, facts) = (self.member, self.facts);
+        let member = self.member;
+        let facts = self.facts;
         let policy = member.session.context().policy;
         let look = || member.compare_and_activate_tenants(facts, &self.done.tenants);
         let found = policy.run("list tenants", look).await?;
         let new = found.new.iter();
         let new = new.filter(|tenant| member.can_read(tenant.status));
         let new: Vec<TenantState> = new.cloned().collect();
-        let deleted = match member.request.merge {
-            true => Vec::new(),
-            false => found.deleted.clone(),
+        let deleted = if member.request.merge {
+            Vec::new()
+        } else {
+            found.deleted.clone()
         };
         if new.is_empty() && deleted.is_empty() {
             return Ok(found);
@@ -462,7 +469,8 @@ impl<'a> CatchUp<'a> {
         // Check the source's identity, because every tenant would look deleted if the source were gone or replaced.
         member.require_same_ends().await?;
         if !deleted.is_empty() {
-            let (client, name) = (&member.target.client, &member.target.name);
+            let client = &member.target.client;
+            let name = &member.target.name;
             member
                 .session
                 .server_handle(client)

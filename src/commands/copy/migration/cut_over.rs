@@ -78,16 +78,18 @@ pub(in crate::commands::copy) async fn cut_over(
         group, results, &blocked, stays,
     ))
     .await?;
-    let (ending, mut ended) = (Instant::now(), Ok(()));
+    let ending = Instant::now();
+    let mut ended = Ok(());
     for (member, _) in &*group {
         if let Err(error) = member.report_write_block_damage(outcome.is_ok()).await {
             member
                 .session
                 .warn(&format!("cannot check the schema after the block: {error}"));
         }
-        ended = ended.and(match stays {
-            true => member.keep_source_blocked().await,
-            false => member.unblock_source_writes().await,
+        ended = ended.and(if stays {
+            member.keep_source_blocked().await
+        } else {
+            member.unblock_source_writes().await
         });
     }
     let ending = whole_millis(ending.elapsed());
@@ -121,7 +123,8 @@ async fn watch_sources_after_last_pass(
     blocked: &[Member],
     stays: bool,
 ) -> Result<()> {
-    let (mut watched, mut has_tenants) = (Vec::new(), false);
+    let mut watched = Vec::new();
+    let mut has_tenants = false;
     for ((member, facts), done) in group.iter().zip(results) {
         let mut facts = MemberFacts::clone(facts);
         facts.record_cut_over(done.clone());
@@ -141,7 +144,8 @@ async fn watch_sources_after_last_pass(
     let Some((first, _)) = group.first().filter(|_| !stays) else {
         return Ok(());
     };
-    let (session, folder) = (first.session, &first.target.folder);
+    let session = first.session;
+    let folder = &first.target.folder;
     if !has_tenants {
         return drain::wait_before_unblocking_source(session, folder, &first.source).await;
     }
@@ -160,9 +164,10 @@ async fn cut_over_unswitched_collections(
 ) -> Result<Vec<CutOver>> {
     let mut earlier = Vec::new();
     for (member, facts) in group {
-        earlier.push(match member.alias_leads_to_target().await? {
-            true => member.read_recorded_cut_over(facts)?,
-            false => None,
+        earlier.push(if member.alias_leads_to_target().await? {
+            member.read_recorded_cut_over(facts)?
+        } else {
+            None
         });
     }
     let has_moved = earlier.iter().any(Option::is_some);
@@ -354,7 +359,8 @@ async fn check_and_prepare_targets(
     results: &[CutOver],
     limit: &BlockLimit,
 ) -> Result<Verdict> {
-    let (at_most, mut switches) = (limit.at_most, false);
+    let at_most = limit.at_most;
+    let mut switches = false;
     for CatchUp { member, .. } in &rounds.members {
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
@@ -369,7 +375,8 @@ async fn check_and_prepare_targets(
         return Ok(Verdict::Incomplete);
     }
     for passes in &rounds.members {
-        let (member, facts) = (passes.member, passes.facts_so_far());
+        let member = passes.member;
+        let facts = passes.facts_so_far();
         let leave = || erased(member.leave_tenants_to_applications(&facts));
         member
             .time_limited_retry_policy(at_most)
@@ -619,7 +626,8 @@ impl CollectionCopy<'_> {
     }
 
     async fn unblock_source_writes(&self) -> Result<()> {
-        let (folder, guard) = (&self.target.folder, &self.source_guard);
+        let folder = &self.target.folder;
+        let guard = &self.source_guard;
         obligations::check_identity_and_undo_changes(self.session, folder, &self.source, guard)
             .await
     }

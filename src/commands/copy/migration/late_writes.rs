@@ -144,7 +144,8 @@ impl CollectionCopy<'_> {
         if active.is_empty() && inactive.is_empty() {
             return Ok(false);
         }
-        let (mut records, mut compared) = (CatchUp::from_records(self, facts)?, Vec::new());
+        let mut records = CatchUp::from_records(self, facts)?;
+        let mut compared = Vec::new();
         if !active.is_empty() {
             // Whoever has activated a tenant in the source is about to use it in the target.
             let in_target = Vec::from_iter(self.request.tenants_in_target(&active));
@@ -239,7 +240,8 @@ impl CollectionCopy<'_> {
 
     /// Describes the late writes that the target lacks or may lack, one sentence for each tenant.
     pub(in crate::commands::copy) fn describe_late_writes(&self) -> Result<Vec<String>> {
-        let (suspects, name) = (self.read_suspects()?, &self.request.collection);
+        let suspects = self.read_suspects()?;
+        let name = &self.request.collection;
         let describe = |(tenant, finding): (&Tenant, &Finding)| {
             let what = match tenant.name() {
                 Some(tenant) => format!(

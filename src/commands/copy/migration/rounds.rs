@@ -35,7 +35,8 @@ pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -
         .map(CatchUp::progress_so_far)
         .collect();
     for ((member, facts), done) in group.iter_mut().zip(results) {
-        (facts.caught_up_by, facts.shared.checked_by) = (Some(member.target.attempt), None);
+        facts.caught_up_by = Some(member.target.attempt);
+        facts.shared.checked_by = None;
         facts.record_catch_up(done);
     }
     Ok(())

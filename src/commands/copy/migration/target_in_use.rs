@@ -129,7 +129,8 @@ async fn count_target_writes_since(
     let tenants = planned.active_target_tenants(session, found).await?;
     let live = planned.target.existing_collection_handle(session, found);
     let source = live.new_object_source(Fields::Keys, tenants);
-    let (mut keys, mut count) = (Keys::of(&policy, &source), 0);
+    let mut keys = Keys::of(&policy, &source);
+    let mut count = 0;
     while let Some((_, times)) = keys.next().await? {
         count += u64::from(times.updated > since);
     }
@@ -137,7 +138,8 @@ async fn count_target_writes_since(
 }
 
 fn target_in_use_error(planned: &CollectionPlan, state: &State, what: &str) -> Error {
-    let (name, job) = (&planned.request.name, &state.job);
+    let name = &planned.request.name;
+    let job = &state.job;
     let message =
         format!("{what} to `{name}` since job {job} was interrupted, and the job may undo that");
     Error::new(Kind::Mismatch, message)

@@ -19,7 +19,8 @@ impl CollectionCopy<'_> {
         window: &[String],
         end: OperationFuture<'_, T>,
     ) -> Result<T> {
-        let (folder, policy) = (&self.target.folder, &self.seen.live.policy);
+        let folder = &self.target.folder;
+        let policy = &self.seen.live.policy;
         let mut own = tenants_to_deactivate(folder, &self.source, &self.request.collection)?;
         own.retain(|it| window.contains(it));
         if own.is_empty() || recorded_write_block_settings(&*folder.cached_state()?)?.is_none() {

@@ -26,7 +26,8 @@ pub(in crate::commands::copy) async fn set_estimated_block_time(
     }
     let mut time = Duration::ZERO;
     for planned in &*group {
-        let (source, name) = (&planned.ends.source, &planned.request.collection);
+        let source = &planned.ends.source;
+        let name = &planned.request.collection;
         check_completeness_provable(session, source, name, "--block-writes").await?;
         time = time.saturating_add(estimate_last_pass_time(session, planned).await?);
     }

@@ -25,13 +25,11 @@ impl CollectionPlan {
         if self.request.skip_vectors {
             return self.add_revectorize_cautions(&[]).map(|()| Vec::new());
         }
-        let (source, rules) = (
-            &self
-                .request
-                .reshape
-                .schema_with_renames_applied(&self.ends.found.definition)?,
-            self.request.rules_for_writing_target(),
-        );
+        let source = &self
+            .request
+            .reshape
+            .schema_with_renames_applied(&self.ends.found.definition)?;
+        let rules = self.request.rules_for_writing_target();
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
         let centroids = rules.lost_ref2vec_warning(target)?;
@@ -97,11 +95,13 @@ impl CollectionPlan {
         &self,
         ask: impl FnOnce(&VectorComputation<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,
     ) -> Result<T> {
-        let (request, seen) = (&self.request, &self.seen);
+        let request = &self.request;
+        let seen = &self.seen;
         let source = request
             .reshape
             .schema_with_renames_applied(&self.ends.found.definition)?;
-        let (known, mut objects) = (vector_names(&source)?, counted(seen.count, "object"));
+        let known = vector_names(&source)?;
+        let mut objects = counted(seen.count, "object");
         if !seen.to_activate.is_empty() {
             objects = format!("at least {objects}");
         } else if request.subset.selects_objects() {
@@ -119,10 +119,8 @@ impl CollectionPlan {
     /// Adds a caution to the plan if objects that are alive in the source have expired by the target's time to live. It
     /// counts only active tenants.
     pub async fn add_expired_objects_caution(&mut self, session: &Session) -> Result<()> {
-        let (source, rules) = (
-            &self.ends.found.definition,
-            self.request.rules_for_writing_target(),
-        );
+        let source = &self.ends.found.definition;
+        let rules = self.request.rules_for_writing_target();
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
         let target = &self

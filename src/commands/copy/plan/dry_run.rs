@@ -49,7 +49,8 @@ pub(in crate::commands::copy) async fn dry_run(
         _ => planned.target.describe_possible_conflicts().to_owned(),
     };
     let mut plan = build_displayed_plan_with_counts(planned, &conflicts, selected);
-    let (ends, seen) = (&planned.ends, &planned.seen);
+    let ends = &planned.ends;
+    let seen = &planned.seen;
     let fate = if request.name == request.collection {
         "created for the copy"
     } else if request.switch_alias.is_some() {

@@ -29,7 +29,8 @@ pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     selected: Option<u64>,
 ) -> Plan {
     let request = &planned.request;
-    let (ends, seen) = (&planned.ends, &planned.seen);
+    let ends = &planned.ends;
+    let seen = &planned.seen;
     let mut plan = Plan::new(format!(
         "copy collection `{}` to `{}`",
         request.collection, request.name
@@ -101,10 +102,12 @@ fn add_tenants_to_plan(plan: &mut Plan, planned: &CollectionPlan) {
         plan.typed("tenants", "none", 0);
         return;
     }
-    let (all, copied) = (seen.tenants.len() as u64, seen.chosen.len() as u64);
-    let words = match all == copied {
-        true => grouped(all),
-        false => format!("{} of {}", grouped(copied), grouped(all)),
+    let all = seen.tenants.len() as u64;
+    let copied = seen.chosen.len() as u64;
+    let words = if all == copied {
+        grouped(all)
+    } else {
+        format!("{} of {}", grouped(copied), grouped(all))
     };
     plan.typed("tenants", words, copied)
         .number("tenants left out", seen.skipped.len() as u64)

@@ -36,7 +36,8 @@ async fn questions_for_collection(
     session: &Session,
     planned: &CollectionPlan,
 ) -> Result<Vec<Question>> {
-    let (request, mut questions) = (&planned.request, Vec::new());
+    let request = &planned.request;
+    let mut questions = Vec::new();
     if request.merge {
         planned.refuse_already_switched_alias()?;
     }

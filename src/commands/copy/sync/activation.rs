@@ -27,7 +27,9 @@ pub(super) fn divide_into_windows(
     tenants: BTreeSet<Tenant>,
     needs_activation: impl Fn(&Tenant) -> bool,
 ) -> Vec<Window> {
-    let (mut windows, mut window, mut activated) = (Vec::new(), Window::default(), 0);
+    let mut windows = Vec::new();
+    let mut window = Window::default();
+    let mut activated = 0;
     for tenant in tenants {
         activated += usize::from(needs_activation(&tenant));
         let end = Key::last_in(&tenant);
@@ -35,7 +37,8 @@ pub(super) fn divide_into_windows(
         if activated == TENANTS_PER_WINDOW || window.tenants.len() == MAX_TENANTS {
             window.until = Some(end.clone());
             windows.push(std::mem::take(&mut window));
-            (window.after, activated) = (Some(end), 0);
+            window.after = Some(end);
+            activated = 0;
         }
     }
     windows.push(window);
@@ -76,8 +79,10 @@ impl Standby<'_> {
         let Some(folder) = self.folder else {
             return Ok(());
         };
-        (done.source, done.standby) = (tenant_names(source), tenant_names(standby));
-        let (policy, name) = (self.session.context().policy, &self.request.collection);
+        done.source = tenant_names(source);
+        done.standby = tenant_names(standby);
+        let policy = self.session.context().policy;
+        let name = &self.request.collection;
         TenantScope::new(&policy, folder, self.source, name)
             .activate_tenants(&done.source)
             .await?;
@@ -88,7 +93,8 @@ impl Standby<'_> {
 
     pub async fn deactivate_at_both_ends(&self, done: ActivatedNames) -> Result<()> {
         if let Some(folder) = self.folder {
-            let (policy, name) = (self.session.context().policy, &self.request.collection);
+            let policy = self.session.context().policy;
+            let name = &self.request.collection;
             TenantScope::new(&policy, folder, self.source, name)
                 .undo_tenant_activations(&done.source)
                 .await?;
@@ -105,7 +111,8 @@ impl Standby<'_> {
     /// Sets the status of tenants of the standby.
     pub async fn set_tenant_status(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
         let states = change::pair_tenants_with_status(tenants, status);
-        let (policy, name) = (self.session.context().policy, &self.request.name);
+        let policy = self.session.context().policy;
+        let name = &self.request.name;
         let set = || change::set_tenant_states(self.target, name, &states);
         policy.run("set the status of tenants", set).await
     }

@@ -84,7 +84,8 @@ impl<'a> StandbyUpdater<'a> {
             .folder
             .update_state(|state| CHANGES_STANDBYS.set(state))?;
         if let count @ 1.. = scan.counts.losses.overwritten {
-            let (count, name) = (counted(count, "object"), &target.name);
+            let count = counted(count, "object");
+            let name = &target.name;
             member.session.warn(&format!(
                 "the sync overwrites {count} of which `{name}` may have the later version"
             ));
@@ -177,7 +178,8 @@ impl<'a> StandbyUpdater<'a> {
             .into_iter()
             .map(|(key, reason)| Reject { key, reason })
             .collect();
-        (done.left_out, done.tenants_skipped) = (left_out, skipped.len() as u64);
+        done.left_out = left_out;
+        done.tenants_skipped = skipped.len() as u64;
         Ok(())
     }
 
@@ -207,7 +209,8 @@ impl<'a> StandbyUpdater<'a> {
     /// Gives the standby the aliases of its source, if both have the same name. Returns one sentence for each reason
     /// why some are missing.
     async fn sync_aliases(&self) -> Result<Vec<String>> {
-        let (member, name) = (self.member, &self.member.request.collection);
+        let member = self.member;
+        let name = &self.member.request.collection;
         if *name != member.request.name {
             return Ok(Vec::new());
         }
@@ -240,7 +243,8 @@ impl<'a> StandbyUpdater<'a> {
     /// Points an alias at this standby if it leads to another standby of the same source server, and this one can
     /// take its place.
     async fn take_alias_from_standby(&self, alias: &str) -> Result<TakenAlias> {
-        let (member, target) = (self.member, &self.member.target);
+        let member = self.member;
+        let target = &self.member.target;
         let Some(old) = target
             .client
             .alias_target(&CollectionName::parse(alias)?)
@@ -261,7 +265,8 @@ impl<'a> StandbyUpdater<'a> {
             })
         };
         let Some(proof) = ReadyForSwitch::after(check).await? else {
-            let (name, lacks) = (&target.name, lacks.join(", and "));
+            let name = &target.name;
+            let lacks = lacks.join(", and ");
             return Ok(TakenAlias::HeldBack(format!(
                 "alias `{alias}` still leads to `{old}`, because `{name}` {lacks}"
             )));
@@ -279,7 +284,8 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Describes what applications would miss if they moved from the standby `old` to this one.
     async fn describe_lacks_beside(&self, old: &CollectionName) -> Result<Vec<String>> {
-        let (target, mut lacks) = (&self.member.target, Vec::new());
+        let target = &self.member.target;
+        let mut lacks = Vec::new();
         let rejected = self.rejected.lock().len() as u64;
         if rejected > 0 {
             lacks.push(format!("lacks {}", counted(rejected, "rejected object")));

@@ -45,10 +45,8 @@ impl Standby<'_> {
             let gone = keys.len().saturating_sub(page.keys.len());
             return Ok((gone + expired.of(page)?.keys.len()) as u64);
         }
-        let (mut starts, mut copied) = (
-            record.lifetimes.reader_for_keys(keys),
-            record.source.reader_for_keys(keys),
-        );
+        let mut starts = record.lifetimes.reader_for_keys(keys);
+        let mut copied = record.source.reader_for_keys(keys);
         let mut expired = 0;
         for key in keys {
             expired += u64::from(

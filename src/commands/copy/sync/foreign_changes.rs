@@ -49,7 +49,8 @@ impl<'a> CheckedStandbyKeys<'a> {
     /// Reads the `suspects` from the standby, and fails if another program has changed one. During `--adopt`, their
     /// versions are recorded instead.
     async fn check_suspect_objects(&mut self) -> Result<()> {
-        let (standby, suspects) = (self.standby, std::mem::take(&mut self.suspects));
+        let standby = self.standby;
+        let suspects = std::mem::take(&mut self.suspects);
         if standby.record.is_adopted {
             return standby.record.standby.add(suspects);
         }

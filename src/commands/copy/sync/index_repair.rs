@@ -51,7 +51,8 @@ impl<'a> RepairedStandby<'a> {
     /// they have. An object that another program has changed is left out, so that the next sync still notices it.
     pub async fn record_rewrite_intents(&self, keys: &[Key]) -> Result<()> {
         let about = &self.record.about;
-        let (name, shape) = (self.definition.name()?, Shape::of(&self.definition)?);
+        let name = self.definition.name()?;
+        let shape = Shape::of(&self.definition)?;
         let hasher =
             ContentHasher::ignoring_properties(shape.clone(), self.definition.reference_names()?);
         let live = CollectionHandle::new(self.session, &self.client, &name, &self.definition);

@@ -36,7 +36,8 @@ impl Standby<'_> {
         if limit.allows_deleting(lost, losses.all) {
             return Ok(());
         }
-        let (source, name) = (&self.request.collection, &self.request.name);
+        let source = &self.request.collection;
+        let name = &self.request.name;
         let tenants = self.tenants_where(|it| it.treatment == Treatment::Delete);
         let cause = match (&losses.unsynced, tenants.len() as u64) {
             (Some(key), _) => {

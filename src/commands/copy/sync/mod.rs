@@ -80,7 +80,8 @@ pub(super) async fn refuse_foreign_written_targets(
         printed::jobs_cancel(&job)
     );
     for (member, planned) in (0..).zip(group) {
-        let (request, target) = (&planned.request, &planned.ends.target);
+        let request = &planned.request;
+        let target = &planned.ends.target;
         let Collection::Found(found) = &planned.target.current_collection else {
             continue;
         };
@@ -136,7 +137,8 @@ pub(super) async fn create_standby_record(
         &Vec::from_iter(member.rejected_keys(facts)?),
         Version::Uncertain,
     )?;
-    let (mut versions, mut count) = (copied.reader_for_range(None, None), 0);
+    let mut versions = copied.reader_for_range(None, None);
+    let mut count = 0;
     let mut of_source = Appender::for_file(&record.source);
     while let Some((key, version)) = versions.next().await? {
         of_source.push(key, version)?;
@@ -224,7 +226,8 @@ pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Re
     let synced = Box::pin(scan_and_update_standbys(&standbys, &mut results)).await;
     synced.map_err(add_standby_state_to_error)?;
     for (member, done) in standbys.iter().zip(results) {
-        let (name, copied) = (&member.target.name, counted(done.copied, "object"));
+        let name = &member.target.name;
+        let copied = counted(done.copied, "object");
         let note = format!(
             "`{name}` was synced before the references of the new standbys: {copied} copied, {} deleted",
             grouped(done.deleted)

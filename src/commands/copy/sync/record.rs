@@ -226,7 +226,8 @@ pub(in crate::commands::copy) fn warn_if_source_was_standby(
     {
         let time = about.last_complete_sync();
         let time = time.map(|time| format!(" ({time})")).unwrap_or_default();
-        let (old, address) = (&about.settings.source, target.address());
+        let old = &about.settings.source;
+        let address = target.address();
         session.warn(&format!(
             "`{name}` was the standby of `{old}` at {address}; what was written there after the \
              last complete sync{time} is not in this copy"
@@ -242,7 +243,8 @@ fn find_standby_record(
     request: &CopyOptions,
     [source, standby]: [&Client; 2],
 ) -> Result<Option<(StandbyFolder, StandbyDescription)>> {
-    let (name, address) = (&request.name, standby.address());
+    let name = &request.name;
+    let address = standby.address();
     let mut all = read_standby_records(session, name)?;
     // After a failover, the source has a record with the same name.
     all.retain(|(_, it)| it.standby_address != source.address() || *name != request.collection);
@@ -286,7 +288,8 @@ fn find_standby_record(
         ));
     }
     if about.source_address != source.address() && !session.is_moved {
-        let (then, now) = (&about.source_address, source.address());
+        let then = &about.source_address;
+        let now = source.address();
         let message = format!("standby `{name}` follows {then}, and this command reads from {now}");
         return Err(mismatch_error(
             message,
@@ -338,7 +341,8 @@ impl StandbyRecord {
     /// Creates an empty record for a new standby, and deletes that of an earlier standby with the same name and
     /// address. The new record counts once it is saved.
     pub fn create(member: &CollectionCopy<'_>, about: StandbyDescription) -> Result<Self> {
-        let (session, request) = (member.session, &member.request);
+        let session = member.session;
+        let request = &member.request;
         for (folder, earlier) in read_standby_records(session, &request.name)? {
             if earlier.standby_address == about.standby_address {
                 let _claim = folder.lock_record(&session.state)?;
@@ -482,10 +486,8 @@ impl StandbyRecord {
         ] {
             let compacted = Versions::open(&self.folder.file_path(COMPACTED))?;
             compacted.clear()?;
-            let (mut old, mut new) = (
-                versions.reader_for_range(None, None),
-                Appender::for_file(&compacted),
-            );
+            let mut old = versions.reader_for_range(None, None);
+            let mut new = Appender::for_file(&compacted);
             while let Some((key, version)) = old.next().await? {
                 if self.about.has_tenant(&key.tenant) {
                     new.push(key, version)?;
@@ -502,10 +504,8 @@ impl StandbyRecord {
     /// Returns the recorded version in the standby and the recorded intent for each of these keys, which must be
     /// sorted.
     pub fn recorded_versions_and_intents(&self, keys: &[Key]) -> Result<Vec<ExpectedVersion>> {
-        let (mut versions, mut intents) = (
-            self.standby.reader_for_keys(keys),
-            self.intents.reader_for_keys(keys),
-        );
+        let mut versions = self.standby.reader_for_keys(keys);
+        let mut intents = self.intents.reader_for_keys(keys);
         let expected = |key: &Key| {
             Ok(ExpectedVersion {
                 version: versions.version_of_key(key)?,

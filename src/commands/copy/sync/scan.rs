@@ -107,12 +107,14 @@ impl Standby<'_> {
             let name = &self.request.collection;
             self.session.warn(&format!("objects of `{name}` have changed without a new update time; all contents are compared"));
         }
-        (self.is_source_new, self.has_silent_changes) = (is_new, !is_new);
+        self.is_source_new = is_new;
+        self.has_silent_changes = !is_new;
         let mut scan = Box::pin(self.scan_all_tenant_windows()).await?;
         if is_new && !scan.counts.has_known_contents {
             // An import has replaced every object, which is no loss. A restore would have brought back some known
             // contents.
-            (self.is_source_new, scan.counts.losses.overwritten) = (false, 0);
+            self.is_source_new = false;
+            scan.counts.losses.overwritten = 0;
         }
         Ok(scan)
     }
@@ -167,11 +169,10 @@ impl Standby<'_> {
         let followed =
             self.filter_tenants_of_window(window, |_, it| it.treatment == Treatment::Follow);
         let listed = self.filter_tenants_of_window(window, |_, it| it.lists_standby);
-        let (source, standby) = (
-            self.build_comparison(&followed)?,
-            self.build_comparison(&listed)?,
-        );
-        let (waiting, name) = (source.policy.apart(), &self.request.collection);
+        let source = self.build_comparison(&followed)?;
+        let standby = self.build_comparison(&listed)?;
+        let waiting = source.policy.apart();
+        let name = &self.request.collection;
         let mut check = StaleReplicaCheck::new(self.session, &waiting, self.source, name, followed);
         loop {
             check.record_counts_before_read().await?;
@@ -205,7 +206,8 @@ impl Standby<'_> {
         own: CheckedStandbyKeys<'_>,
         scan: &mut Scan,
     ) -> Result<(Counts, ObjectsNeedingContentCheck)> {
-        let (record, mut counts) = (&self.record, scan.counts.clone());
+        let record = &self.record;
+        let mut counts = scan.counts.clone();
         let mut to_read = ObjectsNeedingContentCheck::new(record)?;
         let size = source.source.keys.keys_at_once();
         let mut keys = KeyMerge::new(
@@ -389,10 +391,8 @@ impl Standby<'_> {
         keys: &[Key],
     ) -> Result<(Vec<Key>, bool)> {
         let differing = self.find_differing_objects(comparison, keys).await?;
-        let (mut replaced, mut is_known) = (
-            self.record.replaced.reader_for_keys(keys),
-            differing.len() < keys.len(),
-        );
+        let mut replaced = self.record.replaced.reader_for_keys(keys);
+        let mut is_known = differing.len() < keys.len();
         for (key, ours) in &differing {
             is_known |= replaced.version_of_key(key)?
                 == Some(Version::Updated(ours.checksum_without_references()));
@@ -436,7 +436,8 @@ impl Standby<'_> {
         if let Some(time) = self.record.about.last_complete_sync() {
             plan.field("last complete sync", time);
         }
-        let (counts, losses) = (&scan.counts, &scan.counts.losses);
+        let counts = &scan.counts;
+        let losses = &scan.counts.losses;
         plan.number("objects to compare", counts.changed).number(
             "objects to delete",
             losses.deleted + losses.in_deleted_tenants,

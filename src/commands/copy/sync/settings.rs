@@ -46,10 +46,8 @@ mod tests {
 
     #[test]
     fn a_changed_index_counts_only_for_the_properties_of_the_standby() {
-        let (first, standby) = (
-            with(&[("old", true), ("unselected", true)]),
-            with(&[("old", true), ("later", true)]),
-        );
+        let first = with(&[("old", true), ("unselected", true)]);
+        let standby = with(&[("old", true), ("later", true)]);
         for (changed, counts) in [
             ("old", true),
             ("later", true),

@@ -58,10 +58,8 @@ pub(super) struct Standby<'a> {
 
 impl<'a> Standby<'a> {
     pub async fn open_for_running_job(member: &'a CollectionCopy<'a>) -> Result<Self> {
-        let (ends, folder) = (
-            [&member.source, &member.target.client],
-            &*member.target.folder,
-        );
+        let ends = [&member.source, &member.target.client];
+        let folder = &*member.target.folder;
         let standby = Standby::open(
             member.session,
             &member.request,
@@ -173,7 +171,8 @@ impl<'a> Standby<'a> {
         if *tenant == Tenant::NONE || !self.now.source.has_tenants()? {
             return Ok(Treatment::Ignore);
         }
-        let (policy, name) = (self.session.context().policy, &self.request.collection);
+        let policy = self.session.context().policy;
+        let name = &self.request.collection;
         let ask =
             || presence::find_deleted_tenants(self.source, name, std::slice::from_ref(tenant));
         match policy.run("check tenants", ask).await {
@@ -240,7 +239,8 @@ impl<'a> Standby<'a> {
                 self.record_refusal_and_build_error(&format!("it has the new tenant `{tenant}`"))
             );
         }
-        let (source, name) = (&self.request.collection, &self.request.name);
+        let source = &self.request.collection;
+        let name = &self.request.name;
         if let Some(what) = self.describe_incompatible_schema_change()? {
             let message = format!("standby `{name}` cannot follow `{source}`: {what}");
             return Err(Error::new(Kind::Incompatible, message)
@@ -275,13 +275,15 @@ impl<'a> Standby<'a> {
     /// Describes a change of the source's schema after which its objects do not fit the standby; `None` if there is
     /// none.
     fn describe_incompatible_schema_change(&self) -> Result<Option<String>> {
-        let (before, now) = (&self.record.about.source_definition, &self.now.source);
+        let before = &self.record.about.source_definition;
+        let now = &self.now.source;
         if self.now.target.has_tenants()? != now.has_tenants()? {
             return Ok(Some("only one of them has tenants".to_owned()));
         }
         let known = before.properties()?;
         for property in now.properties()? {
-            let (name, kind) = (&property.name, property.type_name());
+            let name = &property.name;
+            let kind = property.type_name();
             let earlier = known
                 .iter()
                 .find(|it| stored_name(&it.name) == stored_name(name));
@@ -425,7 +427,8 @@ impl<'a> Standby<'a> {
         keys: &[Key],
     ) -> Result<Contents> {
         let found = self.read_content_hashes(comparison, keys).await?;
-        let (expires, mut late) = (self.now.target.has_ttl()?, Vec::new());
+        let expires = self.now.target.has_ttl()?;
+        let mut late = Vec::new();
         let mut rewritten = Vec::new();
         for (key, expected) in keys
             .iter()

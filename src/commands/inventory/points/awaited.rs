@@ -111,7 +111,8 @@ impl DestinationContents {
         place: usize,
         tenants: &BTreeSet<TenantHash>,
     ) -> Result<BTreeSet<TenantHash>> {
-        let (holdings, lists) = (&self.holdings, |at| self.read_archive_tenants(at));
+        let holdings = &self.holdings;
+        let lists = |at| self.read_archive_tenants(at);
         let history = holdings.history_until(place);
         let saved = holdings.last_saved_tenants(&history, tenants.iter().copied(), &lists)?;
         Ok(saved

@@ -45,7 +45,8 @@ impl DestinationContents {
     pub(in crate::commands::inventory) fn archives_protected_by_marks(
         &self,
     ) -> Result<BTreeSet<usize>> {
-        let (holdings, newest) = (&self.holdings, self.newest_archives_by_collection());
+        let holdings = &self.holdings;
+        let newest = self.newest_archives_by_collection();
         let summaries = newest
             .values()
             .flatten()
@@ -172,7 +173,8 @@ pub(in crate::commands) fn is_newest_backup_of_server(
     archive: &Archive,
     address: &str,
 ) -> Result<bool> {
-    let (header, file) = (archive.header(), archive.place().1);
+    let header = archive.header();
+    let file = archive.place().1;
     let collection = header.collection.as_str();
     let summary = restore_point_summary(archive);
     if !was_backup_made_at(&header.options.cluster, summary.as_ref(), address)

@@ -41,10 +41,8 @@ pub fn prune(
     now: Timestamp,
 ) -> Result<PrunedArchives> {
     let storage = open_existing_destination(&request.from, &session.context().policy)?;
-    let (jobs, changed) = (
-        UnfinishedJobs::read(session)?,
-        groups_pruned_by_others(&*storage, plan)?,
-    );
+    let jobs = UnfinishedJobs::read(session)?;
+    let changed = groups_pruned_by_others(&*storage, plan)?;
     for group in &changed {
         session.warn(&format!(
             "no archive of `{}` is deleted, because another process is deleting its archives; run `elysiactl backups prune` again",

@@ -62,7 +62,8 @@ pub(crate) fn plan_single_archive_removal(
         .file
         .clone();
     let needed = archives_needed_for_restore(session, &stock)?;
-    let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
+    let storage = stock.storage.clone();
+    let mut listing = stock.take_listing();
     listing.relabel_alias_backups(&[]);
     let named = listing
         .archives
@@ -128,7 +129,8 @@ fn plan_prune_with_policy(
     {
         session.emit_note(&others);
     }
-    let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
+    let storage = stock.storage.clone();
+    let mut listing = stock.take_listing();
     listing.warn_of_unusable_archives(session);
     listing.warn_if_empty(session, &*storage);
     listing.relabel_alias_backups(&request.scope.collections);
@@ -243,7 +245,8 @@ fn keep_needed_holders(
     listing: &Listing,
     fates: &mut [Fate],
 ) -> Result<()> {
-    let (holdings, lists) = (&stock.holdings, |at| stock.read_archive_tenants(at));
+    let holdings = &stock.holdings;
+    let lists = |at| stock.read_archive_tenants(at);
     let judged = listing.archives.iter().zip(fates);
     let deleted = judged.filter(|it| *it.1 == Fate::Deleted);
     let mut deleted = BTreeMap::from_iter(deleted.map(|(it, fate)| (&it.entry.file, fate)));

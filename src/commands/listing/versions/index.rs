@@ -178,7 +178,8 @@ impl Index {
             let count = self
                 .recent
                 .partition_point(|it| it.offset - start < MAX_OPEN_BYTES);
-            let (mut runs, mut kept) = (self.recent[..count].to_vec(), self.layers.len());
+            let mut runs = self.recent[..count].to_vec();
+            let mut kept = self.layers.len();
             for layer in self.layers.iter().rev() {
                 let older = layer.iter().map(|it| &it.run);
                 if size_bytes(older.clone()) >= LAYER_RATIO * size_bytes(&runs) {
@@ -231,7 +232,8 @@ pub(super) fn most_bytes_at_one_key(runs: &[SortedRun]) -> u64 {
         edges.extend([(&run.first, false, bytes), (&run.last, true, -bytes)]);
     }
     edges.sort_unstable();
-    let (mut open, mut most) = (0, 0);
+    let mut open = 0;
+    let mut most = 0;
     for (_key, _is_end, change) in edges {
         open += change;
         most = open.max(most);

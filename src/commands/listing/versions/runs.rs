@@ -88,18 +88,21 @@ fn read_entries(file: &File, offset: u64, end: u64) -> Option<Vec<(Key, Version)
 }
 
 pub(super) fn encode_versions(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
-    let (mut body, mut keys) = (Vec::with_capacity(entries.len() * 25), PackedKeys::new());
+    let mut body = Vec::with_capacity(entries.len() * 25);
+    let mut keys = PackedKeys::new();
     for (key, version) in entries {
         keys.write(key, &mut body)?;
         body.extend(version.to_stored_number().to_le_bytes());
     }
-    let (length, checksum) = ((body.len() as u32).to_le_bytes(), blake3::hash(&body));
+    let length = (body.len() as u32).to_le_bytes();
+    let checksum = blake3::hash(&body);
     let checksum = &checksum.as_bytes()[..HEAD - length.len()];
     Ok([&length[..], checksum, &body].concat())
 }
 
 pub(super) fn decode_versions(mut body: &[u8]) -> Option<Vec<(Key, Version)>> {
-    let (mut entries, mut keys) = (Vec::with_capacity(body.len() / 25), PackedKeys::new());
+    let mut entries = Vec::with_capacity(body.len() / 25);
+    let mut keys = PackedKeys::new();
     while !body.is_empty() {
         let (key, rest) = keys.read(body)?;
         let (version, rest) = rest.split_first_chunk()?;

@@ -12,7 +12,8 @@ fn all(mut reader: VersionReader<'_>) -> Vec<(Key, Version)> {
 }
 
 fn key(tenant: &str, id: u128) -> Key {
-    let (tenant, id) = (Tenant::named(tenant), ObjectId::from_u128(id));
+    let tenant = Tenant::named(tenant);
+    let id = ObjectId::from_u128(id);
     Key { tenant, id }
 }
 
@@ -25,10 +26,14 @@ pub(super) fn count_step() {
 
 /// Up to `most` sorted keys, which are close to each other or scattered over all tenants.
 fn some_keys(random: &mut fastrand::Rng, most: usize) -> Vec<Key> {
-    let (start, is_scattered) = (random.u128(..900), random.u8(..4) > 0);
-    let mut keys = Vec::from_iter((0..random.usize(1..=most)).map(|_| match is_scattered {
-        true => key(["", "a", "b"][random.usize(..3)], random.u128(..900)),
-        false => key("a", start + random.u128(..20)),
+    let start = random.u128(..900);
+    let is_scattered = random.u8(..4) > 0;
+    let mut keys = Vec::from_iter((0..random.usize(1..=most)).map(|_| {
+        if is_scattered {
+            key(["", "a", "b"][random.usize(..3)], random.u128(..900))
+        } else {
+            key("a", start + random.u128(..20))
+        }
     }));
     keys.sort();
     keys
@@ -39,7 +44,8 @@ fn every_reader_agrees_with_a_plain_map() {
     for seed in 0..4 {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("versions");
-        let (mut versions, mut map) = (Versions::open(&path).unwrap(), BTreeMap::new());
+        let mut versions = Versions::open(&path).unwrap();
+        let mut map = BTreeMap::new();
         let mut random = fastrand::Rng::with_seed(seed);
         for time in 0..200 {
             let kinds = [Version::Updated(time), Version::Uncertain, Version::Deleted];
@@ -63,7 +69,8 @@ fn every_reader_agrees_with_a_plain_map() {
                 _ => {}
             }
             let ends = some_keys(&mut random, 2);
-            let (after, until) = (&ends[0], &ends[ends.len() - 1]);
+            let after = &ends[0];
+            let until = &ends[ends.len() - 1];
             let range = map.range(after..=until).filter(|it| it.0 != after);
             let range = Vec::from_iter(range.map(|(key, version)| (Key::clone(key), *version)));
             let older_reader = versions.reader_for_range(Some(after.clone()), Some(until.clone()));
@@ -190,7 +197,8 @@ fn bodies() -> [Vec<u8>; 1] {
 fn reader() -> impl FnMut(&[u8]) -> bool {
     let file = tempfile::NamedTempFile::new().unwrap();
     move |body: &[u8]| {
-        let (length, checksum) = ((body.len() as u32).to_le_bytes(), blake3::hash(body));
+        let length = (body.len() as u32).to_le_bytes();
+        let checksum = blake3::hash(body);
         let run = [&length[..], &checksum.as_bytes()[..8], body].concat();
         std::fs::write(file.path(), [&run[..], &run, body].concat()).unwrap();
         if let Some(entries) = decode_versions(body) {

@@ -44,17 +44,16 @@ pub(crate) async fn record_moved_source_address(
         return Ok(());
     }
     folder.update_state(|state| record_source_address(state, client, reached))?;
-    match same.is_proven() {
-        true => Ok(()),
-        false => {
-            save_current_collection_marks(
-                session,
-                folder,
-                client,
-                name,
-                IdentityMarks::read_for_copy_source(folder, name)?,
-            )
-            .await
-        }
+    if same.is_proven() {
+        Ok(())
+    } else {
+        save_current_collection_marks(
+            session,
+            folder,
+            client,
+            name,
+            IdentityMarks::read_for_copy_source(folder, name)?,
+        )
+        .await
     }
 }

@@ -150,7 +150,8 @@ impl IdentityGuard {
         live: &CollectionHandle,
         marks: &IdentityMarks,
     ) -> Result<IsSameCollection> {
-        let (client, name) = (&self.client, &self.name);
+        let client = &self.client;
+        let name = &self.name;
         // These objects are read before the proof, so that they cannot belong to a later collection.
         let active = live.fetch_active_tenants().await?;
         let new = read_witnesses_across_tenants(live, &active).await?;
@@ -320,12 +321,11 @@ impl IdentityGuard {
             }
             IsSameCollection::No(why) => {
                 let kind = self.client.role().refused();
-                let first = match self.job_created_target()? {
-                    true => {
-                        "if somebody deleted it, the server may have re-created it for this \
+                let first = if self.job_created_target()? {
+                    "if somebody deleted it, the server may have re-created it for this \
                          job's writes; if it holds nothing else, delete it and "
-                    }
-                    false => "find out who changed it, then ",
+                } else {
+                    "find out who changed it, then "
                 };
                 let restart = Restart::start_over().preceded_by(first);
                 Err(self
@@ -448,12 +448,11 @@ impl IdentityGuard {
         if !rewritten.is_empty() {
             self.update_and_save_marks(|marks| marks.add_witnesses(rewritten))?;
         }
-        match self.needs_more_witnesses() {
-            true => {
-                let ends = [keys.first(), keys.last()].into_iter().flatten();
-                self.add_candidate_witnesses(self.fetch_witnesses(ends).await?)
-            }
-            false => Ok(()),
+        if self.needs_more_witnesses() {
+            let ends = [keys.first(), keys.last()].into_iter().flatten();
+            self.add_candidate_witnesses(self.fetch_witnesses(ends).await?)
+        } else {
+            Ok(())
         }
     }
 

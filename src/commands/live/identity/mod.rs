@@ -223,9 +223,10 @@ async fn has_recorded_schema_and_tenants(
     if !definitions_match(&last.definition, found)?.is_empty() {
         return Ok(false);
     }
-    let tenants = match found.has_tenants()? {
-        true => client.list_all_tenants(name).await?,
-        false => Vec::new(),
+    let tenants = if found.has_tenants()? {
+        client.list_all_tenants(name).await?
+    } else {
+        Vec::new()
     };
     let names: Vec<String> = tenants.into_iter().map(|tenant| tenant.name).collect();
     Ok(names == last.tenants)
@@ -385,18 +386,17 @@ pub(crate) async fn record_moved_server_address(
             state.reached.clone_from(&session.reached);
         }
     })?;
-    match same.is_proven() {
-        true => Ok(()),
-        false => {
-            save_current_collection_marks(
-                session,
-                folder,
-                client,
-                name,
-                IdentityMarks::read(folder, state, name)?,
-            )
-            .await
-        }
+    if same.is_proven() {
+        Ok(())
+    } else {
+        save_current_collection_marks(
+            session,
+            folder,
+            client,
+            name,
+            IdentityMarks::read(folder, state, name)?,
+        )
+        .await
     }
 }
 

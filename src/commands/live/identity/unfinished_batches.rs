@@ -44,7 +44,9 @@ pub(crate) async fn renew_overwritten_witnesses(
     member: Member,
     mut marks: IdentityMarks,
 ) -> Result<()> {
-    let (policy, client, name) = (&live.policy, &live.client, &live.name);
+    let policy = &live.policy;
+    let client = &live.client;
+    let name = &live.name;
     let mut keys = keys_of_unfinished_batches(folder, member)?;
     keys.retain(|key| marks.witnesses.iter().any(|it| it.key == *key));
     if keys.is_empty() {

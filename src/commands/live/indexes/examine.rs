@@ -405,7 +405,8 @@ impl IndexCheck<'_> {
             let id = ObjectId::from_u128(key.id.to_u128().checked_sub(1)?);
             Some(Key::of(id).in_tenant(&key.tenant))
         };
-        let (after, until) = (wanted.first().and_then(before), wanted.last().cloned());
+        let after = wanted.first().and_then(before);
+        let until = wanted.last().cloned();
         let range = vec![Bounds::Keys { after, until }];
         StoredObjectReader {
             check: self,

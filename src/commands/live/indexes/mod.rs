@@ -122,7 +122,8 @@ impl RepairRounds {
     pub fn record_round_and_should_continue(&mut self, mended: u64) -> bool {
         self.idle += 1;
         if self.fewest.is_none_or(|fewest| mended < fewest) {
-            (self.fewest, self.idle) = (Some(mended), 0);
+            self.fewest = Some(mended);
+            self.idle = 0;
         }
         self.idle < MAX_ROUNDS_WITHOUT_PROGRESS
     }

@@ -149,7 +149,9 @@ impl TrainingDuringWrites {
         settled.retain(|it| !outcome.waiting.contains_key(it));
         fill.settled.append(&mut settled);
         fill.objects.extend(outcome.waiting);
-        (fill.source, fill.objects_due, fill.is_unknown) = (source, 0, false);
+        fill.source = source;
+        fill.objects_due = 0;
+        fill.is_unknown = false;
         Ok(())
     }
 }

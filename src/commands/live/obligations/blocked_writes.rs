@@ -81,7 +81,8 @@ impl WriteBlock<'_> {
 
     /// Blocks writes to these active tenants alone, and records that.
     pub async fn block_tenants(&self, policy: &Policy, tenants: &[String]) -> Result<()> {
-        let (client, name) = (self.client, self.name);
+        let client = self.client;
+        let name = self.name;
         let is_single = ServerHandle::new(policy, client).is_single_node().await?;
         let was_blocked = client.is_blocked(name);
         self.folder
@@ -235,7 +236,8 @@ impl WriteBlock<'_> {
 
     /// The names of the collection's shards that accept writes on some node.
     pub async fn fetch_writable_shard_names(&self) -> Result<Vec<String>> {
-        let (client, name) = (self.client, self.name);
+        let client = self.client;
+        let name = self.name;
         let on_nodes = erased(shards_of_migration(self.folder, client, name)).await?;
         let are_replicas_listed = on_nodes.is_some();
         let mut shards = match on_nodes {

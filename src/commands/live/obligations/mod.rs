@@ -166,7 +166,8 @@ async fn release_write_blocks(
         // A tenant may have been deactivated meanwhile, and a request for its shard would load it.
         due.iter_mut().for_each(|it| it.1 = None);
     }
-    let (mut tries, mut released) = (policy.tries("allow writes"), Vec::new());
+    let mut tries = policy.tries("allow writes");
+    let mut released = Vec::new();
     while !due.is_empty() {
         // One collection that must wait for a node does not keep the others blocked.
         let mut failure = None;
@@ -230,9 +231,10 @@ pub(crate) async fn check_identity_and_undo_changes(
 /// Returns a copy of the job's state for checking the address and identity of the server of `client`. If that server is
 /// the source of a copy, the returned state has the source in the place of the target.
 fn state_for_identity_check(state: &State, client: &Client) -> Result<State> {
-    match is_source_of_copy(state, client) {
-        true => state_with_source_as_target(state),
-        false => Ok(state.clone()),
+    if is_source_of_copy(state, client) {
+        state_with_source_as_target(state)
+    } else {
+        Ok(state.clone())
     }
 }
 
@@ -369,9 +371,10 @@ pub(crate) async fn undo_changes_except_in(
     let at_end = state_for_identity_check(state, client)?;
     let mut outcome = Ok(());
     for name in changed.iter().filter(|name| !except.contains(name)) {
-        let marks = match is_source_of_copy(state, client) {
-            true => IdentityMarks::read_for_copy_source(folder, name)?,
-            false => IdentityMarks::read(folder, state, name)?,
+        let marks = if is_source_of_copy(state, client) {
+            IdentityMarks::read_for_copy_source(folder, name)?
+        } else {
+            IdentityMarks::read(folder, state, name)?
         };
         let same = identify_collection(&session.first_contact_retry_policy(), client, name, &marks)
             .await?;

@@ -305,7 +305,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 self.folder
                     .update_state(|state| TENANT_CUT_SHORT.set(state))?;
             }
-            (part.cursor, ahead) = (Cursor::After(Key::last_in(first)), rest);
+            part.cursor = Cursor::After(Key::last_in(first));
+            ahead = rest;
         }
         let Some(first) = ahead.first() else {
             return Ok(part);
@@ -484,7 +485,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             self.check_and_deactivate_window(&part.lane, Some(&page))
                 .await?;
             if let Some(end) = part.end {
-                (page.is_last, page.end) = (false, Cursor::After(end));
+                page.is_last = false;
+                page.end = Cursor::After(end);
             } else if let (
                 Bounds::Keys {
                     until: Some(until), ..

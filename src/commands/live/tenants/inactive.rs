@@ -144,7 +144,8 @@ impl InactiveTenants {
             })?;
         }
         let mut existing = self.existing.lock();
-        (existing.inactive, existing.filled) = (inactive.clone(), filled);
+        existing.inactive = inactive.clone();
+        existing.filled = filled;
         existing.deleted = deleted;
         Ok(inactive)
     }

@@ -50,7 +50,8 @@ pub(crate) async fn activate_paused_tenants(
     if tenants.is_empty() {
         return Ok(());
     }
-    let (from, to) = (TenantStatus::Cold, TenantStatus::Hot);
+    let from = TenantStatus::Cold;
+    let to = TenantStatus::Hot;
     let inactive = fetch_tenants_with_status(client, name, &tenants, from).await?;
     change_status_skipping_deleted_tenants(client, name, inactive, from, to).await?;
     PAUSED_TENANTS.in_folder(folder, name.as_str()).clear()

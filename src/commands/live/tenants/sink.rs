@@ -182,7 +182,8 @@ impl<K: Sink> Sink for ActivatingSink<K> {
             self.record_borrowed_tenant_writes(page, OwnWritesFile::record_write_start)?;
             let mut next = self.sink.begin(&batch.lane);
             self.sink.append(&mut next, page)?;
-            (batch.current, batch.in_use) = (Some(next), in_use);
+            batch.current = Some(next);
+            batch.in_use = in_use;
         }
     }
 

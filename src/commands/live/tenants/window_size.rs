@@ -98,7 +98,8 @@ impl WindowSize {
         is_inactive: impl Fn(&Tenant) -> bool,
     ) -> Vec<Vec<Tenant>> {
         let mut windows = Vec::new();
-        let (mut window, mut inactive) = (Vec::new(), Vec::new());
+        let mut window = Vec::new();
+        let mut inactive = Vec::new();
         for tenant in tenants.collect::<BTreeSet<_>>() {
             if is_inactive(tenant) {
                 inactive.push(tenant);

@@ -136,7 +136,8 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
     let is_listed = listed.is_some();
     let aliases = listed.unwrap_or_default();
     let follows = CATCH_UP.is_in(state) || RecordedJob::of(state).kind() == ExactKind::Sync;
-    let (mut refusal, mut at_risk) = (None, Vec::new());
+    let mut refusal = None;
+    let mut at_risk = Vec::new();
     for (member, name) in (0..).zip(job.targets()) {
         let switch = AliasSwitch::from_job_state(state, member)?;
         let name = CollectionName::parse(name)?;

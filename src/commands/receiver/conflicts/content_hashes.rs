@@ -371,9 +371,10 @@ impl Visit for HashingVisitor<'_> {
         for path in &settings.others {
             self.hash_other_value(path, name, json);
         }
-        match self.settings.hidden.contains(name) || self.settings.others.contains(name) {
-            true => Ok(()),
-            false => self.digester.property(name, json),
+        if self.settings.hidden.contains(name) || self.settings.others.contains(name) {
+            Ok(())
+        } else {
+            self.digester.property(name, json)
         }
     }
 

@@ -254,7 +254,8 @@ impl ConflictResolver {
         let mut decided = self.rejections_for_deleted_objects(&absent)?;
         absent.retain(|key| !decided.contains_key(key));
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
-        let (mut doubted, mut present) = (Vec::new(), Vec::new());
+        let mut doubted = Vec::new();
+        let mut present = Vec::new();
         let of_equal = match self.scope {
             PassScope::Missing => ConflictDecision::DeferToSecondPass,
             PassScope::All | PassScope::Existing => ConflictDecision::AlreadyEqual,
@@ -341,7 +342,8 @@ impl ConflictResolver {
 
     /// Those of the sorted `keys` that the job was about to write, each with whether its object existed then.
     fn planned_writes_among(&self, keys: Vec<Key>) -> Result<Vec<(Key, bool)>> {
-        let (mut planned, mut found) = (self.planned.reader_for_keys(&keys), Vec::new());
+        let mut planned = self.planned.reader_for_keys(&keys);
+        let mut found = Vec::new();
         for key in keys {
             let version = planned.version_of_key(&key)?;
             found.extend(version.map(|it| (key, it != Version::Uncertain)));
@@ -509,9 +511,12 @@ impl BatchDecisions {
                 .ours
                 .iter()
                 .filter(|it| decided.get(it.0) == Some(&ConflictDecision::Keep));
-            file.add(kept.map(|(key, ours)| match perhaps_own.contains(key) {
-                true => (key.clone(), Version::Uncertain),
-                false => (key.clone(), Version::Updated(ours.times.updated)),
+            file.add(kept.map(|(key, ours)| {
+                if perhaps_own.contains(key) {
+                    (key.clone(), Version::Uncertain)
+                } else {
+                    (key.clone(), Version::Updated(ours.times.updated))
+                }
             }))?;
         }
         Ok(decided)
@@ -533,7 +538,8 @@ impl BatchDecisions {
         let perhaps_own = self.kept_but_perhaps_own()?;
         let is_written = |key: &Key| !left.contains(key) || perhaps_own.contains(key);
         let (keys, left): (Vec<Key>, _) = self.ours.keys().cloned().partition(is_written);
-        let (mut planned, mut written) = (self.resolver.planned.reader_for_keys(&keys), Vec::new());
+        let mut planned = self.resolver.planned.reader_for_keys(&keys);
+        let mut written = Vec::new();
         for key in keys {
             written.push(OwnWrite {
                 request: self.state.lock().requests.get(&key).copied().flatten(),

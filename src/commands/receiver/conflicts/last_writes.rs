@@ -46,7 +46,8 @@ impl LastWrites {
 
     /// Records that a repair writes these objects again, at a time that is not known. A kept object stays a kept one.
     pub fn record_repair(&self, keys: &[Key]) -> Result<()> {
-        let (mut keys, mut own) = (keys.to_vec(), Vec::new());
+        let mut keys = keys.to_vec();
+        let mut own = Vec::new();
         keys.sort();
         let mut recorded = self.file.reader_for_keys(&keys);
         for key in keys {
@@ -112,7 +113,8 @@ impl WriteRecorder {
         } else {
             0
         };
-        let (mut recorded, mut own) = (self.writes.file.reader_for_keys(&keys), Vec::new());
+        let mut recorded = self.writes.file.reader_for_keys(&keys);
+        let mut own = Vec::new();
         for key in keys {
             let version = match (recorded.version_of_key(&key)?, stored.get(&key)) {
                 (Some(Version::Updated(last)), Some(now)) if now.created > last => continue,

@@ -249,7 +249,8 @@ impl<'a> MakeSearchableStage<'a> {
             let mended = self.result.mended;
             let refilled = self.refilled;
             self.result.unfindable.clone_from(&before.unfindable);
-            (self.result.cut_off, self.done) = (before.cut_off, done);
+            self.result.cut_off = before.cut_off;
+            self.done = done;
             self.result.absent.clone_from(&before.absent);
             self.check.forget_reachable_ids();
             self.check.graph_doubt = match target.graph_doubt()? {

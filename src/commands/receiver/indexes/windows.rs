@@ -125,7 +125,8 @@ impl MakeSearchableStage<'_> {
         &mut self,
         unchecked: &mut BTreeSet<Tenant>,
     ) -> Result<()> {
-        let (target, writer) = (self.target, self.writer);
+        let target = self.target;
+        let writer = self.writer;
         let (visitor, mut visits) = WindowVisitor::new(target.inactive.window_size());
         let Some(comparison) = writer.source_comparison_to_run_alongside(visitor)? else {
             return Ok(());
@@ -164,12 +165,14 @@ impl MakeSearchableStage<'_> {
     /// window as finished if a search has found no fault. `are_activated` is true if the tenants are active only for
     /// this window; their replicas are then checked and their objects counted too, if the job asks for that.
     async fn run_checks_on_window(&mut self, window: &[Tenant], are_activated: bool) -> Result<()> {
-        let (target, tenants) = (self.target, BTreeSet::from_iter(window.iter().cloned()));
+        let target = self.target;
+        let tenants = BTreeSet::from_iter(window.iter().cloned());
         let does_all_checks = are_activated && self.writer.also_checks_replicas_and_counts();
         if does_all_checks && target.has_replicas() {
             Box::pin(self.replicate_written_objects(&tenants)).await?;
         }
-        let (before, is_searched) = (self.result.clone(), target.needs_search_check()?);
+        let before = self.result.clone();
+        let is_searched = target.needs_search_check()?;
         let done = self.done;
         // The server flushes a tenant when it is deactivated. But a borrowed tenant may have stayed active, and the
         // check of the replicas may have written.
@@ -228,7 +231,8 @@ impl MakeSearchableStage<'_> {
             self.searched
                 .load_and_start_recording(total, active.len() + inactive.len())
                 .await?;
-            (self.done, self.total) = (self.searched.objects_in_finished_tenants(), Some(total));
+            self.done = self.searched.objects_in_finished_tenants();
+            self.total = Some(total);
         }
         if self.writer.also_checks_replicas_and_counts() && !inactive.is_empty() {
             self.counting = Some(target.open_count_progress(inactive.len()).await?);

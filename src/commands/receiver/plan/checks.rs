@@ -53,15 +53,16 @@ impl TargetPlan {
         let verb = self.rules.words.verb;
         let by_patch = |patch| format!("pass --schema-patch <FILE> with a file that holds {patch}");
         if let Some(lacking) = find_missing_modules(session, &self.client, definition).await? {
-            let (option, without) = match lacking.has_vectorizer && !self.rules.merge {
-                true => (
+            let (option, without) = if lacking.has_vectorizer && !self.rules.merge {
+                (
                     AdvisedOption::Vectorizer,
                     format!("pass --vectorizer none to {verb} without it"),
-                ),
-                false => (
+                )
+            } else {
+                (
                     AdvisedOption::SchemaPatch,
                     format!("{verb} without it: {}", by_patch(lacking.patch)),
-                ),
+                )
             };
             let hint = format!("enable the module on the server, or {without}");
             return Err(incompatible_error(lacking.message, hint).advising(&[option]));

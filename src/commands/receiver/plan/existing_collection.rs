@@ -370,13 +370,14 @@ impl TargetPlan {
                 Ok(Fate::Continues)
             }
             Resumption::PlanAgain if self.rules.merge => {
-                match obligations::obligations_at_server(folder, client)?.is_empty() {
-                    true => Ok(Fate::Replaced(None)),
-                    false => Err(obligations::cannot_undo_error(
+                if obligations::obligations_at_server(folder, client)?.is_empty() {
+                    Ok(Fate::Replaced(None))
+                } else {
+                    Err(obligations::cannot_undo_error(
                         state,
                         folder,
                         &same.reason_unproven(),
-                    )),
+                    ))
                 }
             }
             // The job has finished this collection, and does not write to it any more.
@@ -414,7 +415,9 @@ impl TargetPlan {
         folder: &JobFolder,
         marks: &mut IdentityMarks,
     ) -> Result<()> {
-        let (policy, client, name) = (session.context().policy, &*self.client, &self.name);
+        let policy = session.context().policy;
+        let client = &*self.client;
+        let name = &self.name;
         let same = identify_collection(&policy, client, name, marks).await?;
         if !matches!(same, IsSameCollection::Unknown(IdentityDoubt::NotFound(..))) {
             return Ok(());
@@ -428,7 +431,8 @@ impl TargetPlan {
 
     /// The error for resuming the job with this `state`, whose target collection has been deleted.
     fn deleted_target_error(&self, state: &State) -> Error {
-        let (name, address) = (&self.name, self.client.address());
+        let name = &self.name;
+        let address = self.client.address();
         let why = format!("collection `{name}` no longer exists at {address}");
         let error = cannot_continue_error(state, &why);
         let cancel = format!("run `{}` to give up", printed::jobs_cancel(&state.job));

@@ -48,12 +48,13 @@ pub(in crate::commands) async fn find_missing_modules(
         patch["moduleConfig"][module] = Value::Null;
     }
     let has_vectorizer = !lacking.is_empty();
-    let (what, mut names) = match has_vectorizer {
-        true => (
+    let (what, mut names) = if has_vectorizer {
+        (
             "the vectorizer module",
             lacking.into_iter().map(|it| it.1).collect(),
-        ),
-        false => ("a module", others),
+        )
+    } else {
+        ("a module", others)
     };
     names.dedup();
     let address = client.address();

@@ -103,16 +103,17 @@ impl TargetPlan {
             });
             return Ok(());
         }
-        let (option, hint) = match loses_data {
-            true => (
+        let (option, hint) = if loses_data {
+            (
                 AdvisedOption::SkipVectors,
                 "into a newer server, or leave the vectors out with --skip-vectors --force-schema",
-            ),
-            false => (
+            )
+        } else {
+            (
                 AdvisedOption::SchemaPatch,
                 "into a newer server, remove the setting with --schema-patch, \
                  or pass --force-schema to drop it",
-            ),
+            )
         };
         Err(incompatible_error(
             format!(

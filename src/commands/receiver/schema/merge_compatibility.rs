@@ -160,10 +160,12 @@ fn refuse_renamed_vector_unless_forced(
     if !definition_holds(wanted, found)?.iter().any(is_of_vectors) {
         return Ok(());
     }
-    let (origin, vector) = (rules.words.origin, &patch.name);
+    let origin = rules.words.origin;
+    let vector = &patch.name;
     let message =
         format!("collection `{name}` has the vector `{vector}`, and {origin} has an unnamed one");
-    let (command, file) = (patch.write_command(), patch.file_name());
+    let command = patch.write_command();
+    let file = patch.file_name();
     let hint = format!("run {command}, and pass --schema-patch {file}");
     if !rules.force_schema {
         return Err(incompatible_error(message, hint).advising(&[AdvisedOption::SchemaPatch]));

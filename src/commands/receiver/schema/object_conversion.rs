@@ -54,7 +54,8 @@ impl Reshape {
         source: &Definition,
         target: &Definition,
     ) -> Result<BTreeMap<String, Option<String>>> {
-        let (old, new) = (source.value()?, target.value()?);
+        let old = source.value()?;
+        let new = target.value()?;
         let patch = self.patch.as_ref().unwrap_or(&Value::Null);
         let removes = |owner: &Value, name: &str| owner.get(name).is_some_and(Value::is_null);
         let names = vector_names(source)?;

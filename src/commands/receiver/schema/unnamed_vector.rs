@@ -36,7 +36,8 @@ impl VectorPatch {
     /// The patch that a merge needs if the `wanted` schema has an unnamed vector, and the existing collection `found`
     /// has a named one in its place.
     pub fn for_merge(wanted: &Definition, found: &Definition) -> Option<Self> {
-        let (wanted, found) = (wanted.value().ok()?, found.value().ok()?);
+        let wanted = wanted.value().ok()?;
+        let found = found.value().ok()?;
         let name = name_replacing_unnamed_vector(&wanted, &found)?.to_owned();
         let is_alone = wanted["vectorConfig"]
             .as_object()
@@ -52,7 +53,8 @@ impl VectorPatch {
 
     /// The shell command, between backticks, that writes the patch to its file.
     pub fn write_command(&self) -> String {
-        let (name, file) = (&self.name, self.file_name());
+        let name = &self.name;
+        let file = self.file_name();
         // A vector with another name is added beside the unnamed one, unless the patch removes that.
         let removal = match name.as_str() {
             DEFAULT_VECTOR_NAME => String::new(),

@@ -257,26 +257,28 @@ fn validate_property_list(list: &Value, within: &str, place: &str) -> Result<()>
             name.to_owned()
         };
         if !names.insert(folded) {
-            return Err(match is_patch {
-                true => invalid_schema_error(
+            return Err(if is_patch {
+                invalid_schema_error(
                     format!("after the patch, two properties are called `{path}`"),
                     "choose another name, or drop the other property with null",
-                ),
-                false => invalid_schema_error(
+                )
+            } else {
+                invalid_schema_error(
                     format!("in the schema, two properties are called `{path}`"),
                     "rename or remove one of them",
-                ),
+                )
             });
         }
         let Some(kind) = data_type_of_property(property) else {
             return Err(invalid_schema_error(
                 format!("in the {place}, `{path}` has no `dataType`"),
-                match is_patch {
-                    true => format!(
+                if is_patch {
+                    format!(
                         "a list replaces all properties; to change one, use the form {}",
                         json!({"properties": {name: property_settings_without_name(property)}})
-                    ),
-                    false => r#"add one, such as "dataType": ["text"]"#.to_owned(),
+                    )
+                } else {
+                    r#"add one, such as "dataType": ["text"]"#.to_owned()
                 },
             ));
         };

@@ -123,7 +123,8 @@ impl Vectorizer {
         let both = [self, new].map(|it| it.settings.as_object());
         let mut settings = both.into_iter().flatten().flatten();
         settings.find_map(|(name, _)| {
-            let (old, new) = (&self.settings[name], &new.settings[name]);
+            let old = &self.settings[name];
+            let new = &new.settings[name];
             let differs = !(is_same_setting(old, new) || has_defaults && old.is_null());
             let shapes = setting_affects_vectors(name)
                 || name == "vectorizeClassName" && !old.is_null() && !new.is_null();

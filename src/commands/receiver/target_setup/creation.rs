@@ -384,12 +384,13 @@ impl Target<'_> {
             "the server quantizes vectors by default, and {origin} does not; \
              pass --force-schema to accept this"
         );
-        self.client.create(&unquantized).await.map_err(
-            |error| match session::is_permanent_refusal(&error) {
-                true => error.with_hint(hint),
-                false => error,
-            },
-        )?;
+        self.client.create(&unquantized).await.map_err(|error| {
+            if session::is_permanent_refusal(&error) {
+                error.with_hint(hint)
+            } else {
+                error
+            }
+        })?;
         let made = self.complete_created_schema(&declining).await?;
         self.session.warn(&format!(
             "{} quantizes vectors by default; `{}` is created without quantization, like {}",

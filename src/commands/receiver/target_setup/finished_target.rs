@@ -56,9 +56,10 @@ impl Target<'_> {
         let Collection::Found(definition) = self.client.collection(&self.name).await? else {
             return Ok(());
         };
-        let tenants = match definition.has_tenants()? {
-            true => self.client.tenants(&self.name).await?,
-            false => Vec::new(),
+        let tenants = if definition.has_tenants()? {
+            self.client.tenants(&self.name).await?
+        } else {
+            Vec::new()
         };
         self.guard.update_and_save_marks(|marks| {
             marks.definition = Some(definition);
@@ -138,7 +139,8 @@ impl TargetPlan {
         job: &JobId,
         marks: &IdentityMarks,
     ) -> Result<Option<IsSameCollection>> {
-        let (client, name) = (&self.client, &self.name);
+        let client = &self.client;
+        let name = &self.name;
         if session.is_dry_run {
             session.warn(&format!(
                 "a dry run activates no tenant, so only the command itself can tell whether `{name}` is complete already"
@@ -152,7 +154,8 @@ impl TargetPlan {
         if matches!(ownership, Some(Err(_))) {
             return Ok(None);
         }
-        let (policy, folder) = (session.context().policy, session.state.open_job(job)?);
+        let policy = session.context().policy;
+        let folder = session.state.open_job(job)?;
         let same = identify_collection_activating_tenants(&policy, client, name, marks, &folder);
         same.await.map(Some)
     }

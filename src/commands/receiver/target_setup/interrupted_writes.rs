@@ -102,9 +102,10 @@ async fn reindex_interrupted_batches(
         let mender = mender_with_recorded_doubts(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
         // In a merge, the batch may include existing objects that the job has not written.
-        let since = match state.spec.identity.merge {
-            true => notes::job_start_millis(&state)? - SERVER_CLOCK_STEP_MS,
-            false => i64::MIN,
+        let since = if state.spec.identity.merge {
+            notes::job_start_millis(&state)? - SERVER_CLOCK_STEP_MS
+        } else {
+            i64::MIN
         };
         let mut written = Box::pin(check.fetch_keys_updated_since(&keys, since)).await?;
         if OwnWritesFile::exists(folder, &name)? {

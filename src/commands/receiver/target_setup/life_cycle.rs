@@ -403,7 +403,8 @@ async fn describe_created_collections(
     } else {
         ("restored", "restore", "flags")
     };
-    let (mut notes, mut kept) = (Vec::new(), Vec::new());
+    let mut notes = Vec::new();
+    let mut kept = Vec::new();
     for CreatedCollection { name, .. } in all {
         if missing.contains(name) {
             notes.push(format!("collection `{name}` does not exist"));

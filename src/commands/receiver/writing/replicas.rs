@@ -55,7 +55,8 @@ impl Target<'_> {
         }
         let mut written = KeysAfter::after_key(walk.cursor(), written);
         let mut keys: Vec<Key> = Vec::new();
-        let (mut done, mut tenants_in_group) = (0, 0);
+        let mut done = 0;
+        let mut tenants_in_group = 0;
         while let Some((key, _)) = written.next().await? {
             if !tenants.contains(&key.tenant) {
                 continue;

@@ -19,7 +19,8 @@ pub(crate) fn group_archives_by_references(
     find: impl Fn(&CollectionName) -> Result<Vec<PathBuf>>,
 ) -> Result<Vec<DrillOptions>> {
     let policy = session.context().policy;
-    let (mut archives, mut links) = (BTreeMap::new(), Vec::new());
+    let mut archives = BTreeMap::new();
+    let mut links = Vec::new();
     let mut known = BTreeSet::new();
     while !paths.is_empty() {
         for path in std::mem::take(&mut paths) {

@@ -81,8 +81,10 @@ pub(in crate::commands) fn run_drill<'a>(
         let mut restore =
             RestoreOperation::open_archives(session, server, requests.collect::<Result<_>>()?)?;
         restore.destinations = driver.new_archives.map(|it| it.destinations.clone());
-        let (identity, key) = (&mut restore.group.identity, drill_job_key(options)?);
-        (identity.source, identity.target) = (key.source, key.target);
+        let identity = &mut restore.group.identity;
+        let key = drill_job_key(options)?;
+        identity.source = key.source;
+        identity.target = key.target;
         identity.add_setting(Identity::DRILL, "yes");
         let mut operation = DrillOperation { restore, options };
         let outcome = driver.plan_and_run(&mut operation).await;
@@ -120,7 +122,8 @@ fn scratch_restore_options(
 ) -> Result<RestoreOptions> {
     let archive = Archive::open_by(path, &session.context().policy)
         .inspect_err(|error| record::forget_if_damaged(session, path, error))?;
-    let (definition, settings) = (archive.last_definition(), &options.settings);
+    let definition = archive.last_definition();
+    let settings = &options.settings;
     let mut patch = definition
         .has_ttl()?
         .then(|| json!({"objectTtlConfig": null}));
@@ -156,7 +159,8 @@ pub(in crate::commands) fn last_drill_results(
     session: &Session,
     options: &DrillOptions,
 ) -> Result<Vec<DrillResult>> {
-    let (key, mut all) = (drill_job_key(options)?, Vec::new());
+    let key = drill_job_key(options)?;
+    let mut all = Vec::new();
     for job in past::finished_with_same_ends(&session.state, &key)? {
         all.extend(RESULTS.read_unlocked(&session.state, &job.job)?);
     }
@@ -193,7 +197,8 @@ impl DrillOperation<'_> {
         group: &[ArchivePlan],
         earlier: Option<&Earlier>,
     ) -> Result<()> {
-        let (session, client) = (self.restore.session, &self.restore.client);
+        let session = self.restore.session;
+        let client = &self.restore.client;
         let scratch: Vec<&str> = group.iter().map(|it| it.target.name.as_str()).collect();
         let mut plan = Plan::new(format!("drill `{}`", join_collection_names(group)));
         plan.typed("scratch collections", scratch.join(", "), scratch.clone());
@@ -236,7 +241,8 @@ impl DrillOperation<'_> {
     /// Makes sure that no scratch collection has this `name`. One that exists belongs to another drill, so it is
     /// deleted with `--restart` and refused otherwise.
     async fn delete_or_refuse_existing_scratch(&self, name: &CollectionName) -> Result<()> {
-        let (session, client) = (self.restore.session, &self.restore.client);
+        let session = self.restore.session;
+        let client = &self.restore.client;
         let there = session.server_handle(client).collection(name);
         if matches!(there.await?, Collection::Missing) {
             return Ok(());
@@ -352,7 +358,8 @@ impl Operation for DrillOperation<'_> {
     }
 
     async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {
-        let (session, client) = (self.restore.session, &self.restore.client);
+        let session = self.restore.session;
+        let client = &self.restore.client;
         for planned in &group {
             scratch::record_deletion_obligation(client, &claimed.folder, &planned.target.name)?;
         }
@@ -403,7 +410,8 @@ fn seconds_in_all_attempts(job: &State, until: Option<Timestamp>) -> Result<f64>
 /// True if the archive comes from the target server: it has this server's address, or the server has the very
 /// collection that was archived. A restored collection has other shards, and its objects have other creation times.
 async fn is_from_target_server(session: &Session, planned: &ArchivePlan) -> Result<bool> {
-    let (header, client) = (planned.archive.header(), &planned.target.client);
+    let header = planned.archive.header();
+    let client = &planned.target.client;
     if header.options.cluster == client.address() {
         return Ok(true);
     }

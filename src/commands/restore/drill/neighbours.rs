@@ -63,7 +63,8 @@ impl Distance {
     fn between(self, query: &Embedding, other: &Embedding) -> f32 {
         let dot =
             |one: &[f32], two: &[f32]| sum_over_component_pairs(one, two, |one, two| one * two);
-        let (one, two) = (&query.numbers[..], &other.numbers[..]);
+        let one = &query.numbers[..];
+        let two = &other.numbers[..];
         match self {
             _ if query.row_length.is_some() => {
                 let best = |row| other.rows().map(|it| dot(row, it)).fold(f32::MIN, f32::max);
@@ -85,7 +86,8 @@ impl Distance {
 /// The sum of `term` over the pairs of numbers of two vectors. It keeps eight independent sums, which the compiler
 /// turns into SIMD instructions.
 fn sum_over_component_pairs(one: &[f32], two: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
-    let ((one, one_rest), (two, two_rest)) = (one.as_chunks::<8>(), two.as_chunks::<8>());
+    let (one, one_rest) = one.as_chunks::<8>();
+    let (two, two_rest) = two.as_chunks::<8>();
     let mut sums = [0.0; 8];
     for (one, two) in one.iter().zip(two) {
         for at in 0..8 {

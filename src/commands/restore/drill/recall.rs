@@ -80,7 +80,8 @@ pub(super) async fn measure_recall(
     let source = member.open_archive_source(facts).await?;
     let mut indexes = BTreeMap::new();
     for index in Indexes::of(&facts.result_of_create_stage()?.definition)?.vectors {
-        let (vector, distance_name) = (index.name, index.distance);
+        let vector = index.name;
+        let distance_name = index.distance;
         let Some(distance) = Distance::from_name(&distance_name) else {
             member.session.warn(&format!(
                 "recall is not measured for the unknown distance `{distance_name}`"

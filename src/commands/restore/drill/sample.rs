@@ -122,7 +122,8 @@ mod tests {
     #[test]
     fn a_recorded_sample_has_the_same_vectors() {
         for with_numbers in [true, false] {
-            let (mut whole, mut resumed) = (Sample::default(), Sample::default());
+            let mut whole = Sample::default();
+            let mut resumed = Sample::default();
             for step in 0..10 {
                 (step * 70..step * 70 + 70).for_each(|id| offer(&mut whole, id));
                 resumed.add_recorded_vectors(whole.take_newly_sampled_vectors(with_numbers));

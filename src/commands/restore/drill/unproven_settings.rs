@@ -11,7 +11,8 @@ pub(super) fn describe_schema_changes(
     asked: &Definition,
     made: &Definition,
 ) -> Result<Option<String>> {
-    let (kept, mut changes) = (asked.vectors()?.vectorizers, Vec::new());
+    let kept = asked.vectors()?.vectorizers;
+    let mut changes = Vec::new();
     for module in archived.vectors()?.vectorizers {
         if !kept.contains(&module) {
             changes.push(format!("the vectorizer `{module}` (left out)"));

@@ -120,7 +120,8 @@ impl Drill<'_> {
         let members = self.restore.receiver.members.iter().zip(&*finished);
         for (((member, restored), vectors), own) in members.zip(recalls).zip(&facts.restore.members)
         {
-            let (mut verdict, mut notes) = (restored.verdict, restored.notes.clone());
+            let mut verdict = restored.verdict;
+            let mut notes = restored.notes.clone();
             let tally = job.tally_of(member.number);
             let references = job.references.get(&member.number);
             // Refused objects make a restore merely incomplete, but they make a drill fail.
@@ -164,12 +165,11 @@ impl Drill<'_> {
     }
 
     fn record_results(&self, job: &Job, facts: &DrillFacts) -> Result<()> {
-        let ((results, _), folder) = (
-            self.build_results_and_summary(job, facts)?,
-            &self.restore.receiver.folder,
-        );
+        let (results, _) = self.build_results_and_summary(job, facts)?;
+        let folder = &self.restore.receiver.folder;
         for (member, result) in self.restore.receiver.members.iter().zip(&results) {
-            let (archive, mark) = (&member.archive, &result.mark);
+            let archive = &member.archive;
+            let mark = &result.mark;
             if !mark.is_passed() {
                 self.save_drill_mark(archive, mark);
                 continue;

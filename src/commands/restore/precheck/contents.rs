@@ -81,7 +81,8 @@ impl Contents {
         entry: &'e TenantEntry,
         selection: &Selection,
     ) -> Option<Vec<&'e str>> {
-        let (vectors, mut names) = (entry.vectors.as_ref()?, Vec::new());
+        let vectors = entry.vectors.as_ref()?;
+        let mut names = Vec::new();
         self.count += entry.count;
         self.tenants.insert(entry.tenant.clone(), entry.count);
         for one in vectors.iter().filter(|one| selection.has_vector(&one.name)) {

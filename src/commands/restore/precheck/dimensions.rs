@@ -146,7 +146,8 @@ pub(super) async fn describe_mismatched_objects(
     progress: &StageProgress,
     mut stop: impl FnMut() -> Result<()>,
 ) -> Result<(Vec<String>, u64)> {
-    let (mut found, mut step) = (BTreeMap::new(), BTreeMap::<String, AffectedObjects>::new());
+    let mut found = BTreeMap::new();
+    let mut step = BTreeMap::<String, AffectedObjects>::new();
     let source = archive.source().only(selection.clone());
     let progress = progress.with_basis(&("dimensions", selection))?;
     let add = |step| AffectedObjects::merge_maps(&mut found, step);
@@ -207,7 +208,8 @@ impl MergeTarget {
         let source = self.live.new_object_source(Fields::All, [tenant.clone()]);
         let doing = "read existing vectors";
         let mut pages = Pages::new(policy, doing, &source, vec![Bounds::ALL_KEYS], LOOK);
-        let (mut seen, mut objects) = (FirstDimensions::default(), 0);
+        let mut seen = FirstDimensions::default();
+        let mut objects = 0;
         while seen.0.len() < names && objects < LOOKED_AT {
             let Some(page) = pages.next().await? else {
                 break;

@@ -176,7 +176,9 @@ fn write_key(file: &mut BufWriter<File>, key: &Key) -> io::Result<()> {
 }
 
 fn read_key(file: &mut BufReader<File>) -> io::Result<Key> {
-    let (mut id, mut length, mut tenant) = ([0; 16], [0; 4], String::new());
+    let mut id = [0; 16];
+    let mut length = [0; 4];
+    let mut tenant = String::new();
     file.read_exact(&mut id)?;
     file.read_exact(&mut length)?;
     file.take(u32::from_le_bytes(length).into())

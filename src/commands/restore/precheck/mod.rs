@@ -89,9 +89,10 @@ impl SelectedPart {
 impl Precheck<'_> {
     /// The schema of the existing collection to merge into, or `None` if there is no merge or no such collection.
     async fn fetch_merge_target_schema(&self) -> Result<Option<Definition>> {
-        let there = match self.request.merge {
-            true => self.client.collection(self.name).await?,
-            false => Collection::Missing,
+        let there = if self.request.merge {
+            self.client.collection(self.name).await?
+        } else {
+            Collection::Missing
         };
         Ok(match there {
             Collection::Found(definition) => Some(definition),

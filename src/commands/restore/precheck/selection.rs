@@ -35,7 +35,9 @@ impl Precheck<'_> {
             None => creatable(self.definition)?.left_out,
             Some(_) => Vec::new(),
         };
-        let (mut expected, mut repeated_objects, mut tenants) = (0, 0, Vec::new());
+        let mut expected = 0;
+        let mut repeated_objects = 0;
+        let mut tenants = Vec::new();
         let mut protected = AbsentColumns::default();
         if self.request.restores_objects(self.archive) {
             let there = self.fetch_merge_target_schema().await?;
@@ -168,7 +170,8 @@ impl Precheck<'_> {
             return Ok(());
         }
         let stop = || self.session.stop.check();
-        let (policy, progress) = (self.session.context().policy, &self.progress);
+        let policy = self.session.context().policy;
+        let progress = &self.progress;
         let (words, count) = dimensions::describe_mismatched_objects(
             &policy,
             self.archive,
@@ -178,12 +181,13 @@ impl Precheck<'_> {
         )
         .await?;
         if count == contents.count {
-            let (options, other_way) = match self.request.replace {
-                true => (None, self.clear_then_replace_hint()?),
-                false => (
+            let (options, other_way) = if self.request.replace {
+                (None, self.clear_then_replace_hint()?)
+            } else {
+                (
                     Some(AdvisedOption::SkipVectors),
                     "leave out the vectors with --skip-vectors".to_owned(),
-                ),
+                )
             };
             return Err(incompatible_error(
                 format!(
@@ -206,12 +210,13 @@ impl Precheck<'_> {
     /// that the clear makes may become the latest one.
     fn clear_then_replace_hint(&self) -> Result<String> {
         let name = self.name;
-        let (tenant, between) = match self.definition.has_tenants()? {
-            true => (
+        let (tenant, between) = if self.definition.has_tenants()? {
+            (
                 Some(Flag::Open("tenant", "NAME")),
                 " deactivate and activate that tenant,",
-            ),
-            false => (None, ""),
+            )
+        } else {
+            (None, "")
         };
         let clear = PrintedCommand::of(Verb::Clear, name)
             .with(tenant.clone())
@@ -359,9 +364,10 @@ pub(in crate::commands::restore) fn build_archive_selection(
         // The tenants of a foreign document are known only after reading it.
         false => None,
     };
-    let left_out_properties = match request.skip_references {
-        true => reference_property_names(request, archive)?,
-        false => BTreeSet::new(),
+    let left_out_properties = if request.skip_references {
+        reference_property_names(request, archive)?
+    } else {
+        BTreeSet::new()
     };
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let described = match lacks_definition {

@@ -95,7 +95,9 @@ pub(super) async fn summary_from_objects(
     let mut repeats = (!archive.is_ours())
         .then(|| RepeatFinder::for_object_count(archive.object_count(), measure.state))
         .transpose()?;
-    let (mut all, mut ids, mut new_ids) = (Contents::default(), BTreeSet::new(), Vec::new());
+    let mut all = Contents::default();
+    let mut ids = BTreeSet::new();
+    let mut new_ids = Vec::new();
     let add = |(step, of_step): (Contents, Vec<ObjectId>)| {
         all.merge(step);
         ids.extend(of_step);
@@ -159,7 +161,8 @@ pub(super) async fn count_selected_objects(
     progress: &StageProgress,
     mut stop: impl FnMut() -> Result<()>,
 ) -> Result<u64> {
-    let (source, mut count) = (archive.source().only(selection), 0_u64);
+    let source = archive.source().only(selection);
+    let mut count = 0_u64;
     let mut scan = ArchiveScan::resume(policy, &source, progress, |sum| count = sum)?;
     while let Some(page) = scan.next().await? {
         count += page.keys.len() as u64;
@@ -371,7 +374,8 @@ mod tests {
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
         std::fs::write(&part, bytes).unwrap();
-        let (definition, selection) = (with_all_vectors(), Selection::default());
+        let definition = with_all_vectors();
+        let selection = Selection::default();
         let measure = CheckCriteria {
             definition: &definition,
             there: None,

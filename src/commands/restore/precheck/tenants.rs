@@ -36,18 +36,15 @@ impl Precheck<'_> {
             .keys()
             .filter_map(Tenant::name)
             .chain(listed);
-        let chosen: BTreeSet<Tenant> = match self.request.tenants.is_empty() {
+        let chosen: BTreeSet<Tenant> = if self.request.tenants.is_empty() {
             // Includes objects without a tenant, so that each of them is reported as rejected.
-            true => {
-                let all = contents.tenants.keys().cloned();
-                all.chain(names.map(Tenant::named)).collect()
-            }
-            false => {
-                lookup::tenants_matching_patterns(&self.request.tenants, names, self.name.as_str())?
-                    .iter()
-                    .map(|name| Tenant::named(name))
-                    .collect()
-            }
+            let all = contents.tenants.keys().cloned();
+            all.chain(names.map(Tenant::named)).collect()
+        } else {
+            lookup::tenants_matching_patterns(&self.request.tenants, names, self.name.as_str())?
+                .iter()
+                .map(|name| Tenant::named(name))
+                .collect()
         };
         selection.tenants = Some(chosen);
         selection.tenants_only = true;

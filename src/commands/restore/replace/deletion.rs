@@ -37,7 +37,8 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
     safety: &SafetyCheck,
 ) -> Result<DeletionOutcome> {
     let surplus = Versions::open(&deletion_list_path(&target.folder, target.member))?;
-    let (mut all, mut some) = (surplus.reader_for_range(None, None), BTreeMap::new());
+    let mut all = surplus.reader_for_range(None, None);
+    let mut some = BTreeMap::new();
     let mut next = all.next().await?;
     let Some((first, _)) = &next else {
         return Ok(DeletionOutcome::default());
@@ -79,7 +80,8 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
 
 /// Jobs of releases up to 0.1.8 lack [`DELETE_UNTIL`]. If they have a safety archive, the stricter note stands in.
 fn latest_update_to_delete(target: &Target<'_>) -> Result<i64> {
-    let (state, member) = (target.folder.cached_state()?, target.member);
+    let state = target.folder.cached_state()?;
+    let member = target.member;
     let is_saved = SafetyPromise::of_job(&state, member)?.is_made;
     let note = match DELETE_UNTIL.of_member(member) {
         own if is_saved && !own.is_in(&state) => OVERWRITE_UNTIL.of_member(member),
@@ -101,11 +103,13 @@ impl Deletion<'_> {
     /// Records witnesses that are not in `surplus`, so that the collection can still be identified after those objects
     /// are deleted.
     async fn record_surviving_witnesses(&self, surplus: &Versions) -> Result<()> {
-        let (guard, live) = (&self.target.guard, &self.live);
+        let guard = &self.target.guard;
+        let live = &self.live;
         if !guard.current_identity_marks().relies_on_witnesses() {
             return Ok(());
         }
-        let (mut tenants, mut readable) = (Vec::new(), vec![Tenant::NONE]);
+        let mut tenants = Vec::new();
+        let mut readable = vec![Tenant::NONE];
         if live.definition.has_tenants()? {
             tenants = live.client.list_all_tenants(&live.name).await?;
             readable = active_tenants_among(&tenants);
@@ -163,7 +167,8 @@ impl Deletion<'_> {
                     .drain(..)
                     .map(|it| (it.key, Times::default())),
             );
-            let (mut gone, mut last_update) = (Vec::new(), 0);
+            let mut gone = Vec::new();
+            let mut last_update = 0;
             let before = open.len();
             page.keys.clear();
             while let Some(entry) = open.first_entry()
@@ -200,7 +205,8 @@ impl Deletion<'_> {
     /// Deletes the objects of `page` and returns the deleted keys. If a request has to be repeated, it spares the
     /// objects that were updated after `last_update`.
     async fn delete_page_objects(&mut self, page: &Page, last_update: i64) -> Result<Vec<Key>> {
-        let (target, mut keys) = (self.target, page.keys.clone());
+        let target = self.target;
+        let mut keys = page.keys.clone();
         if !keys.is_empty() {
             let eraser = CollectionEraser::new(
                 target.client.clone(),

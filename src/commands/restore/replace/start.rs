@@ -87,7 +87,9 @@ impl<'a> ReplaceStart<'a> {
         server: &Server,
         destination: &Path,
     ) -> Result<SafetyBackup> {
-        let (request, live, tenants) = (&self.planned.request, &self.live, &self.survey.replaced);
+        let request = &self.planned.request;
+        let live = &self.live;
+        let tenants = &self.survey.replaced;
         let named = tenants.iter().filter(|_| self.survey.has_other_tenants);
         let wanted = BackupOptions {
             tenants: named.map(ToString::to_string).collect(),
@@ -104,7 +106,8 @@ impl<'a> ReplaceStart<'a> {
             let active = &BTreeSet::from_iter(live.fetch_active_tenants().await?)
                 & &BTreeSet::from_iter(tenants.clone());
             if saved.was_resumed() && active.len() < tenants.len() {
-                let (lacking, path) = (counted(saved.unarchived, "object"), &saved.path);
+                let lacking = counted(saved.unarchived, "object");
+                let path = &saved.path;
                 let message = format!(
                     "the resumed backup {path} lacks {lacking} that an inactive tenant may have"
                 );
@@ -194,7 +197,9 @@ impl ArchivePlan {
         session: &Session,
         claimed: &ClaimedJob,
     ) -> Result<Arc<SafetyCheck>> {
-        let (member, folder, mut state) = (self.target.member, &claimed.folder, &claimed.state);
+        let member = self.target.member;
+        let folder = &claimed.folder;
+        let mut state = &claimed.state;
         let completed;
         if SafetyPromise::of_job(state, member)?.lacks_path() {
             // Without that note, the collection did not exist at the start of the job.

@@ -133,12 +133,14 @@ impl ArchivePlan {
             return Ok(());
         };
 
-        let (client, name) = (self.target.client.clone(), self.target.name.clone());
+        let client = self.target.client.clone();
+        let name = self.target.name.clone();
         let shards = lookup::wait_for_shard_names(session, &client, &name, &found)
             .await?
             .shards;
         let mut selection = self.check_archive_and_select(session).await?;
-        let (mut hot, mut others) = (vec![Tenant::NONE], Vec::new());
+        let mut hot = vec![Tenant::NONE];
+        let mut others = Vec::new();
         let mut inactive = Vec::new();
         if found.has_tenants()? {
             others = session.server_handle(&client).tenants(&name).await?;
@@ -327,7 +329,8 @@ impl ArchivePlan {
             }
         }
         if !were_active.is_empty() {
-            let (name, names) = (&self.target.name, some_of(&were_active));
+            let name = &self.target.name;
+            let names = some_of(&were_active);
             add(
                 "inactive tenants",
                 format!(

@@ -25,7 +25,8 @@ impl OpenedArchives {
             .plan_targets()
             .await?;
         warn_of_items_beyond_backup(session, &group, excluded).await?;
-        let (mut errors, mut collections) = (Vec::new(), Vec::new());
+        let mut errors = Vec::new();
+        let mut collections = Vec::new();
         for (place, planned) in group.iter().enumerate() {
             let target = &planned.target;
             let mut checked = planned.refuse_moved_aliases(session, true).await;
@@ -66,7 +67,8 @@ impl OpenedArchives {
                 .iter()
                 .find(|it| it.0 == cause)
                 .map_or(Kind::Failed, |it| it.1.kind());
-            let (name, cause) = (&group[place].target.name, &group[cause].target.name);
+            let name = &group[place].target.name;
+            let cause = &group[cause].target.name;
             let error = Error::new(
                 kind,
                 format!("`{name}` is not replaced, because references link it to `{cause}`"),
@@ -99,7 +101,9 @@ async fn warn_of_items_beyond_backup(
     let Some(first) = group.first().map(|it| &it.target) else {
         return Ok(());
     };
-    let (policy, mut collections, mut aliases) = (session.context().policy, Vec::new(), Vec::new());
+    let policy = session.context().policy;
+    let mut collections = Vec::new();
+    let mut aliases = Vec::new();
     let is_excluded = |name: &str| excluded.iter().any(|it| is_meant(it, name));
     let archive_of = |name: &str| {
         group.iter().find(|it| {

@@ -106,7 +106,8 @@ pub(crate) fn cancel_and_undo_job<'a>(
 ) -> OperationFuture<'a, ()> {
     Box::pin(async move {
         let _hold = take_over_job(session, &servers.main, id).await?;
-        let (folder, server) = (session.state.open_job(id)?, &servers.main);
+        let folder = session.state.open_job(id)?;
+        let server = &servers.main;
         let state = first_release::convert_first_release_job(&folder)?;
         if state.is_done && folder.obligations()?.is_empty() {
             let message = format!("job {id} is finished; there is nothing to cancel");
@@ -144,7 +145,8 @@ pub(crate) fn cancel_and_undo_job<'a>(
 /// Removes the record of a run after its jobs were cancelled. A run that still has an unfinished job, or that is done,
 /// is kept.
 fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
-    let (id, listed) = (&run.id, JobList::all(&session.state)?);
+    let id = &run.id;
+    let listed = JobList::all(&session.state)?;
     if run.members(&listed).any(|job| !job.is_done) {
         session.emit_note(&format!(
             "run {id} has other unfinished jobs; `{}` cancels all of them",

@@ -37,7 +37,8 @@ impl StatusContext<'_> {
     /// The number of objects that a collection still had in the archive that shows the `loss`; `None` if that is
     /// unknown. The growth of one tenant does not make up for the loss in another.
     fn object_count_after_loss(&self, loss: OpenLoss) -> Option<u64> {
-        let (stock, earlier) = (&self.overview?.stock, self.catalog_entry_at(loss.before));
+        let stock = &self.overview?.stock;
+        let earlier = self.catalog_entry_at(loss.before);
         // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
         let by_tenant = || {
             let then = stock
@@ -58,9 +59,12 @@ impl StatusContext<'_> {
             return Vec::new();
         };
         let losses = self.unaccepted_losses_between_archives();
-        let problem = |loss: &ArchivedLoss| match loss.is_on_server {
-            true => self.loss_between_archives_problem(storage, loss, &losses),
-            false => self.shrunk_then_deleted_problem(storage, loss),
+        let problem = |loss: &ArchivedLoss| {
+            if loss.is_on_server {
+                self.loss_between_archives_problem(storage, loss, &losses)
+            } else {
+                self.shrunk_then_deleted_problem(storage, loss)
+            }
         };
         losses.iter().map(problem).collect()
     }
@@ -76,7 +80,8 @@ impl StatusContext<'_> {
                 .filter(|it| it.is_included_in_restore() || self.archives_show_unaccepted_loss(it))
                 .map(|it| it.collection),
         );
-        let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut found = Vec::new();
+        let mut seen = BTreeSet::new();
         for loss in holdings.losses.losses_protected_from_prune() {
             let shrinkage = Shrinkage::from_loss(holdings, loss);
             let later = &shrinkage.later;
@@ -112,7 +117,8 @@ impl StatusContext<'_> {
 
     /// The problem for a `loss` in a collection that has since disappeared from the server.
     fn shrunk_then_deleted_problem(&self, storage: &dyn Storage, loss: &ArchivedLoss) -> Finding {
-        let (name, shrinkage) = (loss.name.as_str(), &loss.shrinkage);
+        let name = loss.name.as_str();
+        let shrinkage = &loss.shrinkage;
         let newest = loss.newest.map(|at| self.catalog_entry_at(at));
         let accept = accept_loss_command(storage, [&shrinkage.earlier].into_iter().chain(newest));
         let mut remedy = self.recovery.suggested_restore_command_for(&[name])
@@ -145,12 +151,14 @@ impl StatusContext<'_> {
                     .archives_to_merge_together(it.objects.before)
                     .contains(&loss.objects.before)
         };
-        let linked = match loss.is_repairable_by_merge() {
-            true => Vec::from_iter(all.iter().filter(is_linked)),
-            false => vec![loss],
+        let linked = if loss.is_repairable_by_merge() {
+            Vec::from_iter(all.iter().filter(is_linked))
+        } else {
+            vec![loss]
         };
         let problem = |steps: &str| {
-            let (name, objects) = (&loss.name, &loss.objects);
+            let name = &loss.name;
+            let objects = &loss.objects;
             self.regrown_after_loss_problem(name, objects, steps)
                 .unwrap_or_else(|| {
                     self.shrunk_collection_problem(name, objects, loss.shrinkage.to_string(), steps)
@@ -176,11 +184,12 @@ impl StatusContext<'_> {
             let is_small = |at| size(it.objects.before).halving(&size(at)).is_some();
             it.objects.unexplained > 0 && it.newest.is_some_and(is_small)
         });
-        match needs_backup {
-            true => self.build_finding_advising_backup(|backup| {
+        if needs_backup {
+            self.build_finding_advising_backup(|backup| {
                 problem(&format!("{backup} and then {accept}"))
-            }),
-            false => problem(&accept),
+            })
+        } else {
+            problem(&accept)
         }
     }
 

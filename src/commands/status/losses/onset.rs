@@ -25,7 +25,8 @@ impl StatusContext<'_> {
         let Some((overview, server)) = self.overview.zip(self.server) else {
             return Vec::new();
         };
-        let (stock, holdings) = (&overview.stock, self.choice.holdings);
+        let stock = &overview.stock;
+        let holdings = self.choice.holdings;
         let mut archived = self.unaccepted_losses_between_archives();
         archived.retain(|it| it.is_on_server && it.objects.unexplained > 0);
         let mut live = self.selected_collections_with_usable_archive();
@@ -37,8 +38,10 @@ impl StatusContext<'_> {
         }
         let references = self.known_references();
         let repaired = self.points_after_repair(&places, &references);
-        let (mut shrunk, mut grown) = (TenantsByArchive::new(), TenantsByArchive::new());
-        let (mut hidden, mut length) = (BTreeSet::new(), Duration::ZERO);
+        let mut shrunk = TenantsByArchive::new();
+        let mut grown = TenantsByArchive::new();
+        let mut hidden = BTreeSet::new();
+        let mut length = Duration::ZERO;
         let mut unread = BTreeSet::new();
         for place in &places | &repaired.values().copied().collect() {
             let entry = self.catalog_entry_at(place);

@@ -52,7 +52,8 @@ impl InspectedEnd {
     /// Builds an end from a collection that a job has just inspected, without a request. It has no aliases, so it
     /// serves only to compare objects.
     pub fn from_inspected_collection(source: InspectedCollection) -> Self {
-        let (client, name) = (source.handle.client.clone(), source.handle.name.clone());
+        let client = source.handle.client.clone();
+        let name = source.handle.name.clone();
         InspectedEnd {
             title: format!("`{name}` at {}", client.address()),
             definition: source.found.definition,
@@ -88,9 +89,10 @@ pub(super) async fn inspect_collection(
 ) -> Result<InspectedEnd> {
     let found = lookup::find_collection_and_connect_grpc(session, &client, name).await?;
     let now = lookup::wait_for_shard_names(session, &client, name, &found.definition).await?;
-    let states = match found.definition.has_tenants()? {
-        true => Some(session.server_handle(&client).tenants(name).await?),
-        false => None,
+    let states = if found.definition.has_tenants()? {
+        Some(session.server_handle(&client).tenants(name).await?)
+    } else {
+        None
     };
     let hides_tenants = states.is_some() && may_have_hidden_tenants(session, &client, name).await?;
     let total = match &states {

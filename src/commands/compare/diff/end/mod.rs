@@ -241,7 +241,8 @@ impl InspectedEnd {
         live.marks.witnesses.clear();
         if live.tenants != [Tenant::NONE] {
             presence.track_tenants(&live.tenants);
-            (live.tenants, live.inactive) = (presence.tenants(), Vec::new());
+            live.tenants = presence.tenants();
+            live.inactive = Vec::new();
             live.to_activate = Some(TenantsToActivate {
                 tenants: BTreeSet::new(),
                 folder: folder.clone(),
@@ -262,7 +263,8 @@ impl InspectedEnd {
         let is_inactive = live.inactive.iter().any(|it| it == moved.from.as_str());
         live.inactive = Vec::from_iter(is_inactive.then(|| moved.to.to_string()));
         live.moved = Some(moved);
-        (self.tenants, self.hides_tenants) = (None, false);
+        self.tenants = None;
+        self.hides_tenants = false;
     }
 
     /// Makes a live end convert its selected objects to the other end's schema before they are compared.

@@ -13,17 +13,21 @@ const TENANTS: usize = 16;
 pub(super) fn key_ranges_by_tenants(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     let mut counts: Vec<&(Tenant, u64)> = counts.iter().collect();
     counts.sort();
-    let (mut ranges, mut after) = (Vec::new(), None);
-    let (mut tenants, mut objects) = (0, 0);
+    let mut ranges = Vec::new();
+    let mut after = None;
+    let mut tenants = 0;
+    let mut objects = 0;
     let last = counts.pop();
     for (tenant, count) in counts {
-        (tenants, objects) = (tenants + 1, count.saturating_add(objects));
+        tenants = tenants + 1;
+        objects = count.saturating_add(objects);
         if tenants >= TENANTS || objects >= OBJECTS {
             let border = Key::last_in(tenant);
             let until = Some(border.clone());
             let after = after.replace(border);
             ranges.push(Bounds::Keys { after, until });
-            (tenants, objects) = (0, 0);
+            tenants = 0;
+            objects = 0;
         }
     }
     ranges.extend(last.map(|_| Bounds::Keys { after, until: None }));
@@ -94,7 +98,8 @@ pub(super) fn even_key_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds
     let count = u128::from(if is_paced { 1 } else { workers })
         .min(u128::from(tuning.max_memory / MEMORY_OF_RANGE))
         .min(total / u128::from(SMALLEST_RANGE));
-    let (mut cuts, mut before) = (Vec::new(), 0);
+    let mut cuts = Vec::new();
+    let mut before = 0;
     for span in spans.split_last().map_or(&[][..], |(_, others)| others) {
         before += u128::from(span.objects);
         let next = cuts.len() as u128 + 1;
@@ -152,7 +157,9 @@ mod tests {
         assert_eq!(cuts(200, usual()), [10, 10]);
         assert_eq!(cuts(199, usual()), [20]);
         assert_eq!(cuts(u64::MAX, usual()), [5, 5, 5, 5]);
-        let (workers, max_memory, objects_per_second) = (Some(2), 40 << 20, Some(5.0));
+        let workers = Some(2);
+        let max_memory = 40 << 20;
+        let objects_per_second = Some(5.0);
         assert_eq!(cuts(1_000, Tuning { workers, ..usual() }), [10, 10]);
         assert_eq!(
             cuts(

@@ -193,7 +193,8 @@ impl Scope {
             (0, skipped) => skipped == 0,
             _ => self.are_selected_tenants_empty(archive),
         };
-        let (objects, title) = (counted(archive.object_count(), "object"), &seen.title);
+        let objects = counted(archive.object_count(), "object");
+        let title = &seen.title;
         (!is_told).then(|| format!("the {objects} in {title}"))
     }
 

@@ -43,7 +43,8 @@ impl CatchUp<'_> {
     /// True if the last pass with blocked writes still holds: no shard accepts writes, no tenant has changed its state,
     /// and another pass could cover no further tenant.
     pub async fn is_source_unchanged(&mut self, policy: &Policy) -> Result<bool> {
-        let (member, block) = (self.member, self.member.source_write_blocker());
+        let member = self.member;
+        let block = self.member.source_write_blocker();
         let writable = policy
             .run("check the shards", || block.fetch_writable_shard_names())
             .await?;
@@ -71,7 +72,8 @@ impl CatchUp<'_> {
     /// Finds the writes to these active tenants of the source that no pass has copied. It goes by the recorded versions,
     /// because applications may have changed the target since.
     pub async fn find_uncopied_writes(&mut self, tenants: &[Tenant]) -> Result<ChangesByTenant> {
-        let (member, target) = (self.member, &self.member.target);
+        let member = self.member;
+        let target = &self.member.target;
         self.compared = tenants.to_vec();
         let comparison = member.build_comparison(&member.read_both_schemas().await?, tenants)?;
         let all = KeyRange {

@@ -40,7 +40,8 @@ impl CatchUp<'_> {
 
     /// Copies the changes in the inactive tenants that are due, and returns the number of those tenants.
     pub async fn copy_inactive_tenants(&mut self) -> Result<usize> {
-        let (member, target) = (self.member, &self.member.target);
+        let member = self.member;
+        let target = &self.member.target;
         if !member.seen.presence.may_activate || !member.source_definition.has_tenants()? {
             return Ok(0);
         }

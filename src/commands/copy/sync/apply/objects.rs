@@ -63,7 +63,8 @@ async fn activate_and_sync_window(group: &[StandbyUpdater<'_>], window: &Window)
         sync_objects_in_window(group, window).await?;
         for follower in group {
             follower.make_searchable(window).await?;
-            let (standby, changed) = (&follower.standby, &follower.scan.tenants);
+            let standby = &follower.standby;
+            let changed = &follower.scan.tenants;
             let woken = standby.filter_tenants_of_window(window, |tenant, it| {
                 changed.contains(tenant) && it.needs_source_activation()
             });
@@ -111,7 +112,8 @@ impl StandbyUpdater<'_> {
     /// Checks that searches find the objects that this sync has copied in a window, and repairs the indexes if not.
     /// After an interrupted sync and with `--verify`, it checks all objects of the window.
     async fn make_searchable(&self, window: &Window) -> Result<()> {
-        let (target, standby) = (&self.member.target, &self.standby);
+        let target = &self.member.target;
+        let standby = &self.standby;
         let tenants = standby
             .filter_tenants_of_window(window, |tenant, _| self.scan.tenants.contains(tenant));
         let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
@@ -147,7 +149,8 @@ impl StandbyUpdater<'_> {
         has_references: bool,
         done: &mut ActivatedNames,
     ) -> Result<()> {
-        let (standby, changed) = (&self.standby, &self.scan.tenants);
+        let standby = &self.standby;
+        let changed = &self.scan.tenants;
         let source = standby.filter_tenants_of_window(window, |tenant, it| {
             (has_references || changed.contains(tenant)) && it.needs_source_activation()
         });
@@ -160,7 +163,8 @@ impl StandbyUpdater<'_> {
     }
 
     async fn apply_window_changes(&self, window: &Window) -> Result<()> {
-        let (after, until) = (&window.after, &window.until);
+        let after = &window.after;
+        let until = &window.until;
         let mut deleted = self
             .scan
             .deleted
@@ -210,7 +214,8 @@ impl StandbyUpdater<'_> {
     /// copied instead.
     async fn delete_objects_from_standby(&self, keys: &[Key]) -> Result<()> {
         self.member.session.stop.check()?;
-        let (standby, comparison) = (&self.standby, &self.copier.comparison);
+        let standby = &self.standby;
+        let comparison = &self.copier.comparison;
         let found = standby
             .read_hashes_refusing_foreign_changes(comparison, keys)
             .await?;
@@ -251,7 +256,8 @@ impl StandbyUpdater<'_> {
     /// Copies those of these objects that differ between source and standby, and records their versions. Returns the
     /// keys of those that only the standby has.
     async fn copy_differing_objects(&self, keys: &[Key]) -> Result<Vec<Key>> {
-        let (standby, comparison) = (&self.standby, &self.copier.comparison);
+        let standby = &self.standby;
+        let comparison = &self.copier.comparison;
         self.member.session.stop.check()?;
         let page = comparison
             .source
@@ -351,7 +357,9 @@ impl StandbyUpdater<'_> {
         theirs: &Contents,
     ) -> Result<Vec<Reject>> {
         let target = &self.member.target;
-        let (mut differing, mut equal, mut intents) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let mut differing = BTreeSet::new();
+        let mut equal = Vec::new();
+        let mut intents = Vec::new();
         let doubted = self.possibly_unindexed_centroid_keys(&page.keys)?;
         for (key, content) in ours {
             if doubted.contains(key)

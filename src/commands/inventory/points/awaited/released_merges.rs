@@ -123,9 +123,10 @@ fn predicate_for_restored_tenants<'a>(
     let supplied = BTreeSet::from_iter(supplied.map(str::to_owned));
     move |tenant| {
         let is_selected = identity.tenants.iter().any(|it| matches_glob(it, tenant));
-        let is_from_own_archive = match reads_holder {
-            true => is_selected || identity.tenants.is_empty(),
-            false => is_selected && !has_gaps && job.exit_code == Some(0),
+        let is_from_own_archive = if reads_holder {
+            is_selected || identity.tenants.is_empty()
+        } else {
+            is_selected && !has_gaps && job.exit_code == Some(0)
         };
         is_about_target && (supplied.contains(tenant) || is_from_own_archive)
     }

@@ -209,7 +209,8 @@ impl MakeSearchableStage<'_> {
     /// Repairs the islands that hide the objects of these `misses`, and returns the misses that remain. An island may
     /// have any object of the target, so it is left alone unless the job has written all of them.
     async fn repair_own_islands(&self, misses: Vec<Miss>) -> Result<Vec<Miss>> {
-        let (target, check) = (self.target, &self.check);
+        let target = self.target;
+        let check = &self.check;
         let may_have_islands =
             check.graph_doubt != GraphDoubt::None && misses.iter().any(|it| it.is_cut_off);
         if !may_have_islands || target.rules.merge || !self.is_unused_by_applications().await? {
