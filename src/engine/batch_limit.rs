@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn early_batches_lose_at_most_an_eighth_and_are_few() {
-        let (mut limit, mut batches) = (BatchLimit::new(true, true), 0);
+        let mut limit = BatchLimit::new(true, true);
+        let mut batches = 0;
         for read in 1..=10_000 {
             limit.count_page();
             if limit.is_reached() {

@@ -147,7 +147,8 @@ impl Committer {
 
     /// Sets the sink whose effects must be durable before each commit.
     pub(super) fn register_sink<K: Sink>(&self, sink: &Arc<K>) {
-        let (origin, sink) = (sink.origin(), sink.clone());
+        let origin = sink.origin();
+        let sink = sink.clone();
         // If the committer has ended, the next request reports the error.
         let _ = self.inbox.send(Message::Serve {
             barrier: Arc::new(move || sink.barrier()),

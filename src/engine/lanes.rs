@@ -22,7 +22,8 @@ pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K
             let Some(lane) = shared.lock_lane_queue().activate_next_lane() else {
                 break;
             };
-            let (shared, member) = (shared.clone(), lane.member);
+            let shared = shared.clone();
+            let member = lane.member;
             tasks.spawn(async move {
                 let walked = worker::run_lane(shared.clone(), lane).await;
                 walked.map_err(|error| error.of_member(member))?;

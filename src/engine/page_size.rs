@@ -420,7 +420,8 @@ mod tests {
         let tuning = Tuning::default();
         let look =
             || PageSize::new(&tuning, (4, 4), 2_000, Some(200_000)).with_small_first_page(&tuning);
-        let (mut small, mut huge) = (look(), look());
+        let mut small = look();
+        let mut huge = look();
         assert!(small.next_page_budget().objects <= 64);
         for _ in 0..2 {
             small.adapt_to_page(&page(32, 32 * 2_000));

@@ -315,7 +315,8 @@ mod tests {
 
     #[test]
     fn an_outage_saves_up_no_time_for_a_burst() {
-        let (mut ledger, start) = (RateWindow::default(), Instant::now());
+        let mut ledger = RateWindow::default();
+        let start = Instant::now();
         ledger.reserve_start_time(start, SECOND);
         let back = start + 60 * SECOND;
         let turns = [(); 3].map(|()| ledger.reserve_start_time(back, SECOND) - back);
@@ -324,7 +325,8 @@ mod tests {
 
     #[test]
     fn requests_that_a_server_has_held_count_from_their_end() {
-        let (mut ledger, start) = (RateWindow::default(), Instant::now());
+        let mut ledger = RateWindow::default();
+        let start = Instant::now();
         assert!((0..10).all(|_| ledger.try_admit_request(start, SECOND)));
         let back = start + 60 * SECOND;
         assert!(!ledger.try_admit_request(back, SECOND));
@@ -335,7 +337,8 @@ mod tests {
 
     #[test]
     fn a_short_page_leaves_its_room_to_others_and_a_huge_one_is_not_stuck() {
-        let (mut ledger, now) = (RateWindow::default(), Instant::now());
+        let mut ledger = RateWindow::default();
+        let now = Instant::now();
         assert!(
             ledger.try_admit_request(now, 3 * WINDOW) && !ledger.try_admit_request(now, SECOND)
         );

@@ -63,7 +63,8 @@ async fn send_lane_pages<S: Source, K: Sink>(
     sender: &Sender<Result<Page>>,
     wanted: &Notify,
 ) {
-    let (mut cursor, mut size) = (lane.cursor.clone(), shared.learned_page_size());
+    let mut cursor = lane.cursor.clone();
+    let mut size = shared.learned_page_size();
     // Reserve a slot in the channel before reading, so that the channel's capacity limits the pages in memory.
     while let Ok(place) = sender.reserve().await {
         if size.ahead == 0 {
@@ -110,7 +111,8 @@ async fn read_page_with_retries<S: Source, K: Sink>(
     (size, prefetch_next): (&mut PageSize, bool),
 ) -> Result<Page> {
     let mut tries = shared.context.policy.tries("read a page");
-    let (mut suspicion, mut time_outs) = (Suspicion::default(), TimeOuts::default());
+    let mut suspicion = Suspicion::default();
+    let mut time_outs = TimeOuts::default();
     let (page, permit) = loop {
         let budget = shared.read_rate.limit_page_budget(Budget {
             prefetch_next,

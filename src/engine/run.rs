@@ -179,7 +179,9 @@ impl<V: Verb> Run<'_, V> {
                     .map(Some),
             },
             Phase::Moving(pass) if job.open_lanes().next().is_some() => {
-                let (context, committer, ids) = (self.context, self.committer, self.ids.clone());
+                let context = self.context;
+                let committer = self.committer;
+                let ids = self.ids.clone();
                 let commits_early = needs_short_first_batches(self.resumes);
                 let ends = self.open_source_and_sink(*pass, job, &facts).await?;
                 if *pass == Pass::Objects {
@@ -220,7 +222,8 @@ impl<V: Verb> Run<'_, V> {
     ) -> Result<Step> {
         let pass = pass.unwrap_or(Pass::Objects);
         let ends = self.open_source_and_sink(pass, job, facts).await?;
-        let (mut lanes, expected) = (ends.initial_lanes(), ends.expected_object_count());
+        let mut lanes = ends.initial_lanes();
+        let expected = ends.expected_object_count();
         // An earlier attempt may have opened lanes already; they are not opened twice.
         lanes.retain(|(member, _)| {
             let is_it = |lane: &Lane| lane.pass == pass && lane.member == *member;

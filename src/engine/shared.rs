@@ -237,15 +237,17 @@ impl<S: Source, K: Sink> PassState<S, K> {
         let page_bytes = size.expected_next_page_bytes();
         let usual_bytes = page_size::PAGE_BYTES.max(size.next_page_budget().bytes);
         let lane = (page_bytes * K::PAGES_PER_LANE).max(1);
-        let (tuning, most) = (&self.context.tuning, self.max_workers);
+        let tuning = &self.context.tuning;
+        let most = self.max_workers;
         // Pages of the usual size never reduce the workers, because the limit for pages is only a quarter of
         // `--max-memory`.
         let is_usual = page_bytes <= usual_bytes && !page_size::is_limited_by_memory(tuning);
-        let affordable = match is_usual {
-            true => most,
-            false => page_size::max_bytes_in_flight(tuning)
+        let affordable = if is_usual {
+            most
+        } else {
+            page_size::max_bytes_in_flight(tuning)
                 .div_ceil(lane)
-                .clamp(1, most),
+                .clamp(1, most)
         };
         self.workers.store(affordable, Ordering::Relaxed);
         if affordable < most && !self.is_reported.swap(true, Ordering::Relaxed) {
@@ -273,9 +275,10 @@ fn first_page_size<S: Source, K: Sink>(
         K::MAX_PAGE_OBJECTS,
         total,
     );
-    match S::SIZE_UNKNOWN {
-        true => size.with_small_first_page(tuning),
-        false => size,
+    if S::SIZE_UNKNOWN {
+        size.with_small_first_page(tuning)
+    } else {
+        size
     }
 }
 

@@ -86,9 +86,10 @@ impl Stop {
 
     /// Fails with [`Kind::Interrupted`] if a stop was requested.
     pub fn check(&self) -> Result<()> {
-        match self.is_asked() {
-            true => Err(interrupted_error()),
-            false => Ok(()),
+        if self.is_asked() {
+            Err(interrupted_error())
+        } else {
+            Ok(())
         }
     }
 

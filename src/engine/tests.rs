@@ -59,7 +59,8 @@ impl Numbers {
 impl Source for Numbers {
     fn lanes(&self) -> Vec<Bounds> {
         let half = Some(key(OBJECTS / 2));
-        let (after, until) = (half.clone(), half);
+        let after = half.clone();
+        let until = half;
         let first = Bounds::Keys { after: None, until };
         vec![first, Bounds::Keys { after, until: None }]
     }
@@ -311,9 +312,10 @@ fn copy_all(from: &Path, to: &Path) {
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let to = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy_all(&entry.path(), &to),
-            false => drop(std::fs::copy(entry.path(), to).unwrap()),
+        if entry.file_type().unwrap().is_dir() {
+            copy_all(&entry.path(), &to)
+        } else {
+            drop(std::fs::copy(entry.path(), to).unwrap())
         }
     }
 }

@@ -105,15 +105,17 @@ pub(super) fn encode_facts<F: Learned>(folder: &JobFolder, facts: &F) -> Result<
 /// default.
 pub(crate) fn decode_facts<F: Learned>(folder: &JobFolder, job: &Job) -> Result<F> {
     let Some(bytes) = folder.read_facts(&job.facts)? else {
-        return match job.stages.is_empty() {
-            true => Ok(F::default()),
-            false => Err(damaged_journal_error("its recorded results are missing")),
+        return if job.stages.is_empty() {
+            Ok(F::default())
+        } else {
+            Err(damaged_journal_error("its recorded results are missing"))
         };
     };
     let versioned: Versioned<serde::de::IgnoredAny> = parse_facts(&bytes)?;
-    match versioned.version == F::VERSION {
-        true => parse_facts::<Versioned<F>>(&bytes).map(|read| read.facts),
-        false => Err(Error::new(
+    if versioned.version == F::VERSION {
+        parse_facts::<Versioned<F>>(&bytes).map(|read| read.facts)
+    } else {
+        Err(Error::new(
             Kind::Incompatible,
             format!(
                 "the state of the job has version {}; this program reads version {}",
@@ -124,7 +126,7 @@ pub(crate) fn decode_facts<F: Learned>(folder: &JobFolder, job: &Job) -> Result<
         .with_restart_hint(
             Restart::pass_to("start over")
                 .preceded_by("use the release of elysiactl that started the job, or "),
-        )),
+        ))
     }
 }
 

@@ -50,7 +50,8 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
     let mut reader = Reader::start(&shared, &lane);
     let mut before = None;
     // The cursor that was reached, and the number of unselected objects that were read since the last batch.
-    let (mut reached, mut unselected) = (lane.cursor.clone(), 0);
+    let mut reached = lane.cursor.clone();
+    let mut unselected = 0;
     let mut limit = shared.new_batch_limit();
     loop {
         let mut batch = shared.sink.begin(&lane);
@@ -206,8 +207,8 @@ fn hash_keys(keys: &[Key]) -> [u8; 32] {
 /// the objects.
 fn keys_match_intent(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
     let is_same_set = || {
-        let (read, recorded): (HashSet<&Key>, HashSet<&Key>) =
-            (read.iter().collect(), recorded.iter().collect());
+        let read: HashSet<&Key> = read.iter().collect();
+        let recorded: HashSet<&Key> = recorded.iter().collect();
         read == recorded
     };
     hash_keys(read) == intent.hash
@@ -256,7 +257,8 @@ async fn write_and_submit_receipt<S: Source, K: Sink>(
 ) -> Result<Submitted> {
     let policy = &shared.context.policy;
     let mut tries = policy.tries("store a batch");
-    let (mut done, mut is_repeated) = (0, lane.intent.is_some());
+    let mut done = 0;
+    let mut is_repeated = lane.intent.is_some();
     // A batch can be divided only if its cursor is a key, because only then is there a cursor after each object.
     let is_divisible = !K::NEEDS_INTENT && matches!(gathered.end, Cursor::After(_));
     let applied = loop {
@@ -278,7 +280,8 @@ async fn write_and_submit_receipt<S: Source, K: Sink>(
         } else {
             None
         };
-        let (began, retries) = (Instant::now(), policy.progress.retries());
+        let began = Instant::now();
+        let retries = policy.progress.retries();
         let (outcome, stated) = server_time::measure(Box::pin(shared.sink.apply(batch))).await;
         drop(permit);
         // If the server does not state its processing time, the measured time counts only if it includes no wait for a
@@ -335,10 +338,8 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
     Box::pin(async move {
         // The abandoned upload of the whole batch may still arrive. An empty batch uses up its sequence number, so that
         // the upload replaces no piece.
-        let (mut batch, mut gathered) = (
-            shared.sink.begin(lane),
-            BatchInProgress::starting_at(lane.cursor.clone()),
-        );
+        let mut batch = shared.sink.begin(lane);
+        let mut gathered = BatchInProgress::starting_at(lane.cursor.clone());
         loop {
             write_and_submit_receipt(shared, lane, &mut batch, gathered)
                 .await?
@@ -347,10 +348,8 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
             if shared.halt.is_cancelled() {
                 return Err(stop::interrupted_error());
             }
-            (batch, gathered) = (
-                shared.sink.begin(lane),
-                BatchInProgress::starting_at(lane.cursor.clone()),
-            );
+            batch = shared.sink.begin(lane);
+            gathered = BatchInProgress::starting_at(lane.cursor.clone());
             shared.sink.append(&mut batch, &piece)?;
             gathered.add_page(piece);
             match shared.sink.piece(whole)? {

@@ -97,7 +97,9 @@ impl WriteSize {
                 // Measure twice for each worker, because the first single objects wait for the larger writes of other
                 // lanes.
                 self.probes = 2 * self.workers;
-                (self.overhead, self.trusted_for, self.largest) = (took, TRUSTED_FOR, 0);
+                self.overhead = took;
+                self.trusted_for = TRUSTED_FOR;
+                self.largest = 0;
                 return self.resize_for_target_duration(objects, took, AIM);
             }
         }

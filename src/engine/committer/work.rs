@@ -187,7 +187,8 @@ impl CommitterThread {
             barrier()?;
         }
         self.record_rejects(group)?;
-        let (mut entries, mut halves) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut halves = Vec::new();
         for request in group.iter() {
             let entry = journal_entry_for_action(&request.ask, &self.job);
             // Moved, not cloned, because the state grows with the job. After an error it is not used any more.

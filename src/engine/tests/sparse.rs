@@ -127,7 +127,8 @@ impl SparseJob {
 
     /// Runs an attempt after this many `resumes`. Returns its tally, and the cursor of its first request.
     async fn run_attempt(&self, behaviour: Behaviour, resumes: u32) -> (Result<Tally>, Cursor) {
-        let (asked, intents) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Notify::new()));
+        let asked = Arc::new(Mutex::new(Vec::new()));
+        let intents = Arc::new(Notify::new());
         let stop = Stop::new(Duration::from_secs(1));
         let reporter = Arc::new(IntentListener(intents.clone()));
         let context = Context::new(reporter, Policy::default(), stop, Tuning::default());
