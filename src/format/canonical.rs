@@ -101,9 +101,12 @@ impl Names {
             return beacon.to_owned();
         };
         let collection = parsed.collection.or(only);
-        let name = collection.map(|name| match name == self.own {
-            true => "\u{0}",
-            false => self.others.name(name),
+        let name = collection.map(|name| {
+            if name == self.own {
+                "\u{0}"
+            } else {
+                self.others.name(name)
+            }
         });
         let id = parsed.id.to_ascii_lowercase();
         parsed.in_collection(name).with_id(&id).to_string()

@@ -98,7 +98,8 @@ impl Codec {
 
     /// `text` as one compressed frame.
     pub fn compress(self, text: &[u8]) -> Result<Vec<u8>> {
-        let (mut encoder, mut out) = (Encoder::new(self)?, Vec::new());
+        let mut encoder = Encoder::new(self)?;
+        let mut out = Vec::new();
         encoder.write(text, &mut out)?;
         encoder.finish(&mut out)?;
         Ok(out)

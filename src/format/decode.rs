@@ -215,7 +215,8 @@ mod tests {
     #[test]
     fn frames_can_be_decoded_one_by_one_and_as_a_stream() {
         for codec in Codec::ALL {
-            let (mut row, mut whole) = (Vec::new(), Vec::new());
+            let mut row = Vec::new();
+            let mut whole = Vec::new();
             for text in texts() {
                 for stored in [codec.compress(&text).unwrap(), codec.stored(&text)] {
                     assert_eq!(decode_exact(codec, &stored, 1 << 20).unwrap(), text);

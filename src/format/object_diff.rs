@@ -185,7 +185,8 @@ fn vector(name: &Option<String>, one: Option<&Numbers>, two: Option<&Numbers>) -
             two: form(two),
         });
     }
-    let (one, two) = (one?, two?);
+    let one = one?;
+    let two = two?;
     let pairs = one.bits().zip(two.bits()).enumerate();
     let (index, (one, two)) = pairs.into_iter().find(|(_, (one, two))| one != two)?;
     Some(Part::VectorNumber {
@@ -389,10 +390,8 @@ mod tests {
         );
         let parts = with_vector(Vector::Json("[[1,2],[3,4]]"))
             .parts_that_differ(&with_vector(Vector::Json("[1,2,3,4]")));
-        let (one, two) = (
-            Some("2 vectors of 2 dimensions".to_owned()),
-            Some("4 dimensions".to_owned()),
-        );
+        let one = Some("2 vectors of 2 dimensions".to_owned());
+        let two = Some("4 dimensions".to_owned());
         assert_eq!(parts, [Part::VectorForm { name, one, two }]);
     }
 }

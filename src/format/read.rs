@@ -212,7 +212,9 @@ impl PlainLines {
 
     /// The next objects, while there is room for another one.
     pub fn take_while(&mut self, has_room: impl Fn(&Lines) -> bool) -> Result<Lines> {
-        let (mut page, start, text) = (Lines::default(), self.at, &self.owner.text);
+        let mut page = Lines::default();
+        let start = self.at;
+        let text = &self.owner.text;
         while self.at < text.len() && has_room(&page) {
             let rest = &text.as_bytes()[self.at..];
             let length = memchr::memchr(b'\n', rest).map_or(rest.len(), |end| end + 1);

@@ -60,7 +60,8 @@ impl<R: Read> Scanner<R> {
 
     fn fill(&mut self) -> Result<()> {
         self.before += self.end as u64;
-        (self.at, self.end) = (0, 0);
+        self.at = 0;
+        self.end = 0;
         loop {
             match self.input.read(&mut self.buffer) {
                 Ok(count) => {

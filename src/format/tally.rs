@@ -93,9 +93,10 @@ impl Tallies {
             let tenants = self.list.iter().map(|it| it.tenant.clone());
             self.index = tenants.zip(0..).collect();
         }
-        let at = match self.index.is_empty() {
-            true => next,
-            false => *self.index.entry(tenant.clone()).or_insert(next),
+        let at = if self.index.is_empty() {
+            next
+        } else {
+            *self.index.entry(tenant.clone()).or_insert(next)
         };
         if at == next {
             self.list.push(TenantTally {
@@ -118,9 +119,10 @@ impl Tallies {
 
     /// Like [`Tallies::merge`], but needs no copy if this value is still empty.
     pub(crate) fn absorb(&mut self, other: Tallies) {
-        match self.list.is_empty() {
-            true => *self = other,
-            false => self.merge(&other.list),
+        if self.list.is_empty() {
+            *self = other;
+        } else {
+            self.merge(&other.list)
         }
     }
 
@@ -195,7 +197,8 @@ mod tests {
 
     #[test]
     fn vectors_of_a_tenant_are_counted_only_if_they_are_known_for_all_its_objects() {
-        let (a, b) = (Tenant::named("a"), Tenant::named("b"));
+        let a = Tenant::named("a");
+        let b = Tenant::named("b");
         let mut tallies = Tallies::default();
         let digest = Digest::default();
         tallies.add(&a, 2, digest, Some(&[vector("x", 3, 2), vector("", 4, 1)]));

@@ -17,16 +17,18 @@ pub fn write_decimal_vector(out: &mut Vec<u8>, vector: Vector<'_>) -> Result<()>
         Vector::Json(text) => out.extend_from_slice(text.as_bytes()),
         Vector::Single(bytes) => {
             check_length(bytes, None)?;
-            match is_finite(bytes) {
-                true => write_row(out, bytes)?,
-                false => write_object(out, None, bytes),
+            if is_finite(bytes) {
+                write_row(out, bytes)?
+            } else {
+                write_object(out, None, bytes)
             }
         }
         Vector::Multi { dimensions, rows } => {
             check_length(rows, Some(dimensions))?;
-            match is_finite(rows) {
-                true => write_rows(out, dimensions, rows)?,
-                false => write_object(out, Some(dimensions), rows),
+            if is_finite(rows) {
+                write_rows(out, dimensions, rows)?
+            } else {
+                write_object(out, Some(dimensions), rows)
             }
         }
     }

@@ -124,9 +124,10 @@ where
 }
 
 fn write_f32(number: f32, out: &mut String) {
-    match number.is_finite() {
-        true => out.push_str(zmij::Buffer::new().format_finite(number)),
-        false => out.push_str("null"),
+    if number.is_finite() {
+        out.push_str(zmij::Buffer::new().format_finite(number))
+    } else {
+        out.push_str("null")
     }
 }
 

@@ -51,9 +51,10 @@ pub(super) fn element(data_type: DataType) -> FieldRef {
 /// The type of a column with vectors, or with lists of vectors.
 pub(super) fn vectors(is_multi: bool) -> DataType {
     let single = DataType::List(element(DataType::Float32));
-    match is_multi {
-        true => DataType::List(element(single)),
-        false => single,
+    if is_multi {
+        DataType::List(element(single))
+    } else {
+        single
     }
 }
 
@@ -128,9 +129,10 @@ fn fixed_fields() -> Vec<Field> {
 /// distinguish them.
 fn property_column(name: &str) -> String {
     let is_taken = FIXED.iter().any(|fixed| fixed.eq_ignore_ascii_case(name));
-    match is_taken || name.contains(':') {
-        true => format!("{PROPERTY}{name}"),
-        false => name.to_owned(),
+    if is_taken || name.contains(':') {
+        format!("{PROPERTY}{name}")
+    } else {
+        name.to_owned()
     }
 }
 

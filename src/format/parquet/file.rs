@@ -26,7 +26,8 @@ pub(super) struct FileWriter {
 impl FileWriter {
     /// Writes to the empty buffer `room`.
     pub(super) fn new(columns: Arc<Columns>, room: Vec<u8>) -> Result<Self> {
-        let (schema, settings) = (columns.schema.clone(), columns.settings.clone());
+        let schema = columns.schema.clone();
+        let settings = columns.settings.clone();
         let (file, factory) =
             ArrowWriter::try_new(room, schema, Some(settings))?.into_serialized_writer()?;
         Ok(FileWriter {

@@ -189,9 +189,10 @@ pub(super) enum VectorColumn {
 
 impl VectorColumn {
     pub(super) fn new(is_multi: &bool) -> Self {
-        match is_multi {
-            true => VectorColumn::Multi(MultiVectorColumn::default()),
-            false => VectorColumn::Single(VectorChunk::default()),
+        if is_multi {
+            VectorColumn::Multi(MultiVectorColumn::default())
+        } else {
+            VectorColumn::Single(VectorChunk::default())
         }
     }
 
@@ -228,7 +229,8 @@ impl MultiVectorColumn {
             return false;
         }
         self.row_ends.resize(row, self.vector_ends.len());
-        let (before, (numbers, _)) = (self.numbers.len(), bytes.as_chunks());
+        let before = self.numbers.len();
+        let (numbers, _) = bytes.as_chunks();
         self.numbers
             .extend(numbers.iter().map(|number| f32::from_le_bytes(*number)));
         let count = numbers.len() / dimensions;

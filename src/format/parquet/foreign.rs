@@ -92,7 +92,9 @@ impl RangeIndex {
         let note: serde_json::Value = serde_json::from_str(note).ok()?;
         let index = note.pointer("/index_columns/0")?;
         let number = |name: &str| index.get(name)?.as_i64().map(i128::from);
-        let (start, stop, step) = (number("start")?, number("stop")?, number("step")?);
+        let start = number("start")?;
+        let stop = number("stop")?;
+        let step = number("step")?;
         let name = match index["name"].as_str() {
             None if (start, step) == (0, 1) => return None,
             name => name.unwrap_or("__index_level_0__"),
@@ -204,18 +206,17 @@ impl ForeignReader {
         let changed: Vec<usize> = (0..fields.len())
             .filter(|at| fields[*at] != coarse[*at])
             .collect();
-        let (file, fine) = match changed.is_empty() {
-            true => (file.clone(), None),
-            false => {
-                let mask = ProjectionMask::roots(file.parquet_schema(), changed.iter().copied());
-                let fine = guarded(|| builder(file.clone()).with_projection(mask).build())?;
-                let options = ArrowReaderOptions::new()
-                    .with_schema(Arc::new(arrow_schema::Schema::new(coarse)));
-                (
-                    guarded(|| ArrowReaderMetadata::try_new(metadata.clone(), options))?,
-                    Some((fine, changed)),
-                )
-            }
+        let (file, fine) = if changed.is_empty() {
+            (file.clone(), None)
+        } else {
+            let mask = ProjectionMask::roots(file.parquet_schema(), changed.iter().copied());
+            let fine = guarded(|| builder(file.clone()).with_projection(mask).build())?;
+            let options =
+                ArrowReaderOptions::new().with_schema(Arc::new(arrow_schema::Schema::new(coarse)));
+            (
+                guarded(|| ArrowReaderMetadata::try_new(metadata.clone(), options))?,
+                Some((fine, changed)),
+            )
         };
         Ok(ForeignReader {
             tenant: note("tenant").filter(|_| collection.is_some()),
@@ -285,7 +286,8 @@ impl ForeignReader {
                 fine: None,
             };
             self.current = batch.columns().iter().map(cells).collect();
-            (self.rows, self.done) = (batch.num_rows(), 0);
+            self.rows = batch.num_rows();
+            self.done = 0;
             if let Some((reader, indexes)) = &mut self.fine {
                 let fine = guarded(|| reader.next().transpose())
                     .map_err(|error| self.kept_error.explain(error))?
@@ -331,12 +333,15 @@ fn roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<Role>> {
             .collect::<Vec<_>>()
             .join(", ")
     };
-    let named = |name: &str| match columns.contains(&name) {
-        true => Ok(name.to_owned()),
-        false => Err(
-            Error::new(Kind::Usage, format!("the file has no column `{name}`"))
-                .with_hint(format!("its columns are {}", listed())),
-        ),
+    let named = |name: &str| {
+        if columns.contains(&name) {
+            Ok(name.to_owned())
+        } else {
+            Err(
+                Error::new(Kind::Usage, format!("the file has no column `{name}`"))
+                    .with_hint(format!("its columns are {}", listed())),
+            )
+        }
     };
     let usual = |usual: &[&str]| {
         let is_usual = |name: &&&str| usual.iter().any(|usual| usual.eq_ignore_ascii_case(name));

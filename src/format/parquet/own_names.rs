@@ -23,7 +23,8 @@ pub(crate) struct OwnNames {
 
 impl OwnNames {
     pub fn of<'a>(names: impl Iterator<Item = &'a str>) -> Self {
-        let (mut found, mut fixed) = (OwnNames::default(), 0);
+        let mut found = OwnNames::default();
+        let mut fixed = 0;
         for name in names {
             fixed += usize::from([ID, CREATED, UPDATED].contains(&name));
             let column = prefixed(name);

@@ -54,7 +54,8 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
 
     /// The decoder reads the headers of pages by this call, and their data by the other one.
     fn get_read(&self, start: u64) -> parquet::errors::Result<Self::T> {
-        let (mut input, mut header) = (self.0.get_read(start)?, Vec::new());
+        let mut input = self.0.get_read(start)?;
+        let mut header = Vec::new();
         input.by_ref().take(SIZES).read_to_end(&mut header)?;
         match claims(&header) {
             (Some(size), Some(values)) if values > size => Err(ParquetError::General(format!(
@@ -282,7 +283,8 @@ mod tests {
     #[test]
     fn columns_that_are_nested_too_deeply_are_refused() {
         let open = |levels: usize| {
-            let (group, leaf) = (b"\x35\0\x18\x01a\x15\x02\0", b"\x15\x02\x25\0\x18\x01x\0");
+            let group = b"\x35\0\x18\x01a\x15\x02\0";
+            let leaf = b"\x15\x02\x25\0\x18\x01x\0";
             let mut footer = b"\x15\x02\x19\xfc".to_vec();
             push_varint(&mut footer, levels as u64 + 1);
             footer.extend([&group.repeat(levels)[..], leaf, b"\x16\0\x19\x0c\0"].concat());

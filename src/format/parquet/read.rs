@@ -139,10 +139,8 @@ impl SlicedColumn {
         if part.len() > MAX_SLICED_PART {
             return Vec::new();
         }
-        let (leaves, single) = (
-            metadata.file_metadata().schema_descr(),
-            columns::vectors(false),
-        );
+        let leaves = metadata.file_metadata().schema_descr();
+        let single = columns::vectors(false);
         let column = |leaf| {
             let field = schema.fields().get(leaves.get_column_root_idx(leaf));
             let name = match field
@@ -164,9 +162,10 @@ impl SlicedColumn {
     }
 
     fn take(&mut self, rows: usize) -> Result<Vec<Bytes>> {
-        match self.vectors.len() >= rows {
-            true => Ok(self.vectors.by_ref().take(rows).collect()),
-            false => Err(unreadable("the columns differ in length")),
+        if self.vectors.len() >= rows {
+            Ok(self.vectors.by_ref().take(rows).collect())
+        } else {
+            Err(unreadable("the columns differ in length"))
         }
     }
 }
@@ -263,7 +262,8 @@ impl Batch {
             let column = batch.column_by_name(name);
             column.ok_or_else(|| unreadable(format_args!("there is no column `{name}`")))
         };
-        let (mut properties, mut vectors) = (Vec::new(), Vec::new());
+        let mut properties = Vec::new();
+        let mut vectors = Vec::new();
         let schema = batch.schema();
         for (field, values) in schema.fields().iter().zip(batch.columns()) {
             let name = field.name().as_str();
@@ -303,9 +303,10 @@ impl Batch {
             updated: self.updated.value(row),
         };
         visit.object(&self.keys[row], times)?;
-        let extra = match self.extra.is_valid(row) {
-            true => Extra::parse(self.extra.value(row))?,
-            false => Extra::default(),
+        let extra = if self.extra.is_valid(row) {
+            Extra::parse(self.extra.value(row))?
+        } else {
+            Extra::default()
         };
         let mut unknown = extra.properties.iter().peekable();
         for (name, property) in &self.properties {

@@ -50,10 +50,9 @@ impl Scalars {
                 number if number.is_finite() => numbers.write(number, out),
                 number => return Err(unreadable(format_args!("JSON has no number {number}"))),
             },
-            Scalars::Boolean(values) => out.push_str(match values.value(index) {
-                true => "true",
-                false => "false",
-            }),
+            Scalars::Boolean(values) => {
+                out.push_str(if values.value(index) { "true" } else { "false" })
+            }
             Scalars::Text(values) => write_json_string(values.value(index), out),
             Scalars::Date(values) => {
                 out.push('"');
@@ -201,7 +200,8 @@ impl ShownVectors {
         let Some(rows) = &self.rows else {
             return Ok(Some(Vector::Single(self.bytes(start, end))));
         };
-        let (first, dimensions) = (ends(rows, start).0, rows.value(start).len());
+        let first = ends(rows, start).0;
+        let dimensions = rows.value(start).len();
         let is_even = (start..end).all(|row| {
             let (start, end) = ends(rows, row);
             end - start == dimensions

@@ -157,7 +157,8 @@ pub(super) fn slice_vectors(
     metadata: &ParquetMetaData,
     leaf: usize,
 ) -> Option<Vec<Bytes>> {
-    let (mut vectors, mut bytes) = (Vec::new(), 0);
+    let mut vectors = Vec::new();
+    let mut bytes = 0;
     for group in metadata.row_groups() {
         let chunk = group.columns().get(leaf)?;
         let column = chunk.column_descr();
@@ -167,7 +168,8 @@ pub(super) fn slice_vectors(
         {
             return None;
         }
-        let (before, rows) = (vectors.len(), usize::try_from(group.num_rows()).ok()?);
+        let before = vectors.len();
+        let rows = usize::try_from(group.num_rows()).ok()?;
         for page in SerializedPageReader::new(Arc::new(part.clone()), chunk, rows, None).ok()? {
             let page = page.ok()?;
             bytes += page.buffer().len();
@@ -237,7 +239,8 @@ mod tests {
     fn written(lengths: &[usize]) -> (Vec<Bytes>, Bytes) {
         let definition = Definition::parse(r#"{"class":"A","properties":[]}"#.to_owned()).unwrap();
         let mut writer = PartWriter::new(Columns::of(&definition, Codec::Zstd).unwrap());
-        let (mut random, mut vectors) = (fastrand::Rng::with_seed(1), Vec::new());
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut vectors = Vec::new();
         for length in lengths {
             let mut vector = vec![0; length * size_of::<f32>()];
             random.fill(&mut vector);

@@ -114,7 +114,8 @@ impl PartWriter {
             *self = PartWriter::new(self.columns.clone());
         }
         stored.clear();
-        (self.room, self.numbers) = (stored, NumberStyle::default());
+        self.room = stored;
+        self.numbers = NumberStyle::default();
     }
 
     /// The file of this part; a new one if nothing was encoded yet.
@@ -132,7 +133,8 @@ impl PartWriter {
         }
         let mut file = self.take_file()?;
         file.write(&self.arrays()?).map_err(unwritable)?;
-        (self.rows, self.bytes) = (0, 0);
+        self.rows = 0;
+        self.bytes = 0;
         self.file = Some(file);
         Ok(())
     }
@@ -147,7 +149,8 @@ impl PartWriter {
         let vectors = self.vectors.iter_mut().filter_map(VectorColumn::single);
         file.close_group(self.group_rows, vectors)
             .map_err(unwritable)?;
-        (self.group_rows, self.vector_bytes) = (0, 0);
+        self.group_rows = 0;
+        self.vector_bytes = 0;
         self.file = Some(file);
         Ok(())
     }
@@ -179,12 +182,13 @@ impl PartWriter {
     }
 
     fn check_inside(&self) -> Result<()> {
-        match self.is_inside {
-            true => Ok(()),
-            false => Err(Error::new(
+        if self.is_inside {
+            Ok(())
+        } else {
+            Err(Error::new(
                 Kind::Failed,
                 "a part of an object was visited outside of an object",
-            )),
+            ))
         }
     }
 }
@@ -241,9 +245,10 @@ impl Visit for PartWriter {
         if self.bytes >= CHUNK {
             self.encode()?;
         }
-        match self.group_size() >= ROW_GROUP {
-            true => self.close_group(),
-            false => Ok(()),
+        if self.group_size() >= ROW_GROUP {
+            self.close_group()
+        } else {
+            Ok(())
         }
     }
 }
@@ -287,9 +292,10 @@ impl PartWriter {
             _ => (false, &mut self.bytes),
         };
         *size += bytes.len();
-        match is_taken {
-            true => Ok(()),
-            false => self.unknown.add_vector(name, vector),
+        if is_taken {
+            Ok(())
+        } else {
+            self.unknown.add_vector(name, vector)
         }
     }
 }

@@ -29,9 +29,10 @@ pub(crate) fn complete(text: &str) -> Option<Completed> {
     let seconds = if time.len() <= 5 { ":00" } else { "" };
     let time = format!("{hour}{time}{seconds}").replace(',', ".");
     time.parse::<Time>().ok()?;
-    let time = match time.contains('.') {
-        true => time.trim_end_matches('0').trim_end_matches('.'),
-        false => time.as_str(),
+    let time = if time.contains('.') {
+        time.trim_end_matches('0').trim_end_matches('.')
+    } else {
+        time.as_str()
     };
     let offset = match zone.trim_start() {
         "" | "Z" | "z" | "UTC" => "Z".to_owned(),

@@ -91,11 +91,12 @@ fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<RawJsonMem
         part: RawJsonMember<'a>,
     ) -> Result<(), E> {
         all.push(part);
-        match all.len() > MAX_ELEMENTS {
-            true => Err(E::custom(format_args!(
+        if all.len() > MAX_ELEMENTS {
+            Err(E::custom(format_args!(
                 "it has more than {MAX_ELEMENTS} values"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
@@ -228,8 +229,10 @@ pub(crate) fn key_alone(line: &str) -> Option<String> {
 /// The text with `null` in the place of numbers that JSON does not have, and the first of them; `None` without any.
 pub(crate) fn replace_bare_numbers(text: &str) -> Option<(String, &'static str)> {
     const NUMBERS: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
-    let (mut out, mut first) = (String::with_capacity(text.len()), None);
-    let (mut rest, mut is_text) = (text, false);
+    let mut out = String::with_capacity(text.len());
+    let mut first = None;
+    let mut rest = text;
+    let mut is_text = false;
     while let Some(letter) = rest.chars().next() {
         let bare = NUMBERS
             .iter()

@@ -29,8 +29,10 @@ pub(crate) fn as_json(text: &str) -> Result<String, &'static str> {
 }
 
 fn parse(text: &str) -> Result<String, &'static str> {
-    let (mut letters, mut json) = (text.chars().peekable(), String::new());
-    let (mut is_cut, depth) = (false, 1);
+    let mut letters = text.chars().peekable();
+    let mut json = String::new();
+    let mut is_cut = false;
+    let depth = 1;
     let read = list(&mut letters, &mut json, &mut is_cut, depth);
     if is_cut {
         return Err(
@@ -59,7 +61,8 @@ fn list(
     let is_postgres = end == '}';
     json.push('[');
     // Either commas or blanks separate the elements. Both in one list may be decimal commas.
-    let (mut count, mut commas) = (0, 0);
+    let mut count = 0;
+    let mut commas = 0;
     loop {
         while letters.next_if(|it| it.is_whitespace()).is_some() {}
         if letters.next_if_eq(&end).is_some() {
@@ -107,7 +110,8 @@ fn bare(word: &str, is_postgres: bool) -> Option<String> {
 }
 
 fn in_quotes(letters: &mut Letters<'_>, is_postgres: bool) -> Option<String> {
-    let (quote, mut text) = (letters.next()?, String::new());
+    let quote = letters.next()?;
+    let mut text = String::new();
     loop {
         let letter = match letters.next()? {
             letter if letter == quote => return Some(text),

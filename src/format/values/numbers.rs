@@ -27,9 +27,10 @@ impl Number {
             || count <= SAFE_DIGITS && self.value.is_normal()
             || self.digits == digits_of(&format!("{:e}", self.value))
             || count < 800 && self.digits == digits_of(&format!("{:.*e}", count - 1, self.value));
-        match is_kept {
-            true => Ok(zmij::Buffer::new().format_finite(self.value).to_owned()),
-            false => Err(rounded(self.value)),
+        if is_kept {
+            Ok(zmij::Buffer::new().format_finite(self.value).to_owned())
+        } else {
+            Err(rounded(self.value))
         }
     }
 
@@ -43,9 +44,10 @@ impl Number {
         }
         let exact = self.value as i64;
         let text = exact.to_string();
-        match digits_of(&text) == self.digits {
-            true => Ok(text),
-            false => Err(rounded(exact)),
+        if digits_of(&text) == self.digits {
+            Ok(text)
+        } else {
+            Err(rounded(exact))
         }
     }
 }
