@@ -73,7 +73,8 @@ pub(super) fn write_without_folder_sync(path: &Path, bytes: &[u8]) -> Result<()>
 
 /// Replaces the content of a file like [`write_without_folder_sync`], with what `content` writes.
 pub(super) fn stream_without_folder_sync(path: &Path, content: Content<'_>) -> Result<()> {
-    let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
+    let mut disk = RealDisk::default();
+    let temporary = path.with_added_extension("tmp");
     disk.write_content(&temporary, content)?;
     disk.sync_data()?;
     disk.rename(&temporary, path)
@@ -83,7 +84,8 @@ pub(super) fn stream_without_folder_sync(path: &Path, content: Content<'_>) -> R
 /// another thread has deleted the folder.
 pub(super) fn write_without_sync(path: &Path, bytes: &[u8]) -> Result<()> {
     let _no_deletion = DELETIONS.write();
-    let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
+    let mut disk = RealDisk::default();
+    let temporary = path.with_added_extension("tmp");
     disk.write_content(&temporary, &|file| file.write_all(bytes))?;
     disk.rename(&temporary, path)
 }

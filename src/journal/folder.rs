@@ -147,7 +147,8 @@ impl JobFolder {
         // Makes the names of the journal's files durable, and the name of its folder.
         durable::sync_folder(&dir)?;
         durable::sync_folder(&self.path)?;
-        let (expected, found) = (state.commit_number, store.last_number());
+        let expected = state.commit_number;
+        let found = store.last_number();
         check_journal_exists(found > 0, state)?;
         if let Some(checkpoint) = &self.hooks.checkpoint {
             store = checkpoint.wrap_journal_with_mirror(&self.path, store);
@@ -277,10 +278,8 @@ impl JobFolder {
         left: Option<Obligation>,
     ) -> Result<()> {
         let _writing = self.lock_for_writing();
-        let (first, files) = (
-            self.file_path(&obligation_file_name(0)),
-            self.cached_obligation_files()?,
-        );
+        let first = self.file_path(&obligation_file_name(0));
+        let files = self.cached_obligation_files()?;
         // Without another owner, the list is changed in place.
         self.parsed.forget(&first);
         let mut files = Arc::unwrap_or_clone(files);
@@ -391,7 +390,8 @@ impl JobFolder {
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             opened => opened.doing(doing)?,
         };
-        let (mut lines, mut text) = (BufReader::new(file), String::new());
+        let mut lines = BufReader::new(file);
+        let mut text = String::new();
         // JSON has no line breaks within strings, so this only indents.
         while lines.read_line(&mut text).doing(doing)? > 0 {
             text.push_str("  ");

@@ -63,13 +63,11 @@ struct Line {
 
 impl Line {
     fn to_text(self, number: u32) -> String {
-        let (
-            IndexEntry {
-                started,
-                terms: [one, two],
-            },
-            inode,
-        ) = (self.settled, self.inode);
+        let IndexEntry {
+            started,
+            terms: [one, two],
+        } = self.settled;
+        let inode = self.inode;
         let text = format!("{number:08x} {inode:x} {started:x} {one:x} {two:x}");
         format!("{text} {:x}\n", short_hash(&text))
     }
@@ -78,7 +76,9 @@ impl Line {
         let (text, sum) = std::str::from_utf8(bytes).ok()?.rsplit_once(' ')?;
         let mut words = text.split(' ');
         let mut next = || u64::from_str_radix(words.next()?, 16).ok();
-        let (number, inode, started) = (next()? as u32, next()?, next()?);
+        let number = next()? as u32;
+        let inode = next()?;
+        let started = next()?;
         let terms = [next()? as u32, next()? as u32];
         let line = Line {
             inode,

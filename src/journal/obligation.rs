@@ -206,7 +206,8 @@ mod tests {
 
     #[test]
     fn every_kind_can_be_read_back() {
-        let (url, name) = ("http://h".to_owned(), "A".to_owned());
+        let url = "http://h".to_owned();
+        let name = "A".to_owned();
         let shards = vec!["s".to_owned()];
         let all = vec![
             Obligation::WokenTenants {

@@ -106,9 +106,10 @@ impl Reached {
 /// Fails if stored connection settings have another `version` than this release reads. Call this before their fields
 /// are parsed.
 pub(super) fn check_version(version: u64) -> Result<()> {
-    match version == u64::from(VERSION) {
-        true => Ok(()),
-        false => Err(other_version_error("connections of jobs", version, VERSION)),
+    if version == u64::from(VERSION) {
+        Ok(())
+    } else {
+        Err(other_version_error("connections of jobs", version, VERSION))
     }
 }
 

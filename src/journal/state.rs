@@ -164,12 +164,13 @@ impl State {
             let cause = serde::de::Error::custom("a count is too large");
             return Err(damaged_file_error(cause));
         }
-        match state.job == *of {
-            true => Ok(state),
-            false => Err(Error::new(
+        if state.job == *of {
+            Ok(state)
+        } else {
+            Err(Error::new(
                 Kind::JournalDamaged,
                 format!("`state.json` of job {of} is of job {}", state.job),
-            )),
+            ))
         }
     }
 
@@ -185,13 +186,14 @@ pub(super) fn check_version(bytes: &[u8], name: &str) -> Result<()> {
         version: u64,
     }
     let versioned: Versioned = serde_json::from_slice(bytes).map_err(damaged_file_error)?;
-    match versioned.version == u64::from(VERSION) {
-        true => Ok(()),
-        false => Err(other_version_error(
+    if versioned.version == u64::from(VERSION) {
+        Ok(())
+    } else {
+        Err(other_version_error(
             &format!("files `{name}`"),
             versioned.version,
             VERSION,
-        )),
+        ))
     }
 }
 

@@ -257,10 +257,8 @@ impl StateDir {
                 .is_none_or(|it| it.has_final_record_of(&job.id))
             && !self.folder(&job.id).join("journal").try_exists().ok()?
             && self.obligations_of(&job.id).ok()?.is_empty();
-        let (run, started) = (
-            RUN.of(state).ok()?.unwrap_or_default(),
-            state.started_at().ok()?,
-        );
+        let run = RUN.of(state).ok()?.unwrap_or_default();
+        let started = state.started_at().ok()?;
         is_final.then(|| IndexEntry::new(started, [&run, &state.spec.identity.key()]))
     }
 

@@ -50,9 +50,10 @@ impl FencedStorage {
             Some(manifest) => memchr::memmem::find(&manifest, name.as_bytes()).is_some(),
             None => self.inner.exists(&format!("{archive}/{METADATA}"))?,
         };
-        match is_kept || self.inner.is_append_only() {
-            true => Ok(()),
-            false => self.inner.remove(key),
+        if is_kept || self.inner.is_append_only() {
+            Ok(())
+        } else {
+            self.inner.remove(key)
         }
     }
 }

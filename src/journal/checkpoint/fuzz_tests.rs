@@ -22,7 +22,10 @@ fn records() -> [Vec<u8>; 2] {
     };
     let mut state = State::new(id(), spec(JobKind::Restore), StoreKind::File);
     let time = "2026-02-01T10:30:00Z";
-    (state.started, state.updated, state.host, state.pid) = (time.into(), time.into(), None, 1);
+    state.started = time.into();
+    state.updated = time.into();
+    state.host = None;
+    state.pid = 1;
     let mut recorded = History::default();
     let steps = history().into_iter().take(7).map(Change::Step);
     recorded.last.changes.extend(steps.chain([
@@ -51,10 +54,8 @@ fn take_over(input: &[u8]) -> bool {
     };
     let temp = tempfile::tempdir().unwrap();
     let checkpoint = Checkpoint::open(temp.path(), temp.path(), temp.path()).unwrap();
-    let (log, key) = (
-        checkpoint.get_or_create_log(LOG),
-        format!("{LOG}/{:010}", head.number),
-    );
+    let log = checkpoint.get_or_create_log(LOG);
+    let key = format!("{LOG}/{:010}", head.number);
     std::fs::create_dir_all(temp.path().join(LOG)).unwrap();
     std::fs::write(
         temp.path().join(key),

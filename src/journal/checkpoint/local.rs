@@ -109,7 +109,8 @@ impl LocalFolder {
         let Some(history) = folder.history.as_ref().filter(|_| !self.has_history) else {
             return Ok(());
         };
-        let (mut entries, mut files) = (Vec::new(), BTreeMap::new());
+        let mut entries = Vec::new();
+        let mut files = BTreeMap::new();
         let mut rejects = Rejects::open(&self.path.join(REJECTS))?;
         rejects.truncate(0)?;
         for change in read_history_changes(shelf, log, history, false)? {
@@ -152,9 +153,10 @@ impl LocalFolder {
 
     pub fn remove(&mut self) -> Result<()> {
         self.stamps.clear();
-        match self.path.exists() {
-            true => durable::delete_folder(&self.path),
-            false => Ok(()),
+        if self.path.exists() {
+            durable::delete_folder(&self.path)
+        } else {
+            Ok(())
         }
     }
 
@@ -176,7 +178,8 @@ impl LocalFolder {
     }
 
     fn add_rejects_to_history(&self, history: &mut History, length: u64) -> Result<()> {
-        let (path, from) = (self.path.join(REJECTS), history.rejects_length);
+        let path = self.path.join(REJECTS);
+        let from = history.rejects_length;
         if length > from {
             let mut lines = vec![0; (length - from) as usize];
             let read = fs::File::open(&path).and_then(|it| it.read_exact_at(&mut lines, from));
@@ -295,7 +298,8 @@ pub(super) fn read_history_changes(
     history: &History,
     since_branch: bool,
 ) -> Result<Vec<Change>> {
-    let (mut backwards, mut next) = (Vec::new(), Some(history.last.clone()));
+    let mut backwards = Vec::new();
+    let mut next = Some(history.last.clone());
     'segments: while let Some(Segment { before, changes }) = next {
         for change in changes.into_iter().rev() {
             if since_branch && matches!(change, Change::Branched) {

@@ -146,7 +146,8 @@ impl Log {
 
     /// Reads the last record of the log into memory, and leaves the local folders as they are.
     pub fn read_last_record(&self) -> Result<()> {
-        let (shelf, mut known) = (&self.common.shelf, self.lock_cached_record());
+        let shelf = &self.common.shelf;
+        let mut known = self.lock_cached_record();
         for _ in 0..TRIES {
             let numbers = shelf.list_record_numbers(&self.name)?;
             let record = match numbers.last().copied().unwrap_or(0) {
@@ -156,7 +157,8 @@ impl Log {
             };
             if let Some(record) = record {
                 (known.head, known.folders) = record;
-                (known.since, known.is_unpacked) = (Instant::now(), false);
+                known.since = Instant::now();
+                known.is_unpacked = false;
                 return Ok(());
             }
         }
@@ -221,7 +223,8 @@ impl Log {
         prepare: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
         let mut known = self.lock_cached_record();
-        (known.folders, known.is_unpacked) = (folders, false);
+        known.folders = folders;
+        known.is_unpacked = false;
         let prepared = self.unpack_files(&mut known).and_then(|()| prepare());
         if prepared.is_err() {
             known.folders.clear();
@@ -294,9 +297,11 @@ impl Log {
 
     /// Creates the next record of the log. Returns false if another process has created it first.
     fn try_create_next_record(&self, known: &mut CachedRecord, is_held: bool) -> Result<bool> {
-        let (shelf, own) = (&self.common.shelf, &self.common.writer);
+        let shelf = &self.common.shelf;
+        let own = &self.common.writer;
         self.common.check_no_takeover_known()?;
-        let (began, last) = (Instant::now(), &known.head);
+        let began = Instant::now();
+        let last = &known.head;
         let has_rival = last.other_process_holding_log(own).is_some();
         let is_recent = last.age() < last.write_timeout.saturating_add(LEASE + CLOCK_ERROR);
         let is_contested = (has_rival || last.is_contested) && is_recent;

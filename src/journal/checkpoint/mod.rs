@@ -70,7 +70,8 @@ impl Checkpoint {
     /// Opens the checkpoint at `place`, and creates a scratch state directory in `scratch`. `home` is the user's own
     /// state directory. It sends no request.
     pub fn open(place: &Path, home: &Path, scratch: &Path) -> Result<Arc<Self>> {
-        let (shelf, scratch) = (CheckpointStore::open(place)?, Scratch::create(scratch)?);
+        let shelf = CheckpointStore::open(place)?;
+        let scratch = Scratch::create(scratch)?;
         let common = SharedLogState {
             shelf,
             root: scratch.path.clone(),
@@ -177,9 +178,10 @@ impl Checkpoint {
     ) -> Result<()> {
         *self.common.write_timeout.lock() = write_timeout;
         let is_first = self.on_fenced.lock().replace(on_fenced).is_none();
-        match is_first {
-            true => self.common.shelf.set_retry_policy(policy),
-            false => Ok(()),
+        if is_first {
+            self.common.shelf.set_retry_policy(policy)
+        } else {
+            Ok(())
         }
     }
 

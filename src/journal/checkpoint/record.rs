@@ -249,9 +249,10 @@ pub(super) fn decode_record(
         id.is_some_and(|id| JobId::parse(id).is_ok())
             && folder.files.keys().all(|file| is_safe_file_name(file))
     };
-    match folders.iter().all(is_sound) {
-        true => Ok((head, folders)),
-        false => Err(damaged("it names a file outside of its job")),
+    if folders.iter().all(is_sound) {
+        Ok((head, folders))
+    } else {
+        Err(damaged("it names a file outside of its job"))
     }
 }
 
@@ -321,7 +322,8 @@ mod tests {
 
     #[test]
     fn a_record_without_room_for_further_numbers_is_refused() {
-        let (log, number) = ("jobs/a".to_owned(), u64::MAX - 1);
+        let log = "jobs/a".to_owned();
+        let number = u64::MAX - 1;
         let bytes = encode_record(
             &Head {
                 log,

@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn only_abandoned_scratch_folders_are_deleted() {
-        let (parent, hour) = (tempfile::tempdir().unwrap(), Duration::from_hours(1));
+        let parent = tempfile::tempdir().unwrap();
+        let hour = Duration::from_hours(1);
         let in_use = Scratch::create(parent.path()).unwrap();
         make_older(&in_use.path, hour);
         let folders = [

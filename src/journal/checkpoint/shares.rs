@@ -118,10 +118,12 @@ impl ShareRecord<'_> {
         store: &mut dyn Store,
         mut job: Job,
     ) -> Result<Job> {
-        let (shelf, name) = (&self.checkpoint.common.shelf, &self.log.name);
+        let shelf = &self.checkpoint.common.shelf;
+        let name = &self.log.name;
         let history = self.folder.history.as_ref();
         let history = history.ok_or_else(|| incomplete_share_error(name, "batches"))?;
-        let (mut rejects, mut entries) = (folder.rejects()?, Vec::new());
+        let mut rejects = folder.rejects()?;
+        let mut entries = Vec::new();
         rejects.truncate(job.rejects_length)?;
         for change in read_history_changes(shelf, name, history, true)? {
             match change {

@@ -177,7 +177,8 @@ impl CheckpointStore {
 
     /// Stores a new record under the number in `head`. Returns false if a record with that number exists.
     pub fn try_create_record(&self, head: &Head, folders: &Folders) -> Result<bool> {
-        let (storage, key) = (self.storage(), record_storage_key(&head.log, head.number));
+        let storage = self.storage();
+        let key = record_storage_key(&head.log, head.number);
         let bytes = match self.encrypt_if_key_known(&head.log, &record::encode_folders(folders)?)? {
             Some((key, stored)) => record::encode_encrypted_record(head, folders, key, stored)?,
             None => record::encode_record(head, folders)?,
@@ -248,7 +249,8 @@ impl CheckpointStore {
     /// Stores `bytes` as a new blob of the log, encrypted if the log is, and returns the reference to that blob. The
     /// blob's name begins with `start`.
     pub fn put_blob(&self, log: &str, start: &str, bytes: &[u8]) -> Result<Blob> {
-        let (storage, folder) = (self.storage(), blob_folder(log));
+        let storage = self.storage();
+        let folder = blob_folder(log);
         let key = format!("{folder}/{start}{}", uuid::Uuid::new_v4().simple());
         storage.make_folder(&folder)?;
         let encrypted = self

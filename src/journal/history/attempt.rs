@@ -116,7 +116,8 @@ impl AttemptEnd {
 /// Removes every second sample, but neither the first nor the last. Of two samples, the higher memory is kept.
 pub(super) fn halve_samples(samples: &mut Vec<Sample>) {
     let last = samples.len().saturating_sub(1);
-    let (mut kept, mut memory) = (Vec::new(), None);
+    let mut kept = Vec::new();
+    let mut memory = None;
     for (at, Sample(time, done, used)) in samples.drain(..).enumerate() {
         memory = memory.max(used);
         if at % 2 == 0 || at == last {
@@ -160,7 +161,8 @@ impl AttemptRecord {
 
     /// Records how many objects earlier attempts have finished. Call this once the attempt has found its job.
     pub fn set_objects_done_earlier(&mut self, kept: u64) {
-        (self.kept, self.done) = (kept, kept);
+        self.kept = kept;
+        self.done = kept;
         self.samples.iter_mut().for_each(|sample| sample.1 = kept);
     }
 
@@ -231,14 +233,17 @@ impl AttemptRecord {
     /// Records that a request has failed and is retried after `delay` milliseconds. That starts an outage or extends
     /// the last one.
     pub fn record_retry(&mut self, now: i64, delay: i64, doing: &str, error: &str) {
-        let (doing, error) = (truncate_text(doing), truncate_text(error));
+        let doing = truncate_text(doing);
+        let error = truncate_text(error);
         let until = now + delay;
         if let Some(last) = self.outages.last_mut()
             && (!last.is_over || now - last.noticed < CLOSE)
         {
             last.retries += 1;
-            (last.to, last.is_over) = (until, false);
-            (last.doing, last.error) = (doing, error);
+            last.to = until;
+            last.is_over = false;
+            last.doing = doing;
+            last.error = error;
             return;
         }
         self.outages.push(Outage {
@@ -271,7 +276,9 @@ impl AttemptRecord {
     /// Ends the current outage, because a retry that began `ago` milliseconds ago has succeeded.
     pub fn record_retry_success(&mut self, now: i64, ago: i64) {
         if let Some(last) = self.outages.last_mut().filter(|last| !last.is_over) {
-            (last.to, last.noticed, last.is_over) = ((now - ago).max(last.from), now, true);
+            last.to = (now - ago).max(last.from);
+            last.noticed = now;
+            last.is_over = true;
         }
     }
 

@@ -119,7 +119,8 @@ impl ProgressLog {
         let path = self.folder.path().join(self.file_name(number));
         let open = || {
             let file = crate::disk::open_private(&path)?;
-            let (mut length, mut last) = (file.metadata()?.len(), [b'\n']);
+            let mut length = file.metadata()?.len();
+            let mut last = [b'\n'];
             if length > 0 {
                 file.read_exact_at(&mut last, length - 1)?;
             }

@@ -221,7 +221,8 @@ impl StageProgress {
     /// Records that the stage has finished these keys, and what it has found there.
     pub fn record_step(&self, keys: &Bounds, found: &impl Serialize) -> Result<()> {
         self.append_line(|stage| {
-            let (keys, found) = (keys.clone(), encode(found)?);
+            let keys = keys.clone();
+            let found = encode(found)?;
             Ok(Line::Step { stage, keys, found })
         })
     }
@@ -244,7 +245,8 @@ impl StageProgress {
     /// Records a named value that concerns the whole stage, and no particular range of keys.
     pub fn record_note(&self, name: &str, value: &impl Serialize) -> Result<()> {
         self.append_line(|stage| {
-            let (name, value) = (name.to_owned(), encode(value)?);
+            let name = name.to_owned();
+            let value = encode(value)?;
             Ok(Line::Note { stage, name, value })
         })
     }
@@ -336,7 +338,8 @@ fn append_invalidation(
     if log.is_empty()? {
         return Ok(());
     }
-    let (stage, tenants) = (stage.cloned(), tenants.map(BTreeSet::from_iter));
+    let stage = stage.cloned();
+    let tenants = tenants.map(BTreeSet::from_iter);
     if tenants.as_ref().is_some_and(BTreeSet::is_empty) {
         return Ok(());
     }

@@ -114,7 +114,8 @@ impl FileMedium {
     /// Passes every record to `take` up to the first damaged or incomplete frame, and returns the offset of that
     /// frame.
     fn read_frames(&self, take: &mut RecordReceiver<'_>) -> Result<u64> {
-        let (mut end, length) = (HEADER_BYTES as u64, self.length()?);
+        let mut end = HEADER_BYTES as u64;
+        let length = self.length()?;
         let mut reader = BufReader::new(&self.file);
         let mut next = || read_frame(&mut reader).doing(|| self.failure_message("read"));
         while end < length
@@ -130,7 +131,8 @@ impl FileMedium {
 
     /// Fails if an intact frame follows after `end`: the bytes at `end` are then damage, not an incomplete commit.
     fn check_no_frames_after(&self, end: u64) -> Result<()> {
-        let (mut at, mut window) = (end + 1, vec![0; SCAN_BYTES]);
+        let mut at = end + 1;
+        let mut window = vec![0; SCAN_BYTES];
         loop {
             let count = read_until_full(&self.file, &mut window, at)
                 .doing(|| self.failure_message("read"))?;
@@ -174,10 +176,7 @@ impl Medium for FileMedium {
             self.check_no_frames_after(end)?;
         }
         self.truncate_at(end)?;
-        match is_torn {
-            true => self.sync_data(),
-            false => Ok(()),
-        }
+        if is_torn { self.sync_data() } else { Ok(()) }
     }
 
     fn write(&mut self, changes: &Changes) -> Result<()> {

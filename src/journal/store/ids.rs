@@ -58,7 +58,8 @@ pub(in crate::journal) fn pack_ids(
     keys: &[Key],
     before: RunningHash,
 ) -> Result<(Vec<Vec<u8>>, RunningHash)> {
-    let (mut bodies, mut running) = (Vec::new(), before);
+    let mut bodies = Vec::new();
+    let mut running = before;
     for (part, keys) in split_into_records(keys, cursor).into_iter().enumerate() {
         let ids: Vec<u8> = keys.iter().flat_map(|key| key.id.0).collect();
         let mut body = encode(&Packed {
@@ -83,12 +84,15 @@ fn split_into_records<'a>(keys: &'a [Key], cursor: &Cursor) -> Vec<&'a [Key]> {
         _ => 0,
     };
     let room = RECORD_BYTES.saturating_sub(OVERHEAD_BYTES + named);
-    let (mut parts, mut start, mut size) = (Vec::new(), 0, 0);
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut size = 0;
     for at in 0..keys.len() {
         let mut cost = encoded_key_size(keys, start, at);
         if at > start && (at - start == RECORD_IDS || size + cost > room) {
             parts.push(&keys[start..at]);
-            (start, size) = (at, 0);
+            start = at;
+            size = 0;
             cost = self::encoded_key_size(keys, start, at);
         }
         size += cost;
@@ -121,11 +125,12 @@ pub(in crate::journal) fn checked_running_hash(
     body: &[u8],
 ) -> Result<RunningHash> {
     let (packed, running) = split_off_hash(body)?;
-    match extend_hash(before, packed) == *running {
-        true => Ok(*running),
-        false => Err(damaged_journal_error(
+    if extend_hash(before, packed) == *running {
+        Ok(*running)
+    } else {
+        Err(damaged_journal_error(
             "the ids of a worker are incomplete or out of order",
-        )),
+        ))
     }
 }
 
@@ -171,7 +176,8 @@ mod tests {
     fn round_trip(keys: &[Key]) -> Vec<Vec<u8>> {
         let cursor = keys.last().cloned().map_or(Cursor::Start, Cursor::After);
         let (bodies, end) = pack_ids((3, 9, &cursor), keys, START).unwrap();
-        let (mut running, mut found) = (START, Vec::new());
+        let mut running = START;
+        let mut found = Vec::new();
         for (number, body) in bodies.iter().enumerate() {
             assert!(body.len() + 5 <= RECORD_BYTES, "{}", body.len());
             running = checked_running_hash(&running, body).unwrap();

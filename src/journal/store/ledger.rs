@@ -102,7 +102,8 @@ impl<M: Medium> Ledger<M> {
                 self.pack_ids_of_batch(batch, &entry.keys, |part| Address::Intended { lane, part })
             }
             Step::Committed(lane, receipt, cursor) => {
-                let (lane, seq) = (*lane, receipt.seq);
+                let lane = *lane;
+                let seq = receipt.seq;
                 let place = |part| Address::Kept { lane, seq, part };
                 self.pack_ids_of_batch((lane, seq, cursor), &entry.keys, place)
             }

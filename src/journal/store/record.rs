@@ -271,7 +271,8 @@ mod tests {
 
     #[test]
     fn a_value_is_accepted_only_unchanged_and_at_its_own_address() {
-        let (here, there) = (Address::Head, Address::Intended { lane: 256, part: 1 });
+        let here = Address::Head;
+        let there = Address::Intended { lane: 256, part: 1 };
         let value = add_version_and_checksum(here, b"body");
         assert_eq!(check_and_extract_body(here, &value).unwrap(), b"body");
         assert_eq!(

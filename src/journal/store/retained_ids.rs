@@ -156,7 +156,8 @@ fn collect_ids_of_lane(
     chain: &LaneHashChain,
     found: &mut BTreeMap<Address, Vec<u8>>,
 ) -> Result<LaneIds> {
-    let (mut running, mut batches) = (chain.before, VecDeque::new());
+    let mut running = chain.before;
+    let mut batches = VecDeque::new();
     for (seq, mark) in chain.retained_batches() {
         let bodies = take_required_id_records(committed_id_addresses(lane, seq, mark), found)?;
         running = check_hash_chain(running, mark, &bodies)?;
@@ -187,21 +188,23 @@ fn check_hash_chain(before: RunningHash, mark: IdsMark, bodies: &[Vec<u8>]) -> R
     let running = bodies.iter().try_fold(before, |before, body| {
         ids::checked_running_hash(&before, body)
     })?;
-    match running == mark.running {
-        true => Ok(running),
-        false => Err(damaged_journal_error(
+    if running == mark.running {
+        Ok(running)
+    } else {
+        Err(damaged_journal_error(
             "the ids of a batch do not match its entry",
-        )),
+        ))
     }
 }
 
 fn check_batch_number(lane: LaneId, seq: u64, next: u64) -> Result<()> {
-    match seq == next {
-        true => Ok(()),
-        false => Err(Error::new(
+    if seq == next {
+        Ok(())
+    } else {
+        Err(Error::new(
             Kind::Failed,
             format!("worker {lane} submits batch {seq}, expected {next}"),
-        )),
+        ))
     }
 }
 

@@ -30,7 +30,8 @@ const CLOSING_PAUSE: Duration = Duration::from_millis(1);
 /// Opens and reads the database in `dir`, or creates it. The caller must hold the lock of the job.
 pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>, Job, KeptIds)> {
     delete_conf_and_partial_snapshots(dir)?;
-    let (dir, id) = (dir.to_owned(), id.clone());
+    let dir = dir.to_owned();
+    let id = id.clone();
     // Open the database on a separate thread, because sled must not run in an async task and a panic must not end the
     // caller's thread.
     let opening = thread::Builder::new()
@@ -305,7 +306,8 @@ mod tests {
 
     #[test]
     fn a_flush_that_only_a_second_one_wakes_returns_its_error() {
-        let (both, calls) = (std::sync::Barrier::new(2), AtomicUsize::new(0));
+        let both = std::sync::Barrier::new(2);
+        let calls = AtomicUsize::new(0);
         let flush = || {
             if calls.fetch_add(1, Ordering::SeqCst) < 2 {
                 both.wait();
@@ -328,7 +330,8 @@ mod tests {
 
     #[test]
     fn a_dropped_journal_is_closed_and_can_be_opened_again() {
-        let (dir, id) = (tempfile::tempdir().unwrap(), JobId::random());
+        let dir = tempfile::tempdir().unwrap();
+        let id = JobId::random();
         for commit in crate::journal::tests::fixture::small_job_commits(40) {
             let (mut store, ..) = open(dir.path(), &id).unwrap();
             store.append(&commit).unwrap();

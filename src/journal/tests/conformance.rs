@@ -17,7 +17,8 @@ fn a_new_journal_is_an_empty_job(kind: StoreKind) {
 }
 
 fn every_acknowledged_commit_survives_a_crash_right_after_it(kind: StoreKind) {
-    let (it, commits) = (fixture(kind), job_commits(20));
+    let it = fixture(kind);
+    let commits = job_commits(20);
     let jobs = jobs(&commits);
     let mut opened = it.folder.open_store().unwrap();
     for (number, commit) in commits.iter().enumerate() {
@@ -31,7 +32,8 @@ fn every_acknowledged_commit_survives_a_crash_right_after_it(kind: StoreKind) {
 }
 
 fn a_journal_continues_where_it_was_closed(kind: StoreKind) {
-    let (it, commits) = (fixture(kind), job_commits(18));
+    let it = fixture(kind);
+    let commits = job_commits(18);
     for (number, commit) in commits.iter().enumerate() {
         let mut opened = it.folder.open_store().unwrap();
         assert_eq!(opened.store.last_number(), number as u64);
@@ -44,7 +46,8 @@ fn a_journal_continues_where_it_was_closed(kind: StoreKind) {
 fn a_repeated_intent_replaces_its_ids(kind: StoreKind) {
     let it = fixture(kind);
     let mut opened = it.folder.open_store().unwrap();
-    let (many, few) = (keys(0, 0, 9_000), keys(0, 0, 9));
+    let many = keys(0, 0, 9_000);
+    let few = keys(0, 0, 9);
     let commits = [beginning(), vec![intended(0, 0, many)]];
     for commit in &commits {
         opened.store.append(commit).unwrap();
@@ -99,7 +102,8 @@ fn an_open_journal_cannot_be_opened_again(kind: StoreKind) {
 }
 
 fn a_journal_of_another_job_is_refused(kind: StoreKind) {
-    let (one, two) = (fixture(kind), fixture(kind));
+    let one = fixture(kind);
+    let two = fixture(kind);
     one.folder
         .open_store()
         .unwrap()

@@ -74,7 +74,8 @@ fn journal(folder: &JobFolder) -> std::path::PathBuf {
 }
 
 fn fail_second<M: Medium>(folder: &JobFolder, medium: M, failing: &'static str) {
-    let (commits, id) = (job_commits(3), folder.id());
+    let commits = job_commits(3);
+    let id = folder.id();
     let (mut ledger, _) = recorded(medium, id, None);
     ledger.append(&commits[0]).unwrap();
     ledger.medium_mut().failing = Some(failing);
@@ -110,7 +111,8 @@ fn is_damaged(id: &JobId, records: BTreeMap<Address, Vec<u8>>) -> bool {
 
 #[test]
 fn a_single_record_that_is_missing_is_damage() {
-    let (id, commits) = (JobId::random(), small_job_commits(18));
+    let id = JobId::random();
+    let commits = small_job_commits(18);
     // Before the lanes are finished, while an intent is pending.
     let all = snapshots(&id, &commits[..commits.len() - 2]);
     let records = all.last().unwrap();
@@ -124,7 +126,8 @@ fn a_single_record_that_is_missing_is_damage() {
 
 #[test]
 fn a_single_record_from_another_time_is_damage() {
-    let (id, commits) = (JobId::random(), small_job_commits(18));
+    let id = JobId::random();
+    let commits = small_job_commits(18);
     let all = snapshots(&id, &commits[..commits.len() - 2]);
     let now = all.last().unwrap();
     let mut changed = 0;
@@ -147,7 +150,8 @@ fn a_single_record_from_another_time_is_damage() {
 
 #[test]
 fn the_same_batch_with_other_ids_breaks_the_chain() {
-    let (id, mut commits) = (JobId::random(), job_commits(3));
+    let id = JobId::random();
+    let mut commits = job_commits(3);
     let honest = snapshots(&id, &commits);
     // The last batch of lane 0 with the same number of ids, but one different id.
     let batch = commits[10][0].keys.len();
@@ -166,7 +170,8 @@ fn the_same_batch_with_other_ids_breaks_the_chain() {
 
 #[test]
 fn a_step_of_another_job_breaks_the_chain() {
-    let (id, mut commits) = (JobId::random(), small_job_commits(2));
+    let id = JobId::random();
+    let mut commits = small_job_commits(2);
     let mut mixed = snapshots(&id, &commits)[commits.len()].clone();
     let Step::Committed(_, receipt, _) = &mut commits[3][0].step else {
         panic!("no receipt here");
@@ -182,7 +187,8 @@ fn a_step_of_another_job_breaks_the_chain() {
 
 #[test]
 fn a_missing_step_is_named_in_the_error() {
-    let (id, commits) = (JobId::random(), small_job_commits(2));
+    let id = JobId::random();
+    let commits = small_job_commits(2);
     let mut holed = snapshots(&id, &commits)[commits.len()].clone();
     holed.remove(&Address::Step { number: 7, part: 0 });
     let error = Ledger::open(Memory::of(holed), &id).err().unwrap();
@@ -198,7 +204,8 @@ fn written(
     Vec<Vec<Entry>>,
     Vec<u64>,
 ) {
-    let (it, commits) = (fixture(kind), small_job_commits(rounds));
+    let it = fixture(kind);
+    let commits = small_job_commits(rounds);
     let mut opened = it.folder.open_store().unwrap();
     let log = it.folder.path().join("journal/log");
     let length = |path: &Path| std::fs::metadata(path).map_or(0, |metadata| metadata.len());
@@ -251,7 +258,8 @@ fn open_log(log: &[u8], id: &JobId) -> Result<(Ledger<FileMedium>, Job)> {
 #[ignore = "thorough"]
 fn a_truncated_file_keeps_every_complete_commit_and_can_be_appended_to() {
     let (it, commits, ends) = written(StoreKind::File, 1);
-    let (all, log) = (jobs(&commits), read_log(&it.folder));
+    let all = jobs(&commits);
+    let log = read_log(&it.folder);
     for length in 0..=log.len() {
         let (mut ledger, job) = open_log(&log[..length], it.folder.id()).unwrap();
         let whole = ends.iter().filter(|end| **end <= length as u64).count();
@@ -281,7 +289,8 @@ fn an_incomplete_last_commit_is_cut_off() {
 #[ignore = "thorough"]
 fn a_flipped_bit_in_the_file_is_reported_or_loses_only_the_last_commit() {
     let (it, commits, ends) = written(StoreKind::File, 2);
-    let (all, mut log) = (jobs(&commits), read_log(&it.folder));
+    let all = jobs(&commits);
+    let mut log = read_log(&it.folder);
     let before_last = commits.len() - 1;
     for bit in (0..log.len()).map(|at| at * 8 + at % 8) {
         log[bit / 8] ^= 1 << (bit % 8);
@@ -303,7 +312,8 @@ fn a_flipped_bit_in_sled_never_changes_the_job() {
     let (it, commits, _) = written(StoreKind::Sled, 20);
     let all = jobs(&commits);
     set_number(&it.folder, commits.len() as u64);
-    let (mut random, mut outcomes) = (fastrand::Rng::with_seed(7), BTreeMap::new());
+    let mut random = fastrand::Rng::with_seed(7);
+    let mut outcomes = BTreeMap::new();
     for _ in 0..150 {
         let change = |folder: &Path| flip(&folder.join("journal"), &mut random);
         // sled may panic, but the caller must get an error.

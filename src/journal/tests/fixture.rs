@@ -96,7 +96,8 @@ fn beginning_with(facts_bytes: usize) -> Vec<Entry> {
         until: None,
     };
     let lanes = vec![(0, open); LANES as usize];
-    let (stage, facts) = ("create".to_owned(), Facts::Inline(vec![7; facts_bytes]));
+    let stage = "create".to_owned();
+    let facts = Facts::Inline(vec![7; facts_bytes]);
     vec![
         Step::Planned.into(),
         Step::Staged { stage, facts }.into(),
@@ -196,9 +197,10 @@ fn try_copy_all(from: &Path, to: &Path) -> std::io::Result<()> {
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
         let to = to.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
-            true => try_copy_all(&entry.path(), &to)?,
-            false => drop(std::fs::copy(entry.path(), to)?),
+        if entry.file_type()?.is_dir() {
+            try_copy_all(&entry.path(), &to)?
+        } else {
+            drop(std::fs::copy(entry.path(), to)?)
         }
     }
     Ok(())

@@ -84,7 +84,10 @@ fn the_state_can_be_read_back_with_its_time_of_writing() {
 #[test]
 fn a_state_that_cannot_be_read_is_listed_with_its_reason() {
     let (_temp, dir) = state_dir();
-    let (good, broken, newer, missing) = (create(&dir), create(&dir), create(&dir), create(&dir));
+    let good = create(&dir);
+    let broken = create(&dir);
+    let newer = create(&dir);
+    let missing = create(&dir);
     let path = |folder: &JobFolder| folder.path().join("state.json");
     fs::write(path(&broken), "{\"version\":1").unwrap();
     let text = fs::read_to_string(path(&newer)).unwrap();
@@ -127,7 +130,8 @@ fn the_jobs_of_one_second_are_listed_in_the_order_of_their_starts() {
 #[test]
 fn the_state_of_another_job_is_refused() {
     let (_temp, dir) = state_dir();
-    let (one, two) = (create(&dir), create(&dir));
+    let one = create(&dir);
+    let two = create(&dir);
     fs::copy(one.path().join("state.json"), two.path().join("state.json")).unwrap();
     assert_eq!(two.state().unwrap_err().kind(), Kind::JournalDamaged);
 }
@@ -263,7 +267,8 @@ fn a_finished_job_keeps_its_state_without_its_journal() {
     let folder = create(&dir);
     drop(folder.open_store().unwrap());
     let mut state = folder.state().unwrap();
-    (state.is_done, state.exit_code) = (true, Some(0));
+    state.is_done = true;
+    state.exit_code = Some(0);
     folder.write_state(&state).unwrap();
     folder.delete_journal().unwrap();
     let error = folder.open_store().err().unwrap();
@@ -300,8 +305,10 @@ fn a_state_directory_that_cannot_be_created_is_an_error_with_a_hint() {
 #[test]
 fn a_job_whose_lock_cannot_be_read_does_not_hide_the_others() {
     let (temp, dir) = state_dir();
-    let (one, two) = (create(&dir), create(&dir));
-    let (broken, path) = (two.id().clone(), two.path().join("lock"));
+    let one = create(&dir);
+    let two = create(&dir);
+    let broken = two.id().clone();
+    let path = two.path().join("lock");
     drop(two);
     fs::remove_file(&path).unwrap();
     // A link to itself cannot be opened, even by root.
@@ -325,7 +332,8 @@ fn a_job_whose_lock_cannot_be_read_does_not_hide_the_others() {
 fn a_lock_is_not_taken_through_a_link() {
     let (temp, dir) = state_dir();
     let folder = create(&dir);
-    let (id, lock) = (folder.id().clone(), folder.path().join("lock"));
+    let id = folder.id().clone();
+    let lock = folder.path().join("lock");
     drop(folder);
     let victim = temp.path().join("victim");
     fs::write(&victim, "victim").unwrap();

@@ -19,12 +19,13 @@ pub(in crate::journal) struct Recorder<M> {
 impl<M: Medium> Recorder<M> {
     fn call(&self, name: &'static str) -> Result<()> {
         self.calls.lock().unwrap().push(name);
-        match self.failing == Some(name) {
-            true => Err(Error::new(
+        if self.failing == Some(name) {
+            Err(Error::new(
                 Kind::Exhausted,
                 format!("no room left in {name}"),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }
