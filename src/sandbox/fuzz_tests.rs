@@ -70,7 +70,9 @@ fn request(input: &[u8]) -> Request {
     let text = String::from_utf8_lossy(input);
     let mut words = text.splitn(3, ' ');
     let mut word = || words.next().unwrap_or_default().to_owned();
-    let (method, target, body) = (word(), word(), word());
+    let method = word();
+    let target = word();
+    let body = word();
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
     Request {
         method,
@@ -84,7 +86,8 @@ fn request(input: &[u8]) -> Request {
 
 /// Sends all requests to the same sandbox, and replaces it by a new one from time to time.
 fn server() -> impl FnMut(&[u8]) -> bool {
-    let (mut service, mut served) = (self::service(), 0u32);
+    let mut service = self::service();
+    let mut served = 0u32;
     move |input: &[u8]| {
         if served.is_multiple_of(50) {
             service = self::service();
@@ -140,7 +143,8 @@ fn messages() -> Vec<Vec<u8>> {
 }
 
 fn grpc_server() -> impl FnMut(&[u8]) -> bool {
-    let (mut service, mut served) = (self::service(), 0u32);
+    let mut service = self::service();
+    let mut served = 0u32;
     move |input: &[u8]| {
         if served.is_multiple_of(200) {
             service = self::service();

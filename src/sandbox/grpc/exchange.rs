@@ -44,15 +44,15 @@ pub(in super::super) async fn handle(
     };
     let plan = shared.meet(&info).await;
     let exchange = Exchange::new(plan.short_page);
-    let answer = match plan.takes_effect {
-        true => {
-            let _held = match is_write(path) {
-                true => Some(shared.gate.read().await),
-                false => None,
-            };
-            shared.answer(path, &parts.headers, &body, &exchange)
-        }
-        false => Err(Status::unavailable("")),
+    let answer = if plan.takes_effect {
+        let _held = if is_write(path) {
+            Some(shared.gate.read().await)
+        } else {
+            None
+        };
+        shared.answer(path, &parts.headers, &body, &exchange)
+    } else {
+        Err(Status::unavailable(""))
     };
     let weight = weight(path, message);
     shared

@@ -21,7 +21,9 @@ fn listing(search: &SearchRequest) -> Option<(&'static str, String)> {
     if search.filters.is_some() || search.near_vector.is_some() || !search.sort_by.is_empty() {
         return None;
     }
-    let (class, limit, after) = (&search.collection, search.limit, &search.after);
+    let class = &search.collection;
+    let limit = search.limit;
+    let after = &search.after;
     let mut route = format!("/v1/objects?class={class}&limit={limit}&after={after}");
     if search
         .metadata

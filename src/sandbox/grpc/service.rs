@@ -154,11 +154,12 @@ impl Service {
     /// Refuses a message that exceeds the size limit, in either direction.
     pub(super) fn check_size(&self, what: &str, size: usize) -> Result<(), Status> {
         let limit = self.settings.grpc_max_message_size;
-        match size as u64 > limit {
-            true => Err(Status::resource_exhausted(format!(
+        if size as u64 > limit {
+            Err(Status::resource_exhausted(format!(
                 "grpc: {what} message larger than max ({size} vs. {limit})"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 }
@@ -187,9 +188,10 @@ fn unimplemented(path: &str) -> Status {
             .trim_start_matches('/')
             .starts_with(&format!("{service}/"))
     });
-    let text = match known {
-        true => format!("unknown method {method} for service {service}"),
-        false => format!("unknown service {service}"),
+    let text = if known {
+        format!("unknown method {method} for service {service}")
+    } else {
+        format!("unknown service {service}")
     };
     Status::unimplemented(text)
 }

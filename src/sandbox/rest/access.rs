@@ -161,7 +161,8 @@ fn create_user(rbac: &mut Rbac, name: &str) -> Answer {
     if rbac.users.contains_key(name) {
         return Err(Reply::error(409, format!("user '{name}' already exists")));
     }
-    let (key, is_active) = (new_key(), true);
+    let key = new_key();
+    let is_active = true;
     let reply = Reply::json(201, &json!({"apikey": key}));
     rbac.users
         .insert(name.to_owned(), DatabaseUser { key, is_active });
@@ -174,8 +175,9 @@ fn change_user(rbac: &mut Rbac, name: &str, change: &str) -> Answer {
         user.key = new_key();
         return Ok(Reply::ok(&json!({"apikey": user.key})));
     }
-    match std::mem::replace(&mut user.is_active, false) {
-        true => Ok(Reply::empty(200)),
-        false => Err(Reply::empty(409)),
+    if std::mem::replace(&mut user.is_active, false) {
+        Ok(Reply::empty(200))
+    } else {
+        Err(Reply::empty(409))
     }
 }

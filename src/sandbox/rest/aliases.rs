@@ -45,12 +45,13 @@ fn check_target(data: &Data, class: &str) -> Result<(), Reply> {
             format!("validation: '{class}' is not a valid class name"),
         ));
     }
-    match data.classes.contains_key(class) {
-        true => Ok(()),
-        false => Err(Reply::error(
+    if data.classes.contains_key(class) {
+        Ok(())
+    } else {
+        Err(Reply::error(
             422,
             format!("validation: target class \"{class}\" does not exist"),
-        )),
+        ))
     }
 }
 

@@ -129,9 +129,10 @@ fn apply(call: &Call<'_>, data: &mut Data, objects: &[Json<'_>]) -> String {
             .ok()
             .map(|prepared| (prepared.echo.as_str(), &prepared.vectors));
         incoming.echo(out, shown, &incoming.id_text);
-        let outcome = match panics {
-            true => Err(ObjectFault::PANIC.to_owned()),
-            false => prepared.and_then(|prepared| store(call, data, &incoming, prepared)),
+        let outcome = if panics {
+            Err(ObjectFault::PANIC.to_owned())
+        } else {
+            prepared.and_then(|prepared| store(call, data, &incoming, prepared))
         };
         finish(out, &incoming::result(&outcome));
     });

@@ -173,7 +173,8 @@ fn fits_text(operator: &str, text: &str, values: &[String]) -> bool {
 
 /// True if the pattern with `*` and `?` matches the text.
 fn like(text: &[u8], pattern: &[u8]) -> bool {
-    let (mut at, mut star) = ((0, 0), None);
+    let mut at = (0, 0);
+    let mut star = None;
     while at.0 < text.len() {
         match pattern.get(at.1) {
             Some(b'*') => {
@@ -249,7 +250,8 @@ fn metres(one: &Value, two: &Value) -> f64 {
 fn equal(item: &Value, wanted: &Value) -> bool {
     match (item.as_str(), wanted.as_str()) {
         (Some(item), Some(wanted)) => {
-            let (item, wanted) = (item.to_lowercase(), wanted.to_lowercase());
+            let item = item.to_lowercase();
+            let wanted = wanted.to_lowercase();
             words(&wanted).all(|word| words(&item).any(|other| other == word))
         }
         _ => item == wanted || (item.is_number() && compare(item, wanted).is_eq()),

@@ -58,9 +58,10 @@ pub(in crate::sandbox) fn batch(call: &Call<'_>) -> Answer {
 
 /// Observed on 1.40 for every query that is valid JSON.
 fn check_on(call: &Call<'_>) -> Result<(), Reply> {
-    match call.settings.graphql {
-        true => Ok(()),
-        false => Err(Reply::error(422, "graphql api is disabled")),
+    if call.settings.graphql {
+        Ok(())
+    } else {
+        Err(Reply::error(422, "graphql api is disabled"))
     }
 }
 
@@ -93,9 +94,10 @@ fn answer(call: &Call<'_>, text: &str) -> Value {
         }
         data.insert(root.shown.clone(), Value::Object(members));
     }
-    match failures.is_empty() {
-        true => json!({"data": data}),
-        false => json!({"data": data, "errors": failures}),
+    if failures.is_empty() {
+        json!({"data": data})
+    } else {
+        json!({"data": data, "errors": failures})
     }
 }
 
@@ -245,9 +247,10 @@ fn read(
 
 fn near_vector(argument: &Value) -> NearVector {
     let vector = &argument["vector"];
-    let rows = match vector[0].is_array() {
-        true => vector.clone(),
-        false => json!([vector]),
+    let rows = if vector[0].is_array() {
+        vector.clone()
+    } else {
+        json!([vector])
     };
     let target = argument["targetVectors"][0].as_str().unwrap_or_default();
     NearVector {

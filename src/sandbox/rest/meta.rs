@@ -55,9 +55,10 @@ pub(in crate::sandbox) fn own_info(call: &Call<'_>) -> Answer {
     }
     let every =
         |action: &str| json!({"action": action, "aliases": {"alias": "*", "collection": "*"}});
-    let actions = match call.settings.hides_aliases {
-        true => vec![every("create_aliases")],
-        false => vec![every("create_aliases"), every("read_aliases")],
+    let actions = if call.settings.hides_aliases {
+        vec![every("create_aliases")]
+    } else {
+        vec![every("create_aliases"), every("read_aliases")]
     };
     let role = json!({"name": "sandbox", "permissions": actions});
     Ok(Reply::ok(

@@ -114,9 +114,10 @@ impl Parser<'_> {
         {
             self.at += 1;
         }
-        match self.at > start {
-            true => Ok(self.letters[start..self.at].iter().collect()),
-            false => Err(self.broken("Name")),
+        if self.at > start {
+            Ok(self.letters[start..self.at].iter().collect())
+        } else {
+            Err(self.broken("Name"))
         }
     }
 
@@ -214,9 +215,10 @@ impl Parser<'_> {
             self.at += 1;
         }
         let word: String = self.letters[start..self.at].iter().collect();
-        match word.is_empty() {
-            true => Err(self.broken("Value")),
-            false => Ok(serde_json::from_str(&word).unwrap_or(Value::String(word))),
+        if word.is_empty() {
+            Err(self.broken("Value"))
+        } else {
+            Ok(serde_json::from_str(&word).unwrap_or(Value::String(word)))
         }
     }
 

@@ -79,9 +79,10 @@ fn check_source(data: &mut Data, class: &str, tenant: &str, id: Uuid) -> Result<
             format!("msg:source object code:422 err:{place}: determine shard: {text}"),
         )
     })?;
-    match partition.objects.contains_key(&id) {
-        true => Ok(()),
-        false => Err(Reply::not_found()),
+    if partition.objects.contains_key(&id) {
+        Ok(())
+    } else {
+        Err(Reply::not_found())
     }
 }
 
@@ -136,12 +137,13 @@ fn check_target(
             .map_err(|text| format!("determine shard: {text}"));
     }
     beacon::check_tenant(data, target, tenant)?;
-    match beacon::exists(data, property, target, tenant) {
-        true => Ok(()),
-        false => Err(format!(
+    if beacon::exists(data, property, target, tenant) {
+        Ok(())
+    } else {
+        Err(format!(
             "validate reference: no object with id {} found",
             target.id
-        )),
+        ))
     }
 }
 
@@ -358,16 +360,16 @@ fn check_batch_target(
         return Err(no_class("target", &link.class));
     }
     let with_tenants = class.has_tenants();
-    class
-        .awake(tenant)
-        .map(drop)
-        .map_err(|text| match with_tenants {
-            true => format!(
+    class.awake(tenant).map(drop).map_err(|text| {
+        if with_tenants {
+            format!(
                 "source: get object {}/{}: determine shard: {text}",
                 link.class, link.id
-            ),
-            false => text,
-        })?;
+            )
+        } else {
+            text
+        }
+    })?;
     let is_in_tenants = |class: &String| data.class(class).is_some_and(Class::has_tenants);
     if !with_tenants && target.class.as_ref().is_some_and(is_in_tenants) {
         return Err("invalid reference: cannot reference a multi-tenant enabled class from a non multi-tenant enabled class".to_owned());
@@ -383,11 +385,12 @@ fn check_batch_target(
     } else {
         ""
     };
-    match data.holds(class, tenant, target.id) {
-        true => Ok(()),
-        false => Err(format!(
+    if data.holds(class, tenant, target.id) {
+        Ok(())
+    } else {
+        Err(format!(
             "target: object {class}/{} not found for tenant \"{tenant}\"",
             target.id
-        )),
+        ))
     }
 }

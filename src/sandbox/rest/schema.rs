@@ -94,11 +94,12 @@ fn check_free(data: &Data, name: &str) -> Result<(), Reply> {
             "class already exists: found similar class \"{similar}\""
         )));
     }
-    match data.aliases.contains_key(name) {
-        true => Err(Reply::schema_error(format!(
+    if data.aliases.contains_key(name) {
+        Err(Reply::schema_error(format!(
             "alias name {name} already exists"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

@@ -157,10 +157,8 @@ fn replica_for(call: &Call<'_>, class: Option<&str>, id: Uuid) -> Result<Store, 
     else {
         return Ok(call.store.clone());
     };
-    let (mut node, level) = (
-        call.store.node_number(),
-        call.query("consistency_level").unwrap_or("QUORUM"),
-    );
+    let mut node = call.store.node_number();
+    let level = call.query("consistency_level").unwrap_or("QUORUM");
     if let Some(name) = call.query("node_name") {
         let named = data.nodes.up().find(|node| format!("node{node}") == name);
         node = named.ok_or_else(|| {

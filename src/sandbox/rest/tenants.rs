@@ -88,13 +88,14 @@ pub(in crate::sandbox) fn check_name(name: &str, at: usize) -> Result<(), String
     if name.is_empty() {
         return Err(format!("tenant name at index {at}: empty tenant name"));
     }
-    match name.len() <= 64 && name.bytes().all(is_letter) {
-        true => Ok(()),
-        false => Err(format!(
+    if name.len() <= 64 && name.bytes().all(is_letter) {
+        Ok(())
+    } else {
+        Err(format!(
             "tenant name at index {at}:  '{name}' is not a valid tenant name. should only \
              contain alphanumeric characters (a-z, A-Z, 0-9), underscore (_), and hyphen (-), \
              with a length between 1 and 64 characters"
-        )),
+        ))
     }
 }
 
@@ -105,12 +106,13 @@ fn class_to_write<'a>(data: &'a mut Data, name: &str, step: &str) -> Result<&'a 
         .classes
         .get_mut(&capitalised(name))
         .ok_or_else(|| refuse("class not found".to_owned()))?;
-    match class.has_tenants() {
-        true => Ok(class),
-        false => Err(refuse(format!(
+    if class.has_tenants() {
+        Ok(class)
+    } else {
+        Err(refuse(format!(
             "multi-tenancy is not enabled for class \"{}\"",
             class.name
-        ))),
+        )))
     }
 }
 

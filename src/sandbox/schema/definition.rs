@@ -63,11 +63,12 @@ pub(in crate::sandbox) fn class_name(name: &str) -> Result<String, Reply> {
             "'{name}' is not a valid class name. {limit}"
         )));
     }
-    match is_class_name(&name) {
-        true => Ok(name),
-        false => Err(Reply::schema_error(format!(
+    if is_class_name(&name) {
+        Ok(name)
+    } else {
+        Err(Reply::schema_error(format!(
             "'{name}' is not a valid class name"
-        ))),
+        )))
     }
 }
 

@@ -285,9 +285,10 @@ async fn handle(
     let request = read(&info.method, &parts.uri, &parts.headers, body);
     let plan = shared.meet(&info).await;
     let exchange = Exchange::new(plan.short_page);
-    let reply = match plan.takes_effect {
-        true => shared.effect(&request, &exchange).await,
-        false => Reply::empty(503),
+    let reply = if plan.takes_effect {
+        shared.effect(&request, &exchange).await
+    } else {
+        Reply::empty(503)
     };
     let reply = match plan.instead.clone() {
         Some(instead) => Reply::from(instead),

@@ -76,7 +76,8 @@ impl Data {
             ["objects", class, _] | ["schema", class, "shards"] | ["nodes", class] => class,
             _ => return None,
         })?;
-        let (name, index) = (&class.name, class.name.to_lowercase());
+        let name = &class.name;
+        let index = class.name.to_lowercase();
         if self.lacks_index(class) {
             return Some(match parts[0] {
                 "schema" => Reply::error(

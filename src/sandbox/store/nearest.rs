@@ -104,9 +104,12 @@ impl NearVector {
 }
 
 fn distance(metric: &str, one: &[f32], two: &[f32]) -> f64 {
-    let (mut dot, mut norms, mut sum) = (0.0, (0.0, 0.0), 0.0);
+    let mut dot = 0.0;
+    let mut norms = (0.0, 0.0);
+    let mut sum = 0.0;
     for (one, two) in one.iter().zip(two) {
-        let (one, two) = (f64::from(*one), f64::from(*two));
+        let one = f64::from(*one);
+        let two = f64::from(*two);
         dot += one * two;
         norms = (norms.0 + one * one, norms.1 + two * two);
         sum += match metric {

@@ -47,7 +47,8 @@ impl Store {
         {
             return;
         }
-        let (time, missing) = (data.now(), data.nodes_missing(collection));
+        let time = data.now();
+        let missing = data.nodes_missing(collection);
         let Some(class) = data.class_mut(collection) else {
             return;
         };
@@ -231,7 +232,8 @@ mod tests {
     fn a_snapshot_is_not_changed_by_writes_and_can_be_restored() {
         let store = Store::new();
         store.fill("Article", 5, 0, 1);
-        let (snapshot, before) = (store.snapshot(), store.dump("Article"));
+        let snapshot = store.snapshot();
+        let before = store.dump("Article");
         store.fill("Article", 5, 0, 2);
         assert_eq!(store.count("Article"), 10);
         store.restore(&snapshot);

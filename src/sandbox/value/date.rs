@@ -4,7 +4,9 @@
 /// The canonical form; `None` if the server refuses the text.
 pub(in crate::sandbox) fn canonical(text: &str) -> Option<String> {
     let (day, rest) = text.split_at_checked(10)?;
-    let (year, month, date) = (digits(day, 0, 4)?, digits(day, 5, 2)?, digits(day, 8, 2)?);
+    let year = digits(day, 0, 4)?;
+    let month = digits(day, 5, 2)?;
+    let date = digits(day, 8, 2)?;
     let separators = [day.as_bytes()[4], day.as_bytes()[7]] == [b'-', b'-'];
     let valid_day = (1..=12).contains(&month) && (1..=days(year, month)).contains(&date);
     let clock = rest.strip_prefix('T')?;

@@ -116,9 +116,10 @@ fn country(input: &str, digits: &str, home: &str) -> Result<&'static Country, St
 }
 
 fn national(input: &str, digits: &str, country: &Country) -> String {
-    let rest = match input.trim_start().starts_with('+') {
-        true => digits.strip_prefix(country.code).unwrap_or(digits),
-        false => digits,
+    let rest = if input.trim_start().starts_with('+') {
+        digits.strip_prefix(country.code).unwrap_or(digits)
+    } else {
+        digits
     };
     let trimmed = rest.trim_start_matches('0');
     if trimmed.is_empty() {

@@ -123,7 +123,8 @@ pub(in crate::sandbox::grpc) fn references(
 
 /// The beacon of the source of a reference.
 pub(in crate::sandbox::grpc) fn source_beacon(reference: &BatchReference) -> String {
-    let (class, id) = (&reference.from_collection, &reference.from_uuid);
+    let class = &reference.from_collection;
+    let id = &reference.from_uuid;
     format!("weaviate://localhost/{class}/{id}/{}", reference.name)
 }
 
@@ -133,7 +134,8 @@ fn target(data: &Data, reference: &BatchReference) -> Result<String, String> {
     if let Some(class) = &reference.to_collection {
         return Ok(format!("weaviate://localhost/{class}/{id}"));
     }
-    let (name, source) = (&reference.name, &reference.from_collection);
+    let name = &reference.name;
+    let source = &reference.from_collection;
     match data.class(source) {
         Some(class) if class.property(name).is_none() => {
             Err(format!("property {name} does not exist for class {source}"))

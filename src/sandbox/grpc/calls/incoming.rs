@@ -80,9 +80,10 @@ impl<'m> Sent<'m> {
 
 /// An object property without a value makes the handler panic, even if there are other errors.
 fn check_values(objects: &[ObjectField]) -> Result<(), Unread> {
-    match objects.iter().any(|object| object.value.is_none()) {
-        true => Err(Unread::Panic),
-        false => Ok(()),
+    if objects.iter().any(|object| object.value.is_none()) {
+        Err(Unread::Panic)
+    } else {
+        Ok(())
     }
 }
 
@@ -153,9 +154,10 @@ fn add_arrays<'m>(members: &mut Members<'m>, (numbers, ints, texts, booleans): A
             .values_bytes
             .chunks_exact(8)
             .map(|bytes| f64::from_le_bytes(bytes.try_into().unwrap_or_default()));
-        let values = match array.values_bytes.is_empty() {
-            true => array.values.iter().copied().map(Json::Float).collect(),
-            false => packed.map(Json::Float).collect(),
+        let values = if array.values_bytes.is_empty() {
+            array.values.iter().copied().map(Json::Float).collect()
+        } else {
+            packed.map(Json::Float).collect()
         };
         add_list(members, &array.prop_name, values);
     }
@@ -240,9 +242,10 @@ fn beacons<'m>(list: &References, target: &str) -> Json<'m> {
 
 /// The vectors, and the error text for an invalid vector that does not prevent the object from being stored.
 fn vectors(object: &BatchObject) -> (Vectors, Option<String>) {
-    let legacy = match object.vector_bytes.is_empty() {
-        true => object.vector.clone().into_boxed_slice(),
-        false => floats(&object.vector_bytes),
+    let legacy = if object.vector_bytes.is_empty() {
+        object.vector.clone().into_boxed_slice()
+    } else {
+        floats(&object.vector_bytes)
     };
     let mut named = BTreeMap::new();
     let mut complaint = None;

@@ -300,9 +300,12 @@ fn near_vector(request: &NearVectorRequest) -> NearVector {
 }
 
 fn sorted(found: &mut [Found<'_>], name: &str, ascending: bool) {
-    found.sort_by(|(_, one), (_, other)| match ascending {
-        true => compare(&one.property(name), &other.property(name)),
-        false => compare(&other.property(name), &one.property(name)),
+    found.sort_by(|(_, one), (_, other)| {
+        if ascending {
+            compare(&one.property(name), &other.property(name))
+        } else {
+            compare(&other.property(name), &one.property(name))
+        }
     });
 }
 

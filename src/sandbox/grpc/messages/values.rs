@@ -258,9 +258,10 @@ fn number(value: &Json<'_>) -> f64 {
 /// The server stores integers as f64. Go converts values beyond i64 to the smallest i64.
 fn int(value: &Json<'_>) -> i64 {
     let number = number(value);
-    match number < -(i64::MIN as f64) {
-        true => number as i64,
-        false => i64::MIN,
+    if number < -(i64::MIN as f64) {
+        number as i64
+    } else {
+        i64::MIN
     }
 }
 
