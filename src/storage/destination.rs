@@ -233,20 +233,21 @@ fn address(text: &str) -> Option<Result<Address>> {
     let is_sound = !bucket.is_empty()
         && bucket.chars().all(is_plain)
         && (prefix.is_empty() || prefix.split('/').all(is_key));
-    Some(match is_sound {
-        true => Ok(Address {
+    Some(if is_sound {
+        Ok(Address {
             service,
             bucket: bucket.to_owned(),
             prefix: prefix.to_owned(),
-        }),
+        })
+    } else {
         // The invalid part may be a key or a password, so the message does not repeat it.
-        false => Err(usage_error(format!(
+        Err(usage_error(format!(
             "this is not an address of the form `{scheme}://bucket/folder`"
         ))
         .with_hint(format!(
             "name the bucket and a folder in it; credentials come from the environment, such as {}",
             service.credentials()
-        ))),
+        )))
     })
 }
 

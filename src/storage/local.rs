@@ -107,9 +107,10 @@ fn opened(path: &Path, file: io::Result<File>) -> Result<LocalFile> {
 impl Storage for Local {
     fn make_folder(&self, key: &str) -> Result<()> {
         let path = self.path(key);
-        let made = match self.is_group_readable {
-            true => disk::make_group_folders(&path),
-            false => disk::make_folders(&path),
+        let made = if self.is_group_readable {
+            disk::make_group_folders(&path)
+        } else {
+            disk::make_folders(&path)
         };
         made.doing(cannot("create the folder", &path))
     }
@@ -193,7 +194,8 @@ impl Storage for Local {
     }
 
     fn replace(&self, from: &str, to: &str) -> Result<()> {
-        let (from, path) = (self.path(from), self.path(to));
+        let from = self.path(from);
+        let path = self.path(to);
         fs::rename(&from, &path).doing(|| cannot_rename(&from, &path))?;
         sync_folder(&self.parent(to))
     }

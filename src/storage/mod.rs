@@ -241,12 +241,13 @@ pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
     file.take(LONGEST_TEXT + 1).read_to_end(&mut bytes)?;
-    match bytes.len() as u64 > LONGEST_TEXT {
-        true => Err(io::Error::new(
+    if bytes.len() as u64 > LONGEST_TEXT {
+        Err(io::Error::new(
             io::ErrorKind::InvalidData,
             format!("it is longer than {LONGEST_TEXT} bytes"),
-        )),
-        false => Ok(bytes),
+        ))
+    } else {
+        Ok(bytes)
     }
 }
 
@@ -259,7 +260,8 @@ pub fn read_small_text(path: &Path) -> io::Result<String> {
 
 /// The lines of a file of any length. Only a small one may be UTF-16 or have lines that end with a carriage return.
 pub(crate) fn text_lines(path: &Path) -> io::Result<io::Lines<impl io::BufRead + use<>>> {
-    let (mut file, mut start) = (std::fs::File::open(path)?, Vec::new());
+    let mut file = std::fs::File::open(path)?;
+    let mut start = Vec::new();
     let is_whole =
         file.by_ref().take(LONGEST_TEXT).read_to_end(&mut start)? < LONGEST_TEXT as usize;
     if let Some(text) = is_whole.then(|| decode_text(&start)).flatten() {

@@ -143,7 +143,8 @@ impl OldRevisions {
 
     /// Deletes those of a file, or of all files in a folder. What is still locked stays for a later prune.
     pub fn remove(&self, key: &str) -> Result<()> {
-        let (storage, folder) = (&*self.0, format!("{FOLDER}/{key}"));
+        let storage = &*self.0;
+        let folder = format!("{FOLDER}/{key}");
         match (Revisions { storage, key }).compact() {
             Err(error) if is_locked(&error) => return Ok(()),
             compacted => compacted?,

@@ -36,9 +36,10 @@ impl<'a> Staging<'a> {
 
     /// The key of the archive until it is published.
     pub fn key(&self) -> String {
-        match self.storage.can_rename() {
-            true => hidden_name(self.name, "partial"),
-            false => self.name.to_owned(),
+        if self.storage.can_rename() {
+            hidden_name(self.name, "partial")
+        } else {
+            self.name.to_owned()
         }
     }
 
@@ -49,9 +50,10 @@ impl<'a> Staging<'a> {
     /// Must be called before anything else of the archive is written, so that the archive is always recognised as
     /// unfinished.
     pub fn begin(&self) -> Result<()> {
-        match self.storage.can_rename() || self.storage.is_append_only() {
-            true => self.storage.make_folder(""),
-            false => self.storage.put(&self.mark(), WHY),
+        if self.storage.can_rename() || self.storage.is_append_only() {
+            self.storage.make_folder("")
+        } else {
+            self.storage.put(&self.mark(), WHY)
         }
     }
 
@@ -60,13 +62,14 @@ impl<'a> Staging<'a> {
         if self.storage.is_append_only() && self.lacks_manifest()? {
             return Ok(true);
         }
-        match self.storage.can_rename() {
-            true => self.storage.exists(&self.key()),
+        if self.storage.can_rename() {
+            self.storage.exists(&self.key())
+        } else {
             // One request; to ask whether it exists takes two.
-            false => match self.storage.read_whole(&self.mark(), u64::MAX) {
+            match self.storage.read_whole(&self.mark(), u64::MAX) {
                 Err(error) if error.kind() == Kind::NotFound => Ok(false),
                 read => read.and_then(|_| Ok(!self.was_finished()?)),
-            },
+            }
         }
     }
 
@@ -111,9 +114,10 @@ impl<'a> Staging<'a> {
 
     /// Publishes the archive under its name; durable on return. Never replaces an existing archive.
     pub fn publish(&self) -> Result<()> {
-        match self.storage.can_rename() {
-            true => self.storage.rename(&self.key(), self.name),
-            false => self.storage.remove_file(&self.mark()),
+        if self.storage.can_rename() {
+            self.storage.rename(&self.key(), self.name)
+        } else {
+            self.storage.remove_file(&self.mark())
         }
     }
 
@@ -144,14 +148,17 @@ pub(super) fn is_staged(key: &str) -> bool {
 /// The names of archives at a destination that may be unfinished, by their names alone.
 pub fn maybe_unfinished(storage: &dyn Storage) -> Result<Vec<String>> {
     let entries = storage.list("")?.into_iter();
-    let name = |(entry, _): (String, u64)| match storage.can_rename() {
-        true => Some(
-            entry
-                .strip_prefix('.')?
-                .strip_suffix(".partial")?
-                .to_owned(),
-        ),
-        false => Some(entry),
+    let name = |(entry, _): (String, u64)| {
+        if storage.can_rename() {
+            Some(
+                entry
+                    .strip_prefix('.')?
+                    .strip_suffix(".partial")?
+                    .to_owned(),
+            )
+        } else {
+            Some(entry)
+        }
     };
     Ok(entries.filter_map(name).collect())
 }

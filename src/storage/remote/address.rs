@@ -31,9 +31,10 @@ pub(in crate::storage) struct Address {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://{}", self.service.scheme(), self.bucket)?;
-        match self.prefix.is_empty() {
-            true => Ok(()),
-            false => write!(f, "/{}", self.prefix),
+        if self.prefix.is_empty() {
+            Ok(())
+        } else {
+            write!(f, "/{}", self.prefix)
         }
     }
 }

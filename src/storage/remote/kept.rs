@@ -56,7 +56,8 @@ impl Kept {
 
     pub fn put(&self, name: blake3::Hash, bytes: &[u8]) {
         let mut contents = self.contents.lock();
-        let (offset, length) = (contents.length, bytes.len());
+        let offset = contents.length;
+        let length = bytes.len();
         let end = offset + length as u64;
         if end <= self.room() && self.file.write_all_at(bytes, offset).is_ok() {
             let hash = blake3::hash(bytes);
@@ -104,7 +105,8 @@ mod tests {
 
     #[test]
     fn damaged_bytes_are_not_returned() {
-        let (kept, name) = (Kept::new(tempfile::tempfile().unwrap()), blake3::hash(b"a"));
+        let kept = Kept::new(tempfile::tempfile().unwrap());
+        let name = blake3::hash(b"a");
         kept.put(name, b"part");
         assert_eq!(kept.get(&name).unwrap(), &b"part"[..]);
         kept.file.write_all_at(b"c", 0).unwrap();

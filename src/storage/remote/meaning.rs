@@ -235,7 +235,8 @@ mod tests {
             (Service::S3, "127.0.0.1", "start the store"),
         ] {
             let text = format!("Error performing GET http://{host}/ in 1s - HTTP error");
-            let (store, source) = ("store", std::io::Error::other(text).into());
+            let store = "store";
+            let source = std::io::Error::other(text).into();
             let cause = Cause::Generic { store, source };
             let error = of(cause, "cannot list", Action::List, service, false);
             assert!(error.is_transient() && error.hint().unwrap().starts_with(hint));
@@ -259,7 +260,8 @@ mod tests {
                     "Error performing GET http://169.254.169.254/metadata/identity/oauth2/token in 1ms - \
                      Server returned non-2xx status code: {status} Refused: "
                 );
-                let (store, source) = ("MicrosoftAzure", text.into());
+                let store = "MicrosoftAzure";
+                let source = text.into();
                 let cause = Cause::Generic { store, source };
                 let error = of(
                     cause,

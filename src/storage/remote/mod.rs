@@ -115,7 +115,8 @@ impl Remote {
         T: Send + 'static,
         F: Future<Output = object_store::Result<T>> + Send + 'static,
     {
-        let (client, location) = (self.client.clone(), self.location(key)?);
+        let client = self.client.clone();
+        let location = self.location(key)?;
         let doing = format!("cannot {} `{}`", action.verb(), self.path(key).display());
         let is_impatient = self.is_impatient && action == Action::Write;
         let shared = Arc::new((client, location, doing, request));
@@ -148,7 +149,8 @@ impl Remote {
         let is_ours = self.written.lock().contains(&hash(key));
         let looks = Arc::new(AtomicU32::new(if is_ours { LOOKS } else { 0 }));
         self.ask(Action::Read, key, move |store, location| {
-            let (outcome, looks) = (request(store, location), looks.clone());
+            let outcome = request(store, location);
+            let looks = looks.clone();
             let take_one = |left: u32| left.checked_sub(1);
             async move {
                 match outcome.await {
@@ -318,7 +320,8 @@ impl Storage for Remote {
         if !self.has_conditions()? {
             return Ok(Swapped::Unsupported);
         }
-        let (from, to) = (from.map(Bytes::copy_from_slice), Bytes::copy_from_slice(to));
+        let from = from.map(Bytes::copy_from_slice);
+        let to = Bytes::copy_from_slice(to);
         let swapped = self.ask(Action::Write, key, move |store, location| {
             conditions::swap(store, location, from.clone(), to.clone())
         })?;
@@ -411,11 +414,14 @@ impl Storage for Remote {
             entries.retain(|(name, _)| name.starts_with(start));
             return Ok(entries);
         }
-        let (client, start) = (self.client.clone(), self.location(start)?.to_string());
+        let client = self.client.clone();
+        let start = self.location(start)?.to_string();
         self.ask(Action::List, "", move |_, location| {
-            let (bucket, start) = (client.bucket(), start.clone());
+            let bucket = client.bucket();
+            let start = start.clone();
             async move {
-                let (mut pages, mut page_token) = (Vec::new(), None);
+                let mut pages = Vec::new();
+                let mut page_token = None;
                 loop {
                     let options = PaginatedListOptions {
                         delimiter: Some("/".into()),
@@ -451,7 +457,8 @@ impl Storage for Remote {
 
     fn remove(&self, key: &str) -> Result<()> {
         self.written.lock().remove(&hash(key));
-        let (service, progress) = (self.client.address.service, self.requests.progress());
+        let service = self.client.address.service;
+        let progress = self.requests.progress();
         self.ask(Action::Remove, key, move |store, location| {
             removal::remove(store, location, service, progress.clone())
         })
@@ -548,14 +555,13 @@ impl Handle for RemoteObject {
             return Ok(());
         }
         let bytes = self.range(offset, end)?;
-        match bytes.len() == buffer.len() {
-            true => buffer.copy_from_slice(&bytes),
-            false => {
-                return Err(Error::new(
-                    Kind::Difference,
-                    "the object store sent other bytes than requested",
-                ));
-            }
+        if bytes.len() == buffer.len() {
+            buffer.copy_from_slice(&bytes)
+        } else {
+            return Err(Error::new(
+                Kind::Difference,
+                "the object store sent other bytes than requested",
+            ));
         }
         Ok(())
     }

@@ -119,7 +119,8 @@ fn text(path: Option<PathBuf>) -> Result<String> {
 
 /// Adds the settings of a section; false if it is missing. A setting that is indented below `s3 =` is called `s3.NAME`.
 fn read_section(text: &str, section: &str, settings: &mut BTreeMap<String, String>) -> bool {
-    let (mut is_inside, mut is_found) = (false, false);
+    let mut is_inside = false;
+    let mut is_found = false;
     // The last setting that is not nested, and its indentation.
     let mut outer: Option<(String, usize)> = None;
     for line in text.lines() {

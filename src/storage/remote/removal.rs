@@ -24,7 +24,8 @@ pub(super) async fn remove(
     let removed = removed.inspect_ok(|_| progress.touch()).map(gone);
     removed.try_for_each(|()| ready(Ok(()))).await?;
     // With a hierarchical namespace, directories remain, and only an empty one can be deleted.
-    let (mut paths, mut next) = (vec![location], 0);
+    let mut paths = vec![location];
+    let mut next = 0;
     while let Some(folder) = paths.get(next).filter(|_| service == Service::Azure) {
         let below = store.list_with_delimiter(Some(folder)).await?;
         paths.extend(below.common_prefixes);

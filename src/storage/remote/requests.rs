@@ -78,7 +78,8 @@ impl Requests {
             return Err(lost());
         };
         let (sender, receiver) = sync_channel(1);
-        let (policy, given_up) = (self.policy.clone(), self.given_up.clone());
+        let policy = self.policy.clone();
+        let given_up = self.given_up.clone();
         runtime.spawn(async move {
             let too_late = async {
                 policy.stop.cancelled().await;

@@ -35,7 +35,8 @@ const CREDENTIALS: [&str; 8] = [
 /// Checks the environment variables whose names start with `prefix`.
 pub(super) fn check_variables(prefix: &str) -> Result<()> {
     for (name, value) in std::env::vars_os() {
-        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+        let name = name.to_string_lossy();
+        let value = value.to_string_lossy();
         if let Some(setting) = name.strip_prefix(prefix) {
             check(&setting.to_ascii_lowercase(), &value)
                 .map_err(|error| error.within(format_args!("`{name}`")))?;
