@@ -94,9 +94,10 @@ pub(in crate::weaviate) fn read_count(reply: &[u8]) -> Result<u64> {
     let count = count.ok_or_else(|| malformed("a count is missing"))?;
     // The count is an int64, so negative numbers have the highest bit set.
     i64::try_from(count).map_err(|_| malformed("a count is below zero"))?;
-    match is_credible(count) {
-        true => Ok(count),
-        false => Err(malformed("a count is larger than any collection")),
+    if is_credible(count) {
+        Ok(count)
+    } else {
+        Err(malformed("a count is larger than any collection"))
     }
 }
 

@@ -51,7 +51,8 @@ impl Client {
     /// The server asks every replica for a count without a filter, and only one for a count with a filter (1.39).
     fn all_objects<'a>(&self, name: &'a CollectionName, tenant: &'a Tenant) -> CountRequest<'a> {
         let avoids_node = self.missing.is_in_maintenance.load(Ordering::Relaxed);
-        let (after, until) = (None, ObjectId::MAX);
+        let after = None;
+        let until = ObjectId::MAX;
         CountRequest {
             ids: avoids_node.then_some(Ids { after, until }),
             ..CountRequest::all(name, tenant)
@@ -246,9 +247,10 @@ fn graphql_count_field((at, of): (usize, &CountRequest<'_>)) -> String {
         .into_iter()
         .chain(of.ids.as_ref().map(graphql_id_filter))
         .collect();
-    let arguments = match arguments.is_empty() {
-        true => String::new(),
-        false => format!("({})", arguments.join(",")),
+    let arguments = if arguments.is_empty() {
+        String::new()
+    } else {
+        format!("({})", arguments.join(","))
     };
     format!("t{at}:{}{arguments}{{meta{{count}}}}", of.collection)
 }
@@ -287,7 +289,8 @@ impl Client {
             Some(ids) => (ids.after, ids.until),
             None => (None, ObjectId::MAX),
         };
-        let (mut count, mut limit) = (0, LISTED_AT_ONCE);
+        let mut count = 0;
+        let mut limit = LISTED_AT_ONCE;
         loop {
             let request = PageRequest {
                 collection: of.collection,

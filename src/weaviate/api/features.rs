@@ -213,9 +213,10 @@ impl Fitted {
             let what = "named vectors beside the one without a name";
             lacks.push((Loss::Data, sentence(what, "", Capability::MixedVectors)));
         }
-        let definition = match has_changed {
-            true => Definition::parse(value.to_string())?,
-            false => definition.clone(),
+        let definition = if has_changed {
+            Definition::parse(value.to_string())?
+        } else {
+            definition.clone()
         };
         Ok(Fitted { definition, lacks })
     }
@@ -289,7 +290,8 @@ fn index_settings_of_types(
             "vectorIndexConfig" => found.push((String::new(), kind.clone(), member)),
             "vectorConfig" => {
                 for (name, vector) in member.as_object_mut().into_iter().flatten() {
-                    let (kind, owner) = (kind_of(vector), format!(" (vector `{name}`)"));
+                    let kind = kind_of(vector);
+                    let owner = format!(" (vector `{name}`)");
                     let config = vector.get_mut("vectorIndexConfig");
                     found.extend(config.map(|config| (owner, kind, config)));
                 }

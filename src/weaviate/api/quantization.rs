@@ -13,7 +13,8 @@ const SKIP_DEFAULT_QUANTIZATION_FLAG: &str = "skipDefaultQuantization";
 /// Returns the requested definition again, changed so that the server does not add the quantization that it added in
 /// `made`. `None` if it added none.
 pub fn declining_quantization(asked: &Definition, made: &Definition) -> Result<Option<Definition>> {
-    let (mut asked, made) = (asked.value()?, made.value()?);
+    let mut asked = asked.value()?;
+    let made = made.value()?;
     const CONFIG: &str = "vectorIndexConfig";
     let mut is_declined = match asked.get_mut(CONFIG) {
         Some(config) => decline_index_quantization(config, &made[CONFIG]),
@@ -26,9 +27,10 @@ pub fn declining_quantization(asked: &Definition, made: &Definition) -> Result<O
             is_declined |= decline_index_quantization(config, made);
         }
     }
-    match is_declined {
-        true => Definition::parse(asked.to_string()).map(Some),
-        false => Ok(None),
+    if is_declined {
+        Definition::parse(asked.to_string()).map(Some)
+    } else {
+        Ok(None)
     }
 }
 
@@ -67,7 +69,8 @@ mod tests {
 
     #[test]
     fn only_a_quantization_added_by_the_server_is_declined() {
-        let (off, on) = (json!({"enabled": false}), json!({"enabled": true}));
+        let off = json!({"enabled": false});
+        let on = json!({"enabled": true});
         let plain = json!({"class": "A", "vectorIndexConfig": {"rq": off, "bq": off}});
         let added = json!({"class": "A", "vectorIndexConfig": {"rq": on, "bq": off}});
         let chosen = json!({"class": "A", "vectorIndexConfig": {"rq": off, "bq": on}});

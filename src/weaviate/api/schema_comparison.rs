@@ -75,7 +75,8 @@ impl SettingDifference {
 
     /// The names on the path of the setting. Those of properties and vectors are left out, because users choose them.
     fn setting_names(&self) -> Vec<&str> {
-        let (mut path, mut names) = (self.path.split('/').skip(1), Vec::new());
+        let mut path = self.path.split('/').skip(1);
+        let mut names = Vec::new();
         while let Some(name) = path.next() {
             let is_list = match name {
                 "properties" | "vectorConfig" => names.is_empty(),
@@ -170,11 +171,9 @@ fn all_differences(
     two: &Definition,
     skips_unset: bool,
 ) -> Result<Vec<SettingDifference>> {
-    let (one, two, mut all) = (
-        comparable_definition(one)?,
-        comparable_definition(two)?,
-        Vec::new(),
-    );
+    let one = comparable_definition(one)?;
+    let two = comparable_definition(two)?;
+    let mut all = Vec::new();
     collect_differences("", &one, &two, skips_unset, &mut all);
     Ok(all)
 }
@@ -213,7 +212,8 @@ fn collect_differences(
     if let Some(names) = property_names_of_both(one, two) {
         for name in names {
             let path = format!("{path}/{name}");
-            let (one, two) = (property_named(one, name), property_named(two, name));
+            let one = property_named(one, name);
+            let two = property_named(two, name);
             collect_differences(&path, one, two, skips_unset, differences);
         }
         return;
@@ -225,10 +225,8 @@ fn collect_differences(
                 if skips_unset && !ours.contains_key(name) {
                     continue;
                 }
-                let (one, two) = (
-                    ours.get(name).unwrap_or(&Value::Null),
-                    theirs.get(name).unwrap_or(&Value::Null),
-                );
+                let one = ours.get(name).unwrap_or(&Value::Null);
+                let two = theirs.get(name).unwrap_or(&Value::Null);
                 collect_differences(
                     &format!("{path}/{name}"),
                     one,

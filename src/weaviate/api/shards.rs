@@ -250,9 +250,10 @@ impl Client {
     async fn set_shard(&self, name: &CollectionName, shard: &str, status: &str) -> Result<()> {
         let path = format!("schema/{name}/shards/{shard}");
         let reply = self.put(&path, &json!({"status": status})).await?;
-        match reply.server_message().contains("shard not found") {
-            true => Ok(()),
-            false => self.expect_json("set the status of a shard", &reply),
+        if reply.server_message().contains("shard not found") {
+            Ok(())
+        } else {
+            self.expect_json("set the status of a shard", &reply)
         }
     }
 }

@@ -37,7 +37,8 @@ pub(in crate::weaviate) fn read(reply: &[u8]) -> Result<Vec<TenantState>> {
 }
 
 fn read_tenant(tenant: &[u8]) -> Result<Option<TenantState>> {
-    let (mut name, mut status) = ("", None);
+    let mut name = "";
+    let mut status = None;
     for field in Fields::of(tenant) {
         match field? {
             (1, value) => name = value.text()?,

@@ -258,13 +258,14 @@ impl Client {
                 }
                 shown => {
                     let (listed, found) = shown?;
-                    let (listed, mut found) =
-                        (times_from_rest_page(&listed), times_from_grpc_page(&found));
+                    let listed = times_from_rest_page(&listed);
+                    let mut found = times_from_grpc_page(&found);
                     found.truncate(sample.limit as usize);
                     if is_alike(&listed, &found) {
-                        return Ok(Some(match listed.is_empty() {
-                            true => Shown::Nothing,
-                            false => Shown::Objects,
+                        return Ok(Some(if listed.is_empty() {
+                            Shown::Nothing
+                        } else {
+                            Shown::Objects
                         }));
                     }
                 }
@@ -379,7 +380,8 @@ fn times_from_grpc_page(page: &SearchPage) -> Vec<KeyWithTimes> {
 /// True if most of the objects that both pages contain have the same times, or if both pages are empty. An object in
 /// only one page proves nothing, because it may have been written, deleted or expired in between.
 fn may_be_one_server(listed: &[KeyWithTimes], found: &[KeyWithTimes]) -> bool {
-    let (mut same, mut other) = (0, 0);
+    let mut same = 0;
+    let mut other = 0;
     for (key, times) in found {
         match listed.iter().find(|(listed, _)| listed == key) {
             Some((_, listed)) if listed == times => same += 1,
@@ -400,7 +402,8 @@ fn is_one_server(listed: &[KeyWithTimes], found: &[KeyWithTimes]) -> bool {
         .map(|(key, _)| key)
         .min();
     let within = |object: &&KeyWithTimes| end.is_none_or(|end| object.0 <= *end);
-    let (listed, found) = (listed.iter().filter(within), found.iter().filter(within));
+    let listed = listed.iter().filter(within);
+    let found = found.iter().filter(within);
     listed.eq(found)
 }
 

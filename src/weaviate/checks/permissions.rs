@@ -40,9 +40,10 @@ impl Client {
     }
 
     fn hint_to_grant(&self, permissions: &str) -> String {
-        match self.sends_key() {
-            true => format!("grant the key {permissions}"),
-            false => self.credentials_hint(""),
+        if self.sends_key() {
+            format!("grant the key {permissions}")
+        } else {
+            self.credentials_hint("")
         }
     }
 
@@ -177,9 +178,10 @@ impl Client {
         if AWAY.iter().any(|words| said.contains(words)) {
             return Error::transient(message);
         }
-        match said.contains("authorization, forbidden action") {
-            true => Error::new(Kind::Unauthorised, message).with_hint(self.permissions_hint()),
-            false => self.refused(message),
+        if said.contains("authorization, forbidden action") {
+            Error::new(Kind::Unauthorised, message).with_hint(self.permissions_hint())
+        } else {
+            self.refused(message)
         }
     }
 }

@@ -46,12 +46,13 @@ impl Client {
             _ => true,
         };
         self.is_known_ready.store(is_ready, Ordering::Relaxed);
-        match is_ready {
-            true => Ok(()),
-            false => Err(Error::transient(format!(
+        if is_ready {
+            Ok(())
+        } else {
+            Err(Error::transient(format!(
                 "{} is not ready; its collections may still be loading",
                 self.address()
-            ))),
+            )))
         }
     }
 

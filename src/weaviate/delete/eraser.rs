@@ -126,9 +126,10 @@ impl CollectionEraser {
         let times: Vec<Option<Times>> = times.try_collect().await?;
         let left = batch.keys.split_off(batch.done);
         for (key, times) in left.into_iter().zip(times) {
-            match times.is_some_and(|times| times.updated > until) {
-                true => batch.written_again.push(key),
-                false => batch.keys.push(key),
+            if times.is_some_and(|times| times.updated > until) {
+                batch.written_again.push(key)
+            } else {
+                batch.keys.push(key)
             }
         }
         Ok(())
@@ -324,7 +325,8 @@ impl Sink for CollectionEraser {
                 reason: "it was changed after the start of the job and is kept".to_owned(),
             })
             .collect();
-        let (count, rejected) = (batch.keys.len() as u32, rejects.len() as u32);
+        let count = batch.keys.len() as u32;
+        let rejected = rejects.len() as u32;
         let receipt = Receipt {
             lane: batch.lane,
             seq: batch.seq,

@@ -104,7 +104,8 @@ impl ListedKeys {
             let within = self.keys.partition_point(|key| key <= until);
             if within < self.keys.len() {
                 self.keys.truncate(within);
-                (self.end, self.is_last) = (Cursor::After(until.clone()), true);
+                self.end = Cursor::After(until.clone());
+                self.is_last = true;
             }
         }
         let count = objects.max(1).min(self.keys.len());
@@ -140,9 +141,10 @@ impl Source for IdSource {
         if let Some(page) = self.page_from_listed_keys(lane, cursor, objects) {
             return Ok(page);
         }
-        let at_once = match budget.is_bounded {
-            true => None,
-            false => self.objects.keys_at_once(),
+        let at_once = if budget.is_bounded {
+            None
+        } else {
+            self.objects.keys_at_once()
         };
         let budget = at_once.map_or(budget, |keys| Budget {
             objects: budget.objects.max(keys),

@@ -168,7 +168,8 @@ impl Client {
     ) -> Answer {
         let send =
             |method, message| grpc.finish(method, grpc.begin(method, message, self.key()), None);
-        let (mut answer, mut repeats) = (Err(status), self.repeats(method.patience()));
+        let mut answer = Err(status);
+        let mut repeats = self.repeats(method.patience());
         while let Err(status) = &answer
             && let Some(limit) = limit_in(status)
             && repeats.wait(limit, self.refusal(grpc, status)).await

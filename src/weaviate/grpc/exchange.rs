@@ -85,7 +85,8 @@ impl Call {
             request = request.header(AUTHORIZATION, value);
         }
         let mut transfer = Transfer::new(Route::Grpc, self.patience);
-        let (began, _sending) = (Instant::now(), self.link.sending());
+        let began = Instant::now();
+        let _sending = self.link.sending();
         let response = transfer.send(request, &body).await;
         let answered = response.is_ok().then(|| began.elapsed());
         self.link

@@ -31,7 +31,8 @@ impl Pending {
     pub(super) fn start(network: &Thread, call: Call, message: Bytes) -> Self {
         let (next, mut word) = oneshot::channel::<Next>();
         let calling = {
-            let (network, call) = (network.clone(), call.clone());
+            let network = network.clone();
+            let call = call.clone();
             async move {
                 let reply = call.make(message).await?;
                 // After this, a function that is sent returns to its sender.

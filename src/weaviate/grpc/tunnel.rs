@@ -47,7 +47,8 @@ impl Tunnel {
             let me = rustix::process::geteuid().as_raw();
             while let Ok((near, _)) = listener.accept().await {
                 if near.peer_cred().is_ok_and(|peer| peer.uid() == me) {
-                    let (route, told) = (route.clone(), told.clone());
+                    let route = route.clone();
+                    let told = told.clone();
                     tokio::spawn(async move {
                         let failed = route
                             .forward(near)

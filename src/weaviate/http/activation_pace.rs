@@ -77,7 +77,8 @@ impl PaceState {
         let reserved: u32 = self.recent.iter().map(|it| it.1).sum();
         let gap = (RESERVATION * 2 / reserved.max(1)).min(LONGEST_GAP);
         // The refused request waits as any retry does.
-        (self.refusal, self.next_start) = (Some((now, gap)), None);
+        self.refusal = Some((now, gap));
+        self.next_start = None;
     }
 
     fn forget_expired(&mut self, now: Instant) {
@@ -104,7 +105,8 @@ mod tests {
 
     #[test]
     fn a_refusal_halves_the_pace_for_a_while() {
-        let (mut state, start) = (PaceState::default(), Instant::now());
+        let mut state = PaceState::default();
+        let start = Instant::now();
         assert_eq!(activated_in_a_minute(&mut state, start), 62_000);
         let refused = start + RESERVATION * 3;
         state.record_accepted(refused, 1_000);
@@ -117,7 +119,8 @@ mod tests {
 
     #[test]
     fn a_refusal_that_others_have_caused_does_not_stall_the_job() {
-        let (mut state, now) = (PaceState::default(), Instant::now());
+        let mut state = PaceState::default();
+        let now = Instant::now();
         state.record_refusal(now);
         assert_eq!(activated_in_a_minute(&mut state, now), 40);
     }

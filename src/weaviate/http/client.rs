@@ -326,7 +326,8 @@ impl Client {
             return Ok(());
         }
         let grpc = self.new_grpc(address, limit)?;
-        let (began, mut checked) = (Instant::now(), self.check_grpc(&grpc).await);
+        let began = Instant::now();
+        let mut checked = self.check_grpc(&grpc).await;
         // With `Auto` the caller does not retry. A port that stays silent is waited for only once.
         for _ in 0..2 {
             let is_quick = began.elapsed() < self.connection.connect_timeout / 2;

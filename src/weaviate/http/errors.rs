@@ -108,7 +108,8 @@ impl Client {
 
     /// The error for a status that asks to try again later.
     pub(super) fn unavailable(&self, reply: &Reply) -> Error {
-        let (what, said) = (reply.unavailable(), message_suffix(&reply.server_message()));
+        let what = reply.unavailable();
+        let said = message_suffix(&reply.server_message());
         let after = reply.retry_after;
         Error::transient(format!("{} {what}: {}{said}", self.address(), reply.status))
             .with_reaction(Reaction::Transient { after })
@@ -116,7 +117,8 @@ impl Client {
 
     /// The error for a path that does not exist, although every Weaviate has it.
     pub(in crate::weaviate) fn no_weaviate(&self, reply: &Reply) -> Error {
-        let (status, said) = (reply.status, message_suffix(&reply.server_message()));
+        let status = reply.status;
+        let said = message_suffix(&reply.server_message());
         let message = format!(
             "{} has no Weaviate at this path: {status}{said}",
             self.address()
@@ -127,11 +129,12 @@ impl Client {
     /// The error for a reply that does not come from Weaviate. If Weaviate was reached before, it is transient;
     /// otherwise the address is wrong.
     fn not_weaviate(&self, message: &str) -> Error {
-        match self.shared.routes.has_rest.load(Ordering::Relaxed) {
-            true => Error::transient(message),
-            false => self.refused(message).with_hint(
+        if self.shared.routes.has_rest.load(Ordering::Relaxed) {
+            Error::transient(message)
+        } else {
+            self.refused(message).with_hint(
                 "check --url: host, port, and the path below which Weaviate is served, if there is one",
-            ),
+            )
         }
     }
 
@@ -248,9 +251,10 @@ impl Client {
 impl Client {
     /// The error for a reply with this status and this text as the server's message.
     pub(in crate::weaviate) fn judge_text(&self, status: u16, text: &str) -> Error {
-        let body = match text.is_empty() || text.starts_with('<') {
-            true => text.to_owned(),
-            false => serde_json::json!({"error": [{"message": text}]}).to_string(),
+        let body = if text.is_empty() || text.starts_with('<') {
+            text.to_owned()
+        } else {
+            serde_json::json!({"error": [{"message": text}]}).to_string()
         };
         let reply = Reply {
             status: reqwest::StatusCode::from_u16(status).expect("a status"),

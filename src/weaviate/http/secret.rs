@@ -7,26 +7,28 @@ use crate::error::{Error, Kind, Result};
 /// Checks the key from a file or a variable. One line break at the end is allowed.
 pub fn usable_key(bytes: &[u8], what: &str) -> Result<SecretString> {
     let text = checked(bytes, what)?;
-    match text.contains(['"', '\'', '`', '“', '”']) {
-        true => Err(unusable_secret_error(
+    if text.contains(['"', '\'', '`', '“', '”']) {
+        Err(unusable_secret_error(
             what,
             "has quotes",
             "write the key alone, without quotes",
-        )),
-        false => Ok(SecretString::from(text)),
+        ))
+    } else {
+        Ok(SecretString::from(text))
     }
 }
 
 /// Checks the value of a header. Quotes may be part of the value, but must not enclose it.
 pub fn usable_header_value(bytes: &[u8], what: &str) -> Result<SecretString> {
     let text = checked(bytes, what)?;
-    match text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']) {
-        true => Err(unusable_secret_error(
+    if text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']) {
+        Err(unusable_secret_error(
             what,
             "has quotes",
             "write the value alone, without quotes",
-        )),
-        false => Ok(SecretString::from(text)),
+        ))
+    } else {
+        Ok(SecretString::from(text))
     }
 }
 

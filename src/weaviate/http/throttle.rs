@@ -153,7 +153,8 @@ impl ThrottleState {
             if self.is_widened {
                 self.answers_to_widen = FEWEST_ANSWERS.max(self.answers_to_widen / 2);
             }
-            (self.answers, self.is_widened) = (0, true);
+            self.answers = 0;
+            self.is_widened = true;
             self.max_in_flight = Some(max_in_flight + 1).filter(|it| *it < UNTHROTTLED_CONCURRENCY);
         }
     }
@@ -175,8 +176,10 @@ mod tests {
     #[test]
     fn the_gap_settles_near_the_limit_with_few_refusals() {
         for per_second in [1, 10, 200] {
-            let (mut state, allowed) = (alone(), Duration::from_secs(1) / per_second);
-            let (mut time, mut refusals) = (Duration::ZERO, 0);
+            let mut state = alone();
+            let allowed = Duration::from_secs(1) / per_second;
+            let mut time = Duration::ZERO;
+            let mut refusals = 0;
             for _ in 0..1_000 {
                 state.speed_up();
                 time += state.gap.max(allowed);
@@ -205,7 +208,8 @@ mod tests {
 
     #[test]
     fn a_limit_on_connections_is_tried_ever_more_rarely() {
-        let (mut state, mut refusals) = (ThrottleState::default(), 0);
+        let mut state = ThrottleState::default();
+        let mut refusals = 0;
         for _ in 0..1_000 {
             if state.max_in_flight != Some(3) {
                 state.in_flight = 4;

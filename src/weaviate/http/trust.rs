@@ -63,12 +63,13 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let read: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&pem)
         .collect::<Result<_, _>>()
         .map_err(|cause| unusable_file_error(path, cause))?;
-    match read.is_empty() {
-        true => Err(Error::new(
+    if read.is_empty() {
+        Err(Error::new(
             Kind::Usage,
             format!("`{}` holds no certificate", path.display()),
-        )),
-        false => Ok(read),
+        ))
+    } else {
+        Ok(read)
     }
 }
 
@@ -269,7 +270,8 @@ mod tests {
                 WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
             let trust =
                 Trust::new(read(in_file), system.build().unwrap(), provider.clone()).unwrap();
-            let (served, name) = (&read("signed")[0], host.try_into().unwrap());
+            let served = &read("signed")[0];
+            let name = host.try_into().unwrap();
             let judged = trust.verify_server_cert(served, &[], &name, &[], UnixTime::now());
             let said = judged.err().map(|error| error.to_string());
             let is_expected = match (&said, refusal) {

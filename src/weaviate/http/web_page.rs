@@ -18,9 +18,10 @@ pub(in crate::weaviate) fn describe(text: &str) -> Option<String> {
     let called = title
         .as_ref()
         .map_or(String::new(), |title| format!(" titled `{title}`"));
-    Some(match is_login(&lower) {
-        true => format!("a login page{called}"),
-        false => format!("a web page{called}, probably from a proxy or a load balancer"),
+    Some(if is_login(&lower) {
+        format!("a login page{called}")
+    } else {
+        format!("a web page{called}, probably from a proxy or a load balancer")
     })
 }
 

@@ -100,7 +100,8 @@ impl VectorIndex {
         let settings = &vector["vectorIndexConfig"];
         let graph = settings.get("hnsw").unwrap_or(settings);
         let is_on = |setting: &Value| setting["enabled"] == true;
-        let (multi, is_graph) = (&graph["multivector"], matches!(kind, "hnsw" | "dynamic"));
+        let multi = &graph["multivector"];
+        let is_graph = matches!(kind, "hnsw" | "dynamic");
         let distance = settings["distance"].as_str().unwrap_or("cosine");
         let cutoff = graph["flatSearchCutoff"].as_u64();
         let looks_up = kind == "flat" || is_graph && (!is_on(multi) || is_on(&multi["muvera"]));
@@ -145,7 +146,8 @@ pub(crate) struct Indexes {
 
 impl Indexes {
     pub fn of(definition: &Definition) -> Result<Self> {
-        let (value, vectors) = (definition.value()?, definition.vectors()?);
+        let value = definition.value()?;
+        let vectors = definition.vectors()?;
         let without = [dropped_vectors(definition)?, unindexed_vectors(definition)?].concat();
         let unnamed = vectors.has_legacy.then(String::new);
         let names = unnamed.into_iter().chain(vectors.named);

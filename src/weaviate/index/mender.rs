@@ -208,7 +208,8 @@ impl Mender {
         if !self.client.checks_replicas(&self.name) {
             return Ok(0);
         }
-        let (client, members) = (&self.client, self.client.members().await?);
+        let client = &self.client;
+        let members = self.client.members().await?;
         let are_up = match members.starting() {
             Some(node) => client.lacks(format!("`{node}` is starting")),
             None if members.are_all_up() => Ok(()),
@@ -244,7 +245,9 @@ impl Mender {
     /// Makes every replica index these objects again. Returns those that have nothing to nudge, or for which the server
     /// refuses it. Ignores missing objects. After an error, the call must be repeated.
     pub async fn mend(&self, keys: &[Key]) -> Result<Vec<Key>> {
-        let (mut open, mut stuck, mut idle) = (keys.to_vec(), Vec::new(), 0);
+        let mut open = keys.to_vec();
+        let mut stuck = Vec::new();
+        let mut idle = 0;
         // On a bad link some requests of each round fail, so this continues while any object gets through.
         while !open.is_empty() {
             let mut failed = Box::pin(self.mend_once(&open, &mut stuck)).await?;
@@ -268,7 +271,9 @@ impl Mender {
         self.client
             .expect_replicas(&self.name, &keys[0].tenant)
             .await?;
-        let (indexes, mut nudged, mut failed) = (self.indexes(), Vec::new(), BTreeMap::new());
+        let indexes = self.indexes();
+        let mut nudged = Vec::new();
+        let mut failed = BTreeMap::new();
         for (key, read) in keys
             .iter()
             .zip(run_all_to_completion(keys, |key| self.read(key)).await)
@@ -367,7 +372,8 @@ impl Mender {
 
     /// The newest version that any replica has.
     async fn read(&self, key: &Key) -> Result<Option<Points>> {
-        let (client, request) = (&self.client, ObjectRequest::whole(&self.name, key));
+        let client = &self.client;
+        let request = ObjectRequest::whole(&self.name, key);
         let mut reads = 0;
         let body = loop {
             reads += 1;
@@ -393,7 +399,9 @@ impl Mender {
 
     /// Writes the value of `changed`. All vectors are sent, because the server would compute or drop the others.
     async fn patch(&self, points: &Points, changed: &Index) -> Result<()> {
-        let (client, name, key) = (&self.client, &self.name, &points.key);
+        let client = &self.client;
+        let name = &self.name;
+        let key = &points.key;
         let mut patch = Patch {
             class: name.as_str(),
             tenant: key.tenant.name(),

@@ -79,7 +79,8 @@ impl Outages {
     pub fn add(&mut self, seen: NodeObservation) -> u64 {
         let own = seen.own_changes.saturating_sub(self.own_changes);
         let has_grown = self.count.is_some() && seen.entries > self.entries.saturating_add(own);
-        let (mut is_certain, mut is_suspected) = (seen.is_replica_down, false);
+        let mut is_certain = seen.is_replica_down;
+        let mut is_suspected = false;
         for (node, start) in seen.starts {
             let is_recent = may_hide_restart(start, self.entries);
             is_suspected |= has_grown && is_recent && self.suspicions > 0;
@@ -93,7 +94,8 @@ impl Outages {
             (_, 0, _) => self.suspicions - u8::from(is_suspected),
             _ => 0,
         };
-        (self.entries, self.own_changes) = (self.entries.max(seen.entries), seen.own_changes);
+        self.entries = self.entries.max(seen.entries);
+        self.own_changes = seen.own_changes;
         self.is_current = true;
         // Nothing was written before the first look.
         let count = self

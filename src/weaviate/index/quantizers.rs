@@ -140,7 +140,8 @@ mod tests {
     #[test]
     fn the_flag_of_a_shard_counts_only_where_it_can_have_one_meaning() {
         assert!(with(&["bq", "rq"]).is_none());
-        let (on, off) = (json!({"compressed": true}), json!({"compressed": false}));
+        let on = json!({"compressed": true});
+        let off = json!({"compressed": false});
         let asleep = json!({"compressed": false, "loaded": false});
         for (kinds, shards, state, is_updated) in [
             (&["sq"][..], json!([on, on]), Some(true), Some(true)),
@@ -152,7 +153,8 @@ mod tests {
             (&["sq", "pq"], json!([off]), Some(false), Some(false)),
             (&["sq", "bq"], json!([on]), None, None),
         ] {
-            let (quantizers, case) = (with(kinds).unwrap(), format!("{kinds:?} {shards}"));
+            let quantizers = with(kinds).unwrap();
+            let case = format!("{kinds:?} {shards}");
             let shards: Vec<ShardIndexes> = serde_json::from_value(shards).unwrap();
             let found = quantizers.states(&shards).get(&Tenant::NONE).copied();
             assert_eq!(found, state, "{case}");

@@ -101,7 +101,8 @@ impl Query<'_> {
             arguments.push(format!("nearVector:{{{near}}}"));
         }
         if let Index::Geo(property) = self.index {
-            let (path, at) = (json!([property]), self.near.coordinates());
+            let path = json!([property]);
+            let at = self.near.coordinates();
             let at = format!(
                 "latitude:{},longitude:{}",
                 json!(at.latitude),
@@ -118,7 +119,8 @@ impl Query<'_> {
         }
         arguments.push(format!("limit:{}", self.limit));
         arguments.extend(self.tenant.name().map(|it| format!("tenant:{}", json!(it))));
-        let (name, arguments) = (self.collection, arguments.join(","));
+        let name = self.collection;
+        let arguments = arguments.join(",");
         let fields = if self.with_distances {
             "id distance"
         } else {
@@ -152,7 +154,8 @@ impl Client {
         }
         let value: Value = self.parse("search", &reply)?;
         if let Some(said) = value.pointer("/errors/0/message").and_then(Value::as_str) {
-            let (address, name) = (self.address(), query.collection);
+            let address = self.address();
+            let name = query.collection;
             let message = format!("{address} cannot search `{name}`: {said}");
             let refused = self.refused(message);
             return Err(self

@@ -246,7 +246,8 @@ impl Client {
                 .cloned()
                 .collect());
         }
-        let (index, near) = (&Index::Ids, &Embedding::default());
+        let index = &Index::Ids;
+        let near = &Embedding::default();
         let query = Query {
             collection,
             tenant,

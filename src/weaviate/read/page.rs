@@ -289,9 +289,12 @@ impl ReadPage {
     }
 
     fn of_searched(searched: SearchPage) -> Self {
-        let place = |index| match searched.is_doubtful(index) {
-            true => ObjectOrigin::Unknown,
-            false => ObjectOrigin::Searched(index),
+        let place = |index| {
+            if searched.is_doubtful(index) {
+                ObjectOrigin::Unknown
+            } else {
+                ObjectOrigin::Searched(index)
+            }
         };
         ReadPage {
             objects: searched

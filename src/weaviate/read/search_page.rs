@@ -137,7 +137,8 @@ impl SearchPage {
             Ok((2, Wire::Bytes(result))) => Some(result),
             _ => None,
         });
-        let (mut ends, mut count) = (None, 0);
+        let mut ends = None;
+        let mut count = 0;
         for result in results {
             ends = Some((ends.map_or(result, |(first, _)| first), result));
             count += 1;
@@ -224,7 +225,9 @@ impl SearchPage {
         const FLOATS: u64 = 2;
         const BYTES: u64 = 19;
         const NAMED: u64 = 23;
-        let (mut legacy, mut floats, mut named) = (&[][..], &[][..], Vec::new());
+        let mut legacy = &[][..];
+        let mut floats = &[][..];
+        let mut named = Vec::new();
         for field in Fields::of(&self.message[self.objects[index].metadata.clone()]) {
             match field? {
                 (FLOATS, Wire::Bytes(packed)) => floats = packed,
@@ -255,7 +258,8 @@ pub(in crate::weaviate) struct Scratch<'a> {
 
 /// The properties and the metadata of a SearchResult.
 fn properties_and_metadata(result: &[u8]) -> Result<(&[u8], &[u8])> {
-    let (mut properties, mut metadata) = (&[][..], &[][..]);
+    let mut properties = &[][..];
+    let mut metadata = &[][..];
     for field in Fields::of(result) {
         match field? {
             (1, Wire::Bytes(bytes)) => properties = bytes,
@@ -289,10 +293,8 @@ impl SearchObject {
 }
 
 fn is_doubtful(properties: &[u8]) -> Result<bool> {
-    let (ints, depth) = (
-        may_hold_doubtful_int(properties),
-        may_be_too_deep(properties),
-    );
+    let ints = may_hold_doubtful_int(properties);
+    let depth = may_be_too_deep(properties);
     let mut is_doubtful = false;
     if ints || depth {
         each_member(properties, |_, value| {

@@ -300,7 +300,8 @@ impl CollectionSource {
 
     /// Reads the ids of all its tenants, and fails with a transient error if the replica that answers lacks objects.
     pub(crate) async fn check_replica(&self) -> Result<()> {
-        let (client, name) = (&self.client, &self.name);
+        let client = &self.client;
+        let name = &self.name;
         if client.checked(name).is_none() || client.lists_each_node() {
             return Ok(());
         }
@@ -326,7 +327,8 @@ impl CollectionSource {
 
     /// The number of objects that a listing of a tenant has; `None` if one cannot be read.
     pub(crate) async fn count_by_listing(&self, tenant: &Tenant) -> Result<Option<u64>> {
-        let (mut after, mut listed) = (None, 0);
+        let mut after = None;
+        let mut listed = 0;
         loop {
             let read_ahead = &mut ReadAhead::default();
             let purpose = Purpose::Page(read_ahead);
@@ -402,7 +404,8 @@ impl CollectionSource {
     ) -> Result<Page> {
         let mut pages = Vec::new();
         let mut position = from.cloned();
-        let (mut objects, mut bytes) = (0, 0);
+        let mut objects = 0;
+        let mut bytes = 0;
         let tenants = self.tenants_from(from, until);
         let mut early = EarlyReplies::default();
         for (at, tenant) in tenants.iter().enumerate() {

@@ -53,9 +53,10 @@ pub(super) struct Object {
 impl Object {
     pub fn new(links: Links) -> Self {
         Object {
-            state: match links.lists.is_empty() {
-                true => ReferenceWriteState::Settled,
-                false => ReferenceWriteState::New,
+            state: if links.lists.is_empty() {
+                ReferenceWriteState::Settled
+            } else {
+                ReferenceWriteState::New
             },
             links,
             centroids: CentroidState::Due,

@@ -95,7 +95,8 @@ impl Client {
         key: &Key,
         object: Vec<u8>,
     ) -> Result<Answer> {
-        let (doing, path) = ("replace an object", self.path_to_write(name, key, ""));
+        let doing = "replace an object";
+        let path = self.path_to_write(name, key, "");
         let reply = self
             .send(Method::PUT, &path, Some(object.into()), Patience::Write)
             .await?;

@@ -30,7 +30,8 @@ impl ReferenceSink {
                 // Only once, because a bad link would never let it end.
                 if is_stuck && self.are_new && object.emptied < object.links.lists.len() {
                     self.empty_lists(object).await?;
-                    (object.state, is_open) = (ReferenceWriteState::Replacing(0), true);
+                    object.state = ReferenceWriteState::Replacing(0);
+                    is_open = true;
                 } else {
                     unmended += usize::from(is_stuck);
                 }

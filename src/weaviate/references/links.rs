@@ -215,7 +215,8 @@ mod tests {
     }
 
     fn gathered(name: &str, json: &str) -> Links {
-        let (properties, renames) = (properties(), Renames::default());
+        let properties = properties();
+        let renames = Renames::default();
         let mut gatherer = Gatherer::new(&properties, &renames);
         let key = Key::of(ObjectId::NIL);
         gatherer.object(&key, Times::default()).unwrap();
@@ -233,10 +234,8 @@ mod tests {
 
     #[test]
     fn lists_keep_their_order_and_duplicates_and_an_empty_one_is_a_list() {
-        let (a, b) = (
-            format!("weaviate://localhost/B/{ID}"),
-            format!("weaviate://localhost/{ID}"),
-        );
+        let a = format!("weaviate://localhost/B/{ID}");
+        let b = format!("weaviate://localhost/{ID}");
         let targets = [b.clone(), a.clone(), b];
         assert_eq!(by(&targets).lists[0].targets, targets);
         assert_eq!(by(&[]).lists.len(), 1);
@@ -272,7 +271,8 @@ mod tests {
     #[test]
     fn references_are_lacking_only_if_another_program_has_written_them() {
         let beacon = |collection: &str| format!("weaviate://localhost/{collection}/{ID}");
-        let (a, b) = (beacon("A"), beacon("B"));
+        let a = beacon("A");
+        let b = beacon("B");
         let both = by(&[a.clone(), b.clone()]);
         for (shown, expected) in [
             (vec![], false),
@@ -287,10 +287,8 @@ mod tests {
 
     #[test]
     fn only_a_collection_that_was_not_named_may_be_added_by_the_server() {
-        let (short, long) = (
-            format!("weaviate://localhost/{ID}"),
-            format!("weaviate://localhost/B/{ID}"),
-        );
+        let short = format!("weaviate://localhost/{ID}");
+        let long = format!("weaviate://localhost/B/{ID}");
         let other = format!("weaviate://localhost/C/{ID}");
         let of = |beacon: &str| by(&[beacon.to_owned()]);
         assert!(of(&short).are_shown_as(&of(&long)));

@@ -31,7 +31,8 @@ impl ReferenceSink {
             })
             .collect();
         unproven.sort_by(|one, two| one.links.key.cmp(&two.links.key));
-        let (mut rest, mut least) = (&mut unproven[..], 1);
+        let mut rest = &mut unproven[..];
+        let mut least = 1;
         while let Some(first) = rest.first() {
             let key = first.links.key.clone();
             let beside = rest
@@ -78,9 +79,10 @@ impl ReferenceSink {
         }
         if object.state == ReferenceWriteState::Unseen {
             let found = shown.iter().find(|links| links.key == key);
-            match self.keeps_others && found.is_some_and(|found| object.links.lack_some_of(found)) {
-                true => object.give_up(super::sink::CHANGED),
-                false => object.note_stored_links(found),
+            if self.keeps_others && found.is_some_and(|found| object.links.lack_some_of(found)) {
+                object.give_up(super::sink::CHANGED)
+            } else {
+                object.note_stored_links(found)
             }
             return Ok(());
         }

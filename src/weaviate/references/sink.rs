@@ -183,8 +183,8 @@ impl ReferenceSink {
             return Ok(());
         }
         let is_in_doubt = may_be_repeated || object.centroids == CentroidState::InDoubt;
-        (object.state, object.centroids) =
-            (ReferenceWriteState::Replacing(0), CentroidState::InDoubt);
+        object.state = ReferenceWriteState::Replacing(0);
+        object.centroids = CentroidState::InDoubt;
         let computed =
             self.client
                 .compute_centroids(&self.name, &object.links, &self.centroids, is_in_doubt);
@@ -196,8 +196,8 @@ impl ReferenceSink {
         };
         let why = match answer {
             Answer::Done => {
-                (object.state, object.centroids) =
-                    (ReferenceWriteState::Settled, CentroidState::Done);
+                object.state = ReferenceWriteState::Settled;
+                object.centroids = CentroidState::Done;
                 return Ok(());
             }
             Answer::Missing => "it was deleted".to_owned(),
@@ -220,7 +220,8 @@ impl ReferenceSink {
             if skip_changed(batch, at_once).await? {
                 continue;
             }
-            let (mut keys, lookout) = (HashSet::new(), batch.lookout.as_deref());
+            let mut keys = HashSet::new();
+            let lookout = batch.lookout.as_deref();
             let all = batch.objects.iter_mut().enumerate();
             let open = all.filter(|(_, it)| is_unsent(it));
             // Of an object that comes twice, the later lists must be written last.
@@ -233,7 +234,8 @@ impl ReferenceSink {
             if places.is_empty() {
                 return Ok(());
             }
-            let (results, mut outcome) = (join_all(calls).await, Ok(()));
+            let results = join_all(calls).await;
+            let mut outcome = Ok(());
             for (index, result) in places.into_iter().zip(results) {
                 let (Err(error), object) = (result, &mut batch.objects[index]) else {
                     continue;
@@ -291,7 +293,8 @@ impl ReferenceSink {
                 Answer::Done => {
                     if object.links.faults.len() > faults {
                         // The server took only a part of the list, which the lookout would take for an application's write.
-                        (lookout, later) = (None, None);
+                        lookout = None;
+                        later = None;
                     }
                     next += 1;
                 }
@@ -359,9 +362,10 @@ impl ReferenceSink {
         ));
         let mut failures = failures.iter();
         list.targets.retain(|_| failures.next() == Some(&None));
-        Ok(Some(match list.targets.is_empty() {
-            true => Answer::Dangling,
-            false => Answer::Done,
+        Ok(Some(if list.targets.is_empty() {
+            Answer::Dangling
+        } else {
+            Answer::Done
         }))
     }
 

@@ -129,7 +129,8 @@ impl Client {
                 Ok(is_same && node.shard_names(name).await? == shards)
             };
             if self.unless_down(look).await? == Some(false) {
-                let (node, address) = (node.address(), self.address());
+                let node = node.address();
+                let address = self.address();
                 let message = format!("{node} is not a node of the cluster at {address}");
                 return Err(
                     Error::new(Kind::Usage, message).with_hint("check the addresses of the nodes")
@@ -141,7 +142,8 @@ impl Client {
 
     /// The number of addresses of nodes, where names with a socket address in common count once.
     async fn different_nodes(&self) -> usize {
-        let (mut seen, mut count) = (BTreeSet::new(), 0);
+        let mut seen = BTreeSet::new();
+        let mut count = 0;
         for node in &self.nodes {
             let sockets = node.sockets().await;
             count += usize::from(seen.is_disjoint(&sockets));
@@ -227,7 +229,8 @@ impl Client {
         collection: &ReplicatedCollection,
         tenant: &Tenant,
     ) -> Result<bool> {
-        let (name, factor) = (&collection.name, collection.settings().factor);
+        let name = &collection.name;
+        let factor = collection.settings().factor;
         if Capability::ReplicaStatus.is_in(self.version()) {
             let shards = self.shards_of(name, tenant).await?;
             if !shards.is_empty() {

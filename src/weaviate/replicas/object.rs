@@ -146,7 +146,8 @@ impl Client {
                 "grant the key read_cluster, or pass the address of each node with --node-url",
             ));
         };
-        let (holders, answers) = (poll.holder_count(), poll.answers());
+        let holders = poll.holder_count();
+        let answers = poll.answers();
         let majority = settings.majority().max(answers / 2 + 1);
         let is_decided = holders.max(answers - holders) >= majority;
         if !is_decided && answers < settings.factor {
@@ -188,7 +189,8 @@ impl Client {
         collection: &ReplicatedCollection,
         request: ObjectRequest<'_>,
     ) -> Result<Option<Poll>> {
-        let (factor, tenant) = (collection.settings().factor, &request.key.tenant);
+        let factor = collection.settings().factor;
+        let tenant = &request.key.tenant;
         let names = self.node_names(collection, tenant).await?;
         let named = names
             .iter()

@@ -203,7 +203,8 @@ impl Client {
             self.note_unknown_nodes(&collection.name);
             return Ok(None);
         };
-        let (answers, factor) = (poll.answers(), collection.settings().factor);
+        let answers = poll.answers();
+        let factor = collection.settings().factor;
         if answers == 0 && poll.failure.as_ref().is_some_and(|it| !it.is_unavailable()) {
             return Ok(None);
         }

@@ -174,7 +174,8 @@ fn query(level: Level, request: &PageRequest<'_>, keys: &[Key]) -> String {
             "where:{{path:[\"id\"],operator:ContainsAny,valueText:{ids}}}"
         ));
     }
-    let (name, arguments) = (request.collection, arguments.join(","));
+    let name = request.collection;
+    let arguments = arguments.join(",");
     format!("{{Get{{{name}({arguments}){{_additional{{id lastUpdateTimeUnix isConsistent}}}}}}}}")
 }
 

@@ -201,7 +201,8 @@ impl ReplicatedCollections {
 
     /// Takes the settings from a definition that the server has returned.
     pub fn learn(&self, definition: &Definition) -> Result<()> {
-        let (name, mut settings) = (definition.name()?, ReplicationSettings::of(definition)?);
+        let name = definition.name()?;
+        let mut settings = ReplicationSettings::of(definition)?;
         if let Some(added) = self.added.lock().get(&name) {
             settings.most = added.values().copied().fold(settings.most, usize::max);
         }

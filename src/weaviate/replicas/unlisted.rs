@@ -98,7 +98,8 @@ struct Search<'a> {
 impl Search<'_> {
     /// The unknown ids; `None` if the counts contradict each other.
     async fn ids_in(&self, whole: Gap) -> Result<Option<Vec<ObjectId>>> {
-        let (mut gaps, mut ids) = (vec![whole], Vec::new());
+        let mut gaps = vec![whole];
+        let mut ids = Vec::new();
         loop {
             gaps.retain(|gap| gap.unknown > 0);
             let single = gaps.extract_if(.., |gap| gap.first == gap.last);
@@ -192,7 +193,8 @@ fn id_prefixes_covering(mut first: u128, last: u128) -> Vec<String> {
         let fits =
             |digits: &u32| first & low_digits(*digits) == 0 && first | low_digits(*digits) <= last;
         let free = (0..=32).rev().find(fits).unwrap_or(0);
-        let (mut fixed, text) = (32 - free, ObjectId::from_u128(first).to_string());
+        let mut fixed = 32 - free;
+        let text = ObjectId::from_u128(first).to_string();
         let is_fixed = |letter: &char| {
             let is_wanted = fixed > 0;
             fixed = fixed.saturating_sub(u32::from(*letter != '-'));
@@ -213,7 +215,8 @@ fn low_digits(digits: u32) -> u128 {
 
 /// The id in a range that ends with the most `f`. A page that ends there needs few prefixes, and so does the next one.
 pub(in crate::weaviate) fn round_end(range: RangeInclusive<ObjectId>) -> ObjectId {
-    let (first, last) = (range.start().to_u128(), range.end().to_u128());
+    let first = range.start().to_u128();
+    let last = range.end().to_u128();
     let mut ends = (0..=32).rev().map(|digits| first | low_digits(digits));
     ObjectId::from_u128(ends.find(|end| *end <= last).unwrap_or(last))
 }

@@ -63,7 +63,8 @@ pub(in crate::weaviate) fn each_field<'a>(
         let (1, Wire::Bytes(entry)) = entry? else {
             continue;
         };
-        let (mut name, mut value) = ("", &[][..]);
+        let mut name = "";
+        let mut value = &[][..];
         for part in Fields::of(entry) {
             match part? {
                 (1, part) => name = part.text()?,
@@ -282,7 +283,8 @@ fn write_object(properties: &[u8], json: &mut String, depth: usize) -> Result<()
 }
 
 fn write_geo(geo: &[u8], json: &mut String) -> Result<()> {
-    let (mut longitude, mut latitude) = (0.0, 0.0);
+    let mut longitude = 0.0;
+    let mut latitude = 0.0;
     for field in Fields::of(geo) {
         match field? {
             (1, value) => longitude = value.float(),
@@ -304,7 +306,8 @@ fn write_geo(geo: &[u8], json: &mut String) -> Result<()> {
 
 /// Writes the fields of a phone number that can be restored; the server computes the others from them.
 fn write_phone(phone: &[u8], json: &mut String) -> Result<()> {
-    let (mut country, mut input) = ("", "");
+    let mut country = "";
+    let mut input = "";
     for field in Fields::of(phone) {
         match field? {
             (2, value) => country = value.text()?,

@@ -231,9 +231,10 @@ fn rejection_or_transient_error(reason: String) -> Result<Outcome> {
         return Ok(Outcome::Rejected(reason));
     }
     let message = format!("the server cannot store objects now: {reason}");
-    Err(match reason.contains("deadline exceeded") {
-        true => Error::timed_out(message),
-        false => Error::transient(message),
+    Err(if reason.contains("deadline exceeded") {
+        Error::timed_out(message)
+    } else {
+        Error::transient(message)
     })
 }
 
@@ -260,7 +261,8 @@ pub(in crate::weaviate) fn outcomes_from_grpc_reply(
 }
 
 fn read_failure(failure: &[u8]) -> Result<(usize, String)> {
-    let (mut index, mut reason) = (0, String::new());
+    let mut index = 0;
+    let mut reason = String::new();
     for field in Fields::of(failure) {
         match field? {
             (1, value) => {

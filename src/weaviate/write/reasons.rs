@@ -116,9 +116,10 @@ fn without_values(words: &str) -> String {
 
 /// The quoted text at the start, or everything if the closing quote is missing. A value may contain quotes itself.
 fn leading_quoted_text(text: &str, quote: char, is_value: bool) -> &str {
-    let end = match is_value {
-        true => text[1..].rfind(quote),
-        false => text[1..].find(quote),
+    let end = if is_value {
+        text[1..].rfind(quote)
+    } else {
+        text[1..].find(quote)
     };
     match end {
         Some(end) => &text[..end + 2],

@@ -120,7 +120,8 @@ impl Request {
 
     /// Completes the request and returns it.
     pub fn whole(&mut self) -> Bytes {
-        let (text, closing) = (&mut self.text, self.protocol.closing());
+        let text = &mut self.text;
+        let closing = self.protocol.closing();
         self.whole
             .get_or_insert_with(|| {
                 text.extend_from_slice(closing);

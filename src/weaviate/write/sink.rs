@@ -390,9 +390,10 @@ impl CollectionSink {
     fn protocol(&self) -> Protocol {
         // A collection that was empty on both ports is enough, because `prove_grpc` comes before the first write.
         let may_be_same = self.client.confirmations.shown_by(&self.name).is_some();
-        match may_be_same && self.client.reaches_grpc() && self.renaming.is_none() {
-            true => Protocol::Grpc,
-            false => Protocol::Rest,
+        if may_be_same && self.client.reaches_grpc() && self.renaming.is_none() {
+            Protocol::Grpc
+        } else {
+            Protocol::Rest
         }
     }
 
@@ -441,7 +442,8 @@ impl CollectionSink {
             batch.lane,
             batch.seq,
         );
-        (second.pages, second.doubted) = (batch.pages.clone(), batch.doubted.clone());
+        second.pages = batch.pages.clone();
+        second.doubted = batch.doubted.clone();
         second.lookout.clone_from(&batch.lookout);
         if wanted.is_empty() {
             return Ok(second);

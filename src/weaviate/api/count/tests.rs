@@ -63,7 +63,8 @@ async fn confirmed(sandbox: &Sandbox) -> Client {
 
 /// The counts that a client returns: all objects, ranges of ids, and tenants.
 async fn told(client: &Client) -> Vec<u64> {
-    let (article, kind) = (name("Article"), name("Kind"));
+    let article = name("Article");
+    let kind = name("Kind");
     let mut ids: Vec<ObjectId> = (0..OBJECTS as usize)
         .map(|at| crate::sandbox::sample_id("Article", 1, at).to_string())
         .map(|id| ObjectId::parse(&id).unwrap())
@@ -136,9 +137,11 @@ async fn tenants_are_counted_in_parallel_and_returned_in_order() {
             faults.release();
         }
     });
-    let (client, kind) = (client(&sandbox, Transport::Rest), name("Kind"));
+    let client = client(&sandbox, Transport::Rest);
+    let kind = name("Kind");
     // The two empty tenants are in the second request.
-    let (mut tenants, mut expected) = (tenants(), expected()[8..8 + TENANTS].to_vec());
+    let mut tenants = tenants();
+    let mut expected = expected()[8..8 + TENANTS].to_vec();
     tenants.rotate_left(100);
     expected.rotate_left(100);
     let counted = client.counts_of(&kind, &tenants);
@@ -164,7 +167,8 @@ async fn grpc_is_reached_for_where_graphql_is_off_and_counts_once_objects_have_s
 
 #[tokio::test]
 async fn grpc_is_not_used_to_count_if_it_lacks_objects() {
-    let (here, there) = (sandbox(false).await, sandbox(false).await);
+    let here = sandbox(false).await;
+    let there = sandbox(false).await;
     there.store().restore(&here.store().snapshot());
     // Both servers have the same objects except the last one.
     let last = json!({"class": "Article", "id": ObjectId::MAX.to_string()});
@@ -221,7 +225,8 @@ async fn a_key_that_graphql_refuses_can_count_with_another_method() {
 
 #[tokio::test]
 async fn each_method_returns_the_same_error_if_it_cannot_count() {
-    let (on, off) = (sandbox(true).await, sandbox(false).await);
+    let on = sandbox(true).await;
+    let off = sandbox(false).await;
     on.store()
         .set_activity("Kind", "t005", crate::sandbox::Activity::Cold);
     off.store()

@@ -396,7 +396,8 @@ impl Client {
                 return Ok(());
             };
             let has_tenants = definition.has_tenants()?;
-            let (name, nodes) = (definition.name()?, self.verbose_nodes("nodes").await?);
+            let name = definition.name()?;
+            let nodes = self.verbose_nodes("nodes").await?;
             let nodes = nodes.unwrap_or_default();
             let tenants = match &evidence {
                 Evidence::Failed(shards, _) | Evidence::Silent(shards) if has_tenants => {

@@ -13,7 +13,8 @@ use crate::weaviate::http::connection::Patience;
 pub(super) fn written_object(path: &str, patience: Patience) -> Option<String> {
     let (route, query) = path.split_at(path.find('?').unwrap_or(path.len()));
     let mut parts = route.strip_prefix("objects/")?.split('/');
-    let (collection, id) = (parts.next()?, parts.next()?);
+    let collection = parts.next()?;
+    let id = parts.next()?;
     (patience == Patience::Write).then(|| format!("objects/{collection}/{id}{query}"))
 }
 

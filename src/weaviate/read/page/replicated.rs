@@ -52,7 +52,8 @@ impl Client {
         else {
             return Ok(ReadPage::empty());
         };
-        let (first, settings) = (ObjectId::from_u128(first), collection.settings());
+        let first = ObjectId::from_u128(first);
+        let settings = collection.settings();
         let lists = self.stamps_of_replicas(collection, request).await?;
         let mut page = self
             .read_page(plan, request, &mut ReadAhead::default())
@@ -77,7 +78,8 @@ impl Client {
                 .await?
             {
                 ids.extend(unlisted);
-                (last, has_all_ids) = (Some(end), true);
+                last = Some(end);
+                has_all_ids = true;
             }
         }
         let range = first..=last.unwrap_or(ObjectId::MAX).max(first);

@@ -208,7 +208,8 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
     for is_listed_first in [true, false] {
         let scene = Scene::of(json!([{"name": "n", "dataType": ["int"]}])).await;
         scene.write(&versions(1, &[1, 3, 5, 7, 9])).await;
-        let (request, grpc) = (scene.request(), scene.client.grpc().expect("gRPC"));
+        let request = scene.request();
+        let grpc = scene.client.grpc().expect("gRPC");
         let before_listed = scene
             .client
             .list_page(&request, false)
@@ -228,15 +229,12 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
             .delete_object(&scene.name, &gone)
             .await
             .expect("a deletion");
-        let page = match is_listed_first {
-            true => {
-                let found = scene.client.find(grpc, &request, Parts::Vectors).await;
-                ReadPage::joined(before_listed, found.expect("a page"))
-            }
-            false => {
-                let listed = scene.client.list_page(&request, false).await;
-                ReadPage::joined(listed.expect("a page"), before_found)
-            }
+        let page = if is_listed_first {
+            let found = scene.client.find(grpc, &request, Parts::Vectors).await;
+            ReadPage::joined(before_listed, found.expect("a page"))
+        } else {
+            let listed = scene.client.list_page(&request, false).await;
+            ReadPage::joined(listed.expect("a page"), before_found)
         };
         let mended = scene
             .client
@@ -249,10 +247,11 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
             assert!(now.0.contains(object), "{object:?}");
         }
         let numbers: Vec<u128> = mended.keys().map(|key| key.id.to_u128()).collect();
-        match is_listed_first {
+        if is_listed_first {
             // New objects may be missing, as in any page.
-            true => assert_eq!(numbers, [1, 3, 5, 9]),
-            false => assert_eq!(numbers, [1, 3, 4, 5, 9, 11]),
+            assert_eq!(numbers, [1, 3, 5, 9])
+        } else {
+            assert_eq!(numbers, [1, 3, 4, 5, 9, 11])
         }
     }
 }

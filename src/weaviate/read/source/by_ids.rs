@@ -152,12 +152,13 @@ impl CollectionSource {
             }
             let bytes = pages.iter().map(|page| page.bytes()).sum();
             let page = collect(pages, keys.last().cloned(), bytes, false);
-            Ok(match self.plan.has_vectors() {
-                true => page,
-                false => Page {
+            Ok(if self.plan.has_vectors() {
+                page
+            } else {
+                Page {
                     objects: Arc::new(Masked(page.objects, WithoutVectors)),
                     ..page
-                },
+                }
             })
         })
         .await

@@ -85,7 +85,8 @@ fn next_piece_to_halve(pieces: &[Piece], count: f64, share: f64) -> Option<usize
 
 /// The ids up to which lie these fractions of the objects.
 fn quantiles(pieces: &[Piece], fractions: &[f64]) -> Vec<u128> {
-    let (mut points, mut total) = (Vec::new(), 0.0);
+    let mut points = Vec::new();
+    let mut total = 0.0;
     for piece in pieces {
         points.extend(piece.known.iter().map(|(id, count)| (*id, total + count)));
         total += piece.last().1 + piece.estimated_unlisted_objects();
@@ -120,11 +121,14 @@ impl CollectionSource {
         let average = (self.total as f64 / self.counted.len().max(1) as f64).max(1.0);
         let weight_of = |tenant: &Tenant| count_of(tenant).unwrap_or(average);
         let total: f64 = self.tenants.iter().map(weight_of).sum();
-        let (lane, share) = (total / f64::from(lanes), total / f64::from(shares));
+        let lane = total / f64::from(lanes);
+        let share = total / f64::from(shares);
         let mut places = (1..lanes).map(|it| f64::from(it) * lane).peekable();
-        let (mut cuts, mut before) = (Vec::new(), 0.0);
+        let mut cuts = Vec::new();
+        let mut before = 0.0;
         for tenant in &self.tenants {
-            let (weight, mut fractions) = (weight_of(tenant), Vec::new());
+            let weight = weight_of(tenant);
+            let mut fractions = Vec::new();
             while let Some(place) = places.next_if(|it| *it <= before + weight && weight > 0.0) {
                 fractions.push((place - before) / weight);
             }
@@ -205,7 +209,8 @@ mod tests {
     /// The ratio of the largest share to the smallest, and the number of requests, for these ids of each tenant.
     async fn balance(tenants: &[(&str, Vec<u128>)], shares: u32) -> (f64, usize) {
         let sandbox = Sandbox::start(Settings::default()).await.unwrap();
-        let (store, mut definition) = (sandbox.store(), sample_definition("A"));
+        let store = sandbox.store();
+        let mut definition = sample_definition("A");
         definition["multiTenancyConfig"] = serde_json::json!({"enabled": tenants.len() > 1});
         store.create(&definition).unwrap();
         store.fill("Sample", 1, 1, 1);
@@ -219,7 +224,8 @@ mod tests {
             }
             for id in ids {
                 store.put("A", tenant, Uuid::from_u128(*id), Some(sample.clone()));
-                let (tenant, id) = (Tenant::named(tenant), ObjectId::from_u128(*id));
+                let tenant = Tenant::named(tenant);
+                let id = ObjectId::from_u128(*id);
                 keys.push(Key { tenant, id });
             }
         }
@@ -231,7 +237,8 @@ mod tests {
         let names = counts.clone().map(|it| it.0).collect();
         let name = CollectionName::parse("A").unwrap();
         let source = CollectionSource::new(client, name, names, ReadPlan::KeysOverRest);
-        let (source, policy) = (source.counted(counts), Policy::default());
+        let source = source.counted(counts);
+        let policy = Policy::default();
         let ranges = source.even_ranges(&policy, (shares, shares)).await.unwrap();
         let up_to = |end: &Option<Key>, open: usize| {
             end.as_ref()
@@ -246,7 +253,8 @@ mod tests {
             (sizes.len(), sizes.iter().sum()),
             (shares as usize, keys.len())
         );
-        let (most, least) = (sizes.iter().max().unwrap(), sizes.iter().min().unwrap());
+        let most = sizes.iter().max().unwrap();
+        let least = sizes.iter().min().unwrap();
         (*most as f64 / *least as f64, sandbox.requests().len())
     }
 

@@ -89,7 +89,9 @@ impl CollectionSource {
         count: usize,
         until: ObjectId,
     ) -> Result<Option<ObjectId>> {
-        let (first, last, until) = (first.to_u128(), last.to_u128(), until.to_u128());
+        let first = first.to_u128();
+        let last = last.to_u128();
+        let until = until.to_u128();
         let page_span = ((last - first) / (count as u128).max(1)).saturating_mul(count as u128 + 1);
         let mut stride = page_span.max(1).saturating_mul(PAGES_WORTH_A_SPLIT);
         let mut inside = None;

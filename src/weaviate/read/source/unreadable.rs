@@ -90,15 +90,17 @@ impl CollectionSource {
                 .await
                 .map(|count| count > 0)
         };
-        let (mut low, mut high) = (after.map_or(0, ObjectId::to_u128), u128::MAX);
+        let mut low = after.map_or(0, ObjectId::to_u128);
+        let mut high = u128::MAX;
         if !exists(high).await? {
             return Ok(None);
         }
         while low < high {
             let middle = low + (high - low) / 2;
-            match exists(middle).await? {
-                true => high = middle,
-                false => low = middle + 1,
+            if exists(middle).await? {
+                high = middle;
+            } else {
+                low = middle + 1;
             }
         }
         Ok(Some(ObjectId::from_u128(low)))

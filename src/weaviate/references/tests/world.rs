@@ -215,9 +215,10 @@ impl World {
     /// A sink that appends if the objects are new.
     pub(super) async fn sink(&self, class: &str, is_new: bool) -> ReferenceSink {
         let sink = self.sink_with(class, Renames::default()).await;
-        match is_new {
-            true => sink.appending_to_new_objects(),
-            false => sink,
+        if is_new {
+            sink.appending_to_new_objects()
+        } else {
+            sink
         }
     }
 

@@ -175,11 +175,12 @@ fn nested_deep(levels: usize, is_list: bool) -> Vec<u8> {
                 entry.add_bytes(2, &value);
             });
         };
-        match is_list {
-            false => outer.add_message(field::OBJECT as u32, add),
-            true => outer.add_message(field::LIST as u32, |list| {
+        if is_list {
+            outer.add_message(field::LIST as u32, |list| {
                 list.add_message(list::OBJECTS as u32, |objects| objects.add_message(1, add));
-            }),
+            })
+        } else {
+            outer.add_message(field::OBJECT as u32, add)
         }
         value = outer;
     }

@@ -111,7 +111,9 @@ impl Batch {
         for outcome in &mut self.settled {
             outcome.take_if(|it| *it == Outcome::Accepted);
         }
-        (self.second, self.flushed, self.displacements) = (None, 0, DISPLACEMENTS);
+        self.second = None;
+        self.flushed = 0;
+        self.displacements = DISPLACEMENTS;
     }
 
     pub(super) fn doubted_in(&self, range: &Range<usize>) -> BTreeSet<Key> {
@@ -207,9 +209,10 @@ pub(super) fn outcome_of_batch(batch: &mut Batch, counts_tenants: bool) -> Appli
         rejected,
         rejects_length: 0,
         conflicts: Conflicts::default(),
-        tenants: match counts_tenants {
-            true => tally_per_tenant(batch),
-            false => Vec::new(),
+        tenants: if counts_tenants {
+            tally_per_tenant(batch)
+        } else {
+            Vec::new()
         },
         written: Written::default(),
     };

@@ -40,10 +40,8 @@ impl CollectionSink {
         self.client
             .expect_replicas(&self.name, &first.tenant)
             .await?;
-        let (mut nudged, mut displaced) = (
-            self.batch_of_nudged_objects(mender, batch, &doubted)?,
-            BTreeSet::new(),
-        );
+        let mut nudged = self.batch_of_nudged_objects(mender, batch, &doubted)?;
+        let mut displaced = BTreeSet::new();
         for range in nudged.unsettled_ranges() {
             let outcomes = self.store(&mut nudged.request, &range).await?;
             let accepted = range.zip(outcomes).filter(|it| it.1 == Outcome::Accepted);
@@ -71,7 +69,9 @@ impl CollectionSink {
         batch: &Batch,
         keys: &BTreeSet<Key>,
     ) -> Result<Batch> {
-        let (indexes, mut values, mut nudges) = (mender.indexes(), BTreeMap::new(), Vec::new());
+        let indexes = mender.indexes();
+        let mut values = BTreeMap::new();
+        let mut nudges = Vec::new();
         for page in &batch.pages {
             for mut points in Points::of(&Masked(page.clone(), Only(keys)), &indexes.geo)? {
                 if let Some((index, nudge)) = points.nudge(&indexes)

@@ -58,7 +58,8 @@ impl CollectionSink {
     }
 
     async fn flush(&self, mender: &Mender, batch: &mut Batch) -> Result<()> {
-        let (indexes, mut keys) = (mender.indexes(), batch.accepted_keys());
+        let indexes = mender.indexes();
+        let mut keys = batch.accepted_keys();
         keys.sort();
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
         // It begins with one, so that a bad link makes progress.
