@@ -131,12 +131,11 @@ pub fn open_regular(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let nonblocking = OFlags::NONBLOCK.bits() as i32;
     let file = options.read(true).custom_flags(nonblocking).open(path)?;
-    match file.metadata()?.is_file() {
-        true => Ok(file),
-        false => {
-            let why = "it is not a regular file";
-            Err(io::Error::new(ErrorKind::InvalidInput, why))
-        }
+    if file.metadata()?.is_file() {
+        Ok(file)
+    } else {
+        let why = "it is not a regular file";
+        Err(io::Error::new(ErrorKind::InvalidInput, why))
     }
 }
 
@@ -163,9 +162,10 @@ fn make_private(file: &File) -> io::Result<()> {
 /// Makes the names in a folder durable. Returns false if the file system does not support this.
 pub fn sync_folder(path: &Path) -> io::Result<bool> {
     // The parent of a relative path such as `backups` is empty.
-    let path = match path.as_os_str().is_empty() {
-        true => Path::new("."),
-        false => path,
+    let path = if path.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        path
     };
     let folder = match File::open(path) {
         // A folder that we may write to but not read cannot be opened.
@@ -275,9 +275,10 @@ fn make_folders_with(
     mode: u32,
     mut sync: impl FnMut(&Path) -> io::Result<()>,
 ) -> io::Result<()> {
-    let path = match path.as_os_str().is_empty() {
-        true => Path::new("."),
-        false => path,
+    let path = if path.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        path
     };
     let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !folder.exists();
     let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
@@ -301,9 +302,10 @@ fn make_folders_with(
 
 /// A folder that another process has removed again is `NotFound`, so that the caller can tell it from a file in its place.
 fn check_folder(path: &Path) -> io::Result<()> {
-    match fs::metadata(path)?.is_dir() {
-        true => Ok(()),
-        false => Err(ErrorKind::NotADirectory.into()),
+    if fs::metadata(path)?.is_dir() {
+        Ok(())
+    } else {
+        Err(ErrorKind::NotADirectory.into())
     }
 }
 
@@ -358,7 +360,8 @@ fn probe_path(folder: &Path) -> PathBuf {
 
 /// Tries whether a folder with a file can be renamed within `folder`, which some mounted object stores refuse.
 pub(crate) fn can_rename_folders(folder: &Path) -> Result<bool> {
-    let (from, to) = (probe_path(folder), probe_path(folder));
+    let from = probe_path(folder);
+    let to = probe_path(folder);
     let filled = new_folder(&from)
         .and_then(|()| new_file(&from.join("probe")))
         .and_then(|file| file.write_all_at(b"probe", 0));
@@ -475,7 +478,8 @@ mod tests {
     #[test]
     fn created_and_opened_files_are_private() {
         let folder = tempfile::tempdir().unwrap();
-        let (new, old) = (folder.path().join("new"), folder.path().join("old"));
+        let new = folder.path().join("new");
+        let old = folder.path().join("old");
         new_file(&new).unwrap();
         fs::write(&old, "kept").unwrap();
         fs::set_permissions(&old, Permissions::from_mode(0o666)).unwrap();

@@ -109,7 +109,8 @@ fn changed(number: u64, seeds: &[Vec<u8>]) -> Vec<u8> {
         return input;
     }
     for _ in 0..rng.usize(1..3) {
-        let (at, byte) = (rng.usize(..=input.len()), [rng.u8(..)]);
+        let at = rng.usize(..=input.len());
+        let byte = [rng.u8(..)];
         let [extreme, odd] = [NUMBERS, ODD].map(|list| rng.choice(words(list)).unwrap());
         let (old, new) = match rng.u8(..6) {
             0..3 => (digits(&input, &mut rng), extreme),
@@ -173,6 +174,7 @@ pub(crate) fn recorded(what: &str, wants: impl Fn(&serde_json::Value) -> bool) -
 }
 
 fn as_line(request: &serde_json::Value) -> Option<String> {
-    let (method, path) = (request["method"].as_str()?, request["path"].as_str()?);
+    let method = request["method"].as_str()?;
+    let path = request["path"].as_str()?;
     Some(format!("{method} {path} {}", request["body"]))
 }

@@ -145,9 +145,10 @@ impl fmt::Display for CollectionName {
 
 /// True if `name` matches `pattern`, where `*` stands for any characters and `?` for one. Case matters.
 pub fn matches_glob(pattern: &str, name: &str) -> bool {
-    let (pattern, name): (Vec<char>, Vec<char>) =
-        (pattern.chars().collect(), name.chars().collect());
-    let (mut p, mut n) = (0, 0);
+    let pattern: Vec<char> = pattern.chars().collect();
+    let name: Vec<char> = name.chars().collect();
+    let mut p = 0;
+    let mut n = 0;
     // After a mismatch, the last `*` takes one more character. This needs at most pattern length times name length
     // steps.
     let mut retry: Option<(usize, usize)> = None;
@@ -160,7 +161,8 @@ pub fn matches_glob(pattern: &str, name: &str) -> bool {
             Some(one) if *one == '?' || *one == name[n] => (p, n) = (p + 1, n + 1),
             _ => match retry {
                 Some((after_star, taken)) => {
-                    (p, n) = (after_star, taken + 1);
+                    p = after_star;
+                    n = taken + 1;
                     retry = Some((after_star, n));
                 }
                 None => return false,
@@ -326,7 +328,8 @@ impl Definition {
 
     /// What the module `ref2vec-centroid` computes.
     pub(crate) fn centroids(&self) -> Result<Centroids> {
-        let (value, mut found) = (self.value()?, Centroids::default());
+        let value = self.value()?;
+        let mut found = Centroids::default();
         let all = self.vectorizers()?.into_iter();
         for (vector, module) in all.filter(|(_, module)| module == Centroids::MODULE) {
             let modules = match vector.as_str() {

@@ -127,7 +127,8 @@ pub struct Reject {
 impl Reject {
     /// Its line in `rejects.jsonl`. `member` is the number of its collection in the group; 0 is omitted.
     pub fn line(&self, member: Member) -> String {
-        let (id, tenant) = (self.key.id.to_string(), self.key.tenant.name());
+        let id = self.key.id.to_string();
+        let tenant = self.key.tenant.name();
         let mut line = serde_json::json!({"id": id, "tenant": tenant, "reason": self.reason});
         if member > 0 {
             line["member"] = member.into();
@@ -152,7 +153,8 @@ impl Applied {
     pub(crate) fn add(&mut self, later: Applied) {
         self.rejects.extend(later.rejects);
         self.left.extend(later.left);
-        let (sum, later) = (&mut self.receipt, later.receipt);
+        let sum = &mut self.receipt;
+        let later = later.receipt;
         sum.count += later.count;
         sum.bytes += later.bytes;
         sum.accepted += later.accepted;
@@ -198,9 +200,10 @@ impl Page {
         let keys = Vec::from_iter(self.keys.iter().filter(|key| is_chosen(key)).cloned());
         let mask = mask::WithKeys(keys.iter().cloned().collect());
         Page {
-            objects: match keys.is_empty() {
-                true => Arc::new(Nothing),
-                false => Arc::new(Masked(self.objects.clone(), mask)),
+            objects: if keys.is_empty() {
+                Arc::new(Nothing)
+            } else {
+                Arc::new(Masked(self.objects.clone(), mask))
             },
             keys,
             unreadable: Vec::new(),

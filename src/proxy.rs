@@ -73,9 +73,10 @@ impl Proxy {
             .with_hint(hint)
         };
         let value = value.trim();
-        let with_scheme = match value.contains("://") {
-            true => value.to_owned(),
-            false => format!("http://{value}"),
+        let with_scheme = if value.contains("://") {
+            value.to_owned()
+        } else {
+            format!("http://{value}")
         };
         let scheme = with_scheme.split(':').next().unwrap_or_default();
         if scheme.to_ascii_lowercase().starts_with("socks") {

@@ -427,7 +427,8 @@ mod tests {
                 seed: 3,
                 ..Policy::default()
             };
-            let (mut tries, began) = (0, Instant::now());
+            let mut tries = 0;
+            let began = Instant::now();
             let failed: Result<()> = policy
                 .run("try", || {
                     tries += 1;

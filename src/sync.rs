@@ -67,11 +67,13 @@ mod tests {
 
     #[test]
     fn a_lock_is_usable_after_its_holder_panicked() {
-        let (mutex, lock) = (Mutex::new(1), RwLock::new(1));
+        let mutex = Mutex::new(1);
+        let lock = RwLock::new(1);
         std::thread::scope(|scope| {
             let panicking = scope.spawn(|| {
                 let (mut one, mut two) = (mutex.lock(), lock.write());
-                (*one, *two) = (2, 2);
+                *one = 2;
+                *two = 2;
                 panic!("with both locks held");
             });
             assert!(panicking.join().is_err());

@@ -112,7 +112,8 @@ impl Runner {
     /// What the request would do, one plan for each collection. Fails as the real run would before its first write, and
     /// changes nothing.
     pub async fn plan(&self, request: &Request) -> Result<Vec<Plan>> {
-        let (mut caller, plans) = (self.0.clone(), Arc::new(Plans::default()));
+        let mut caller = self.0.clone();
+        let plans = Arc::new(Plans::default());
         caller.session.is_dry_run = true;
         caller.session.reporter = plans.clone();
         match caller.run_request(request, NamedBy::Options).await.error {

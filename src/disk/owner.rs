@@ -98,10 +98,8 @@ impl Folder {
     }
 
     fn give(&self, below: &Path, created: Option<&File>) -> io::Result<()> {
-        let (mut file, flags) = (
-            self.open.try_clone()?,
-            OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC,
-        );
+        let mut file = self.open.try_clone()?;
+        let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         for step in below.components() {
             let Component::Normal(name) = step else {
                 return Ok(());

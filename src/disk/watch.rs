@@ -77,11 +77,13 @@ mod system {
 
         /// `None` if events were lost, or if `path` is now another folder.
         pub fn take(&self, path: &Path) -> Option<Vec<String>> {
-            let (watched, there) = (self.folder.metadata().ok()?, path.metadata().ok()?);
+            let watched = self.folder.metadata().ok()?;
+            let there = path.metadata().ok()?;
             if (watched.dev(), watched.ino()) != (there.dev(), there.ino()) {
                 return None;
             }
-            let (mut buffer, mut names) = ([MaybeUninit::uninit(); 4096], Vec::new());
+            let mut buffer = [MaybeUninit::uninit(); 4096];
+            let mut names = Vec::new();
             let mut reader = inotify::Reader::new(&self.queue, &mut buffer);
             loop {
                 match reader.next() {

@@ -322,7 +322,9 @@ impl Written {
 
     /// Builds the record from one value for each object: true if it was written, false if it was rejected or skipped.
     pub fn of(objects: impl Iterator<Item = bool>) -> Self {
-        let (mut count, mut bits, mut is_all) = (0, Vec::new(), true);
+        let mut count = 0;
+        let mut bits = Vec::new();
+        let mut is_all = true;
         for is_written in objects {
             if count % 8 == 0 {
                 bits.push(0);

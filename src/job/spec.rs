@@ -30,10 +30,11 @@ impl JobId {
             && text
                 .bytes()
                 .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        match well_formed {
-            true => Ok(JobId(text.to_owned())),
-            false => Err(Error::new(Kind::Usage, format!("`{text}` is not a job id"))
-                .with_hint(format!("run `{}` for a list of jobs", printed::jobs_ls()))),
+        if well_formed {
+            Ok(JobId(text.to_owned()))
+        } else {
+            Err(Error::new(Kind::Usage, format!("`{text}` is not a job id"))
+                .with_hint(format!("run `{}` for a list of jobs", printed::jobs_ls())))
         }
     }
 
@@ -219,10 +220,8 @@ impl Identity {
     /// A key that is equal for two jobs with the same verb, source and target, whatever their settings.
     pub fn key(&self) -> String {
         let mut hasher = blake3::Hasher::new();
-        let (kind, label) = (
-            self.kind.to_string(),
-            self.setting_value(Self::CLUSTER_LABEL),
-        );
+        let kind = self.kind.to_string();
+        let label = self.setting_value(Self::CLUSTER_LABEL);
         let [source, target] = self.source_and_target();
         for part in [kind.as_str(), source, target].into_iter().chain(label) {
             hasher.update(&(part.len() as u64).to_le_bytes());
@@ -259,7 +258,8 @@ impl Identity {
 
     /// The fields in which two identities differ: name, value in `self`, value in `other`.
     pub fn differences(&self, other: &Identity) -> Vec<(String, String, String)> {
-        let (ours, theirs) = (self.fields(), other.fields());
+        let ours = self.fields();
+        let theirs = other.fields();
         let mut names: Vec<&str> = ours.iter().chain(&theirs).map(|field| field.0).collect();
         let mut seen = std::collections::HashSet::new();
         names.retain(|name| seen.insert(*name));

@@ -212,7 +212,8 @@ impl Job {
                 "the range of worker {parent} cannot be split at {end:?}"
             ));
         };
-        let (pass, member) = (lane.pass, lane.member);
+        let pass = lane.pass;
+        let member = lane.member;
         lane.bounds = kept;
         self.add_lane(pass, (member, off));
         Ok(())
@@ -284,7 +285,8 @@ impl Job {
         lane.objects += u64::from(receipt.written.count());
         lane.cursor = cursor;
         lane.intent = None;
-        let (pass, member) = (lane.pass, lane.member);
+        let pass = lane.pass;
+        let member = lane.member;
         self.rejects_length = self.rejects_length.max(receipt.rejects_length);
         match pass {
             Pass::Objects => {

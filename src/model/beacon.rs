@@ -68,9 +68,11 @@ pub struct Renames(BTreeMap<String, String>);
 impl Renames {
     /// Creates the map from pairs of an old and a new name. Two collections cannot get the same name.
     pub fn of(pairs: impl IntoIterator<Item = (CollectionName, CollectionName)>) -> Result<Self> {
-        let (mut renames, mut old_names) = (BTreeMap::new(), BTreeMap::new());
+        let mut renames = BTreeMap::new();
+        let mut old_names = BTreeMap::new();
         for (old, new) in pairs {
-            let (old, new) = (old.as_str().to_owned(), new.as_str().to_owned());
+            let old = old.as_str().to_owned();
+            let new = new.as_str().to_owned();
             let other = old_names.insert(new.clone(), old.clone());
             if other.is_some_and(|other| other != old && renames.get(&other) == Some(&new)) {
                 return Err(Error::new(

@@ -54,11 +54,9 @@ const NAMES: [&str; 3] = [
 
 /// What is understood must be understood in the same way after it was printed.
 fn read_name(text: &str) -> bool {
-    let (name, id, beacon) = (
-        CollectionName::parse(text),
-        ObjectId::parse(text),
-        Beacon::parse(text),
-    );
+    let name = CollectionName::parse(text);
+    let id = ObjectId::parse(text);
+    let beacon = Beacon::parse(text);
     let _ = closest(text, ["Article", "é"]);
     if let Ok(name) = &name {
         assert_eq!(&CollectionName::parse(name.as_str()).unwrap(), name);

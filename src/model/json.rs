@@ -25,7 +25,9 @@ pub fn is_too_deep(json: &str) -> bool {
 
 /// The depth of the JSON text, counted up to the limit.
 fn depth(bytes: &[u8]) -> usize {
-    let (mut depth, mut deepest, mut at) = (0usize, 0, 0);
+    let mut depth = 0usize;
+    let mut deepest = 0;
+    let mut at = 0;
     while let Some(byte) = bytes.get(at) {
         match byte {
             b'"' => at = end_of_text(bytes, at + 1),
@@ -71,9 +73,10 @@ pub fn plain_json_string(json: &str) -> Option<&str> {
 
 /// Appends text as a JSON string, spelled as `serde_json` does.
 pub fn write_json_string(text: &str, json: &mut String) {
-    match needs_no_escapes(text) {
-        true => json.extend(["\"", text, "\""]),
-        false => json.push_str(&Value::from(text).to_string()),
+    if needs_no_escapes(text) {
+        json.extend(["\"", text, "\""])
+    } else {
+        json.push_str(&Value::from(text).to_string())
     }
 }
 
@@ -182,7 +185,8 @@ mod tests {
     #[test]
     fn strings_are_read_and_written_as_the_parser_does() {
         for character in ('\0'..='\u{80}').chain(['é', '\u{2028}']) {
-            let (text, mut written) = (format!("a{character}b"), String::new());
+            let text = format!("a{character}b");
+            let mut written = String::new();
             write_json_string(&text, &mut written);
             assert_eq!(written, json!(text).to_string());
             let quoted = format!("\"{text}\"");

@@ -30,9 +30,10 @@ impl Definition {
         for vector in named.into_iter().flat_map(Map::values_mut) {
             translate_index(vector.get_mut("vectorIndexConfig"), &mut notes);
         }
-        match notes.is_empty() {
-            true => Ok((self.clone(), notes)),
-            false => Ok((Definition::parse(value.to_string())?, notes)),
+        if notes.is_empty() {
+            Ok((self.clone(), notes))
+        } else {
+            Ok((Definition::parse(value.to_string())?, notes))
         }
     }
 }

@@ -86,7 +86,8 @@ impl<T: Copy + Ord> ReferenceGraph<T> {
     /// is sorted. A collection that is linked with no other is a group of its own.
     pub fn groups(&self, all: impl IntoIterator<Item = T>) -> Vec<Vec<T>> {
         let mut next = neighbours(self.in_both_directions());
-        let (mut groups, mut known) = (Vec::new(), BTreeSet::new());
+        let mut groups = Vec::new();
+        let mut known = BTreeSet::new();
         for first in all {
             if !known.contains(&first) {
                 let mut group = reachable_from(first, &mut next);
@@ -127,7 +128,8 @@ fn walk<T: Copy + Ord>(
     mut next: impl FnMut(T) -> Vec<T>,
 ) -> Vec<Reached<T>> {
     let mut waiting = VecDeque::from(start.to_vec());
-    let (mut known, mut reached) = (BTreeSet::from_iter(start.to_vec()), Vec::new());
+    let mut known = BTreeSet::from_iter(start.to_vec());
+    let mut reached = Vec::new();
     while let Some(cause) = take(&mut waiting) {
         for collection in next(cause).into_iter().filter(|it| known.insert(*it)) {
             waiting.push_back(collection);
@@ -142,7 +144,8 @@ fn spread<T: Copy + Ord>(
     start: &[T],
     steps: impl Iterator<Item = (T, T)> + Clone,
 ) -> Vec<Reached<T>> {
-    let (mut known, mut reached) = (BTreeSet::from_iter(start.to_vec()), Vec::new());
+    let mut known = BTreeSet::from_iter(start.to_vec());
+    let mut reached = Vec::new();
     while let Some((cause, collection)) =
         (steps.clone()).find(|it| known.contains(&it.0) && !known.contains(&it.1))
     {

@@ -76,16 +76,18 @@ impl<M: Mask> Visit for MaskedVisit<'_, M> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.is_shown = self.mask.shows(self.next, key);
         self.next += 1;
-        match self.is_shown {
-            true => self.visit.object(key, times),
-            false => Ok(()),
+        if self.is_shown {
+            self.visit.object(key, times)
+        } else {
+            Ok(())
         }
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        match self.is_shown && self.mask.shows_property(self.at(), name) {
-            true => self.visit.property(name, json),
-            false => Ok(()),
+        if self.is_shown && self.mask.shows_property(self.at(), name) {
+            self.visit.property(name, json)
+        } else {
+            Ok(())
         }
     }
 
@@ -98,16 +100,18 @@ impl<M: Mask> Visit for MaskedVisit<'_, M> {
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         let shows = |name| self.mask.shows_vector(self.at(), name);
-        match self.is_shown && shows(name.unwrap_or_default()) {
-            true => self.visit.vector(name, vector),
-            false => Ok(()),
+        if self.is_shown && shows(name.unwrap_or_default()) {
+            self.visit.vector(name, vector)
+        } else {
+            Ok(())
         }
     }
 
     fn end(&mut self) -> Result<()> {
-        match self.is_shown {
-            true => self.visit.end(),
-            false => Ok(()),
+        if self.is_shown {
+            self.visit.end()
+        } else {
+            Ok(())
         }
     }
 

@@ -65,7 +65,8 @@ impl Portion {
         if std::mem::take(&mut self.is_trial) {
             self.needed = self.needed.max(1).saturating_mul(8);
         }
-        (self.quick, self.successes) = (0, 0);
+        self.quick = 0;
+        self.successes = 0;
         self.most = Some(self.most().min(objects / 2).max(1));
         self.cut_after = Some(self.cut_after.map_or(took, |before| before.min(took)));
     }
@@ -83,13 +84,16 @@ impl Portion {
             self.needed = 0;
         }
         // Twice as many objects take about twice as long.
-        self.quick = match took.saturating_mul(4) <= cut_after {
-            true => self.quick + 1,
-            false => 0,
+        self.quick = if took.saturating_mul(4) <= cut_after {
+            self.quick + 1
+        } else {
+            0
         };
         if self.quick.max(self.successes / SERIES) >= self.needed.max(1) {
             self.most = most.checked_mul(2).filter(|more| *more < LARGEST);
-            (self.quick, self.successes, self.is_trial) = (0, 0, true);
+            self.quick = 0;
+            self.successes = 0;
+            self.is_trial = true;
         }
     }
 }

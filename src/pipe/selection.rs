@@ -108,7 +108,8 @@ impl Selection {
         if first > last {
             return true;
         }
-        let (tenants, objects) = (self.tenants.as_ref(), self.objects.as_ref());
+        let tenants = self.tenants.as_ref();
+        let objects = self.objects.as_ref();
         tenants.is_none_or(|all| all.range(&first.tenant..=&last.tenant).next().is_some())
             && objects.is_none_or(|all| all.range(first..=last).next().is_some())
     }
@@ -119,9 +120,12 @@ impl Selection {
             return Ok(page);
         }
         page.unreadable.retain(|reject| self.may_have(&reject.key));
-        let fate = |key| match self.may_have(key) {
-            true => Fate::Selected,
-            false => Fate::LeftOut,
+        let fate = |key| {
+            if self.may_have(key) {
+                Fate::Selected
+            } else {
+                Fate::LeftOut
+            }
         };
         let mut fates: Vec<Fate> = page.keys.iter().map(fate).collect();
         if !self.filters.is_empty() || !self.lengths.is_empty() || self.tenants_only {
@@ -209,7 +213,8 @@ impl Visit for Judge<'_> {
         self.next += 1;
         let is_open = self.fates.get(self.next - 1) == Some(&Fate::Selected);
         self.key = is_open.then(|| key.clone());
-        (self.doubt, self.misfit) = (None, None);
+        self.doubt = None;
+        self.misfit = None;
         if !is_open {
             return Ok(());
         }

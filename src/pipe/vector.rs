@@ -195,9 +195,10 @@ fn is_space(letter: char) -> bool {
 fn not_a_number(rest: &str) -> Error {
     let text = rest.split(',').next().unwrap_or(rest);
     let text = text.trim_matches(is_space);
-    let why = match is_decimal(text.as_bytes()) && text.parse::<f32>().is_ok() {
-        true => "is too large for a vector of f32",
-        false => "is not a number",
+    let why = if is_decimal(text.as_bytes()) && text.parse::<f32>().is_ok() {
+        "is too large for a vector of f32"
+    } else {
+        "is not a number"
     };
     damaged(format!("`{}` {why}", beginning(text)))
 }

@@ -57,7 +57,8 @@ impl Traffic {
     }
 
     fn end(&mut self, now: Instant) {
-        (self.open, self.ended) = (self.open - 1, Some(now));
+        self.open = self.open - 1;
+        self.ended = Some(now);
     }
 }
 
@@ -110,7 +111,8 @@ mod tests {
 
     #[test]
     fn a_silence_lasts_through_a_retry_but_not_through_a_rest() {
-        let (mut traffic, start) = (Traffic::NONE, Instant::now());
+        let mut traffic = Traffic::NONE;
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let silence = |it: &Traffic, second| it.silence(at(second)).map(|it| it.as_secs());
         assert_eq!(silence(&traffic, 5), None);

@@ -41,7 +41,8 @@ pub(crate) fn watch_for_suspends() -> std::io::Result<()> {
 /// The end of the last suspend, if one was noticed. Counts as a tick, because the caller may wake up first.
 pub(super) fn awake_since() -> Option<Instant> {
     let mut watch = WATCH.lock();
-    let (watch, now) = (watch.as_mut()?, Instant::now());
+    let watch = watch.as_mut()?;
+    let now = Instant::now();
     if now - std::mem::replace(&mut watch.tick, now) > GAP {
         watch.awake_since = Some(now);
     }

@@ -41,7 +41,8 @@ mod tests {
             }
         }
         let runtime = tokio::runtime::Builder::new_current_thread().build();
-        let (runtime, is_dropped) = (runtime.unwrap(), Arc::<AtomicBool>::default());
+        let runtime = runtime.unwrap();
+        let is_dropped = Arc::<AtomicBool>::default();
         let held = Dropped(is_dropped.clone());
         runtime.spawn(async move { drop(held) });
         super::shut_down(runtime);

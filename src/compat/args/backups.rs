@@ -117,12 +117,13 @@ impl BackupsPruneArgs {
             within: self.keep_within.unwrap_or_default(),
             tags: self.keep_tags.clone(),
         };
-        match policy == Policy::default() {
-            true => Policy {
+        if policy == Policy::default() {
+            Policy {
                 last: USUALLY_KEPT,
                 ..policy
-            },
-            false => policy,
+            }
+        } else {
+            policy
         }
     }
 }

@@ -87,10 +87,8 @@ pub async fn backup_into(
     request: &BackupRequest,
     storage: Arc<dyn Storage>,
 ) -> Result<Outcome> {
-    let (server, options) = (
-        Server::from_connection(&request.connection),
-        request.options(),
-    );
+    let server = Server::from_connection(&request.connection);
+    let options = request.options();
     let request = request_of(session, &server, Work::Backup(vec![options.clone()]));
     back_up(
         &Driver::new(session, &request),
@@ -104,10 +102,8 @@ pub async fn backup_into(
 
 /// Inspects the collection and chooses the method. Changes nothing.
 pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<ClearPlan> {
-    let (client, options) = (
-        Server::from_connection(&request.connection).new_client(Role::Target)?,
-        request.options(),
-    );
+    let client = Server::from_connection(&request.connection).new_client(Role::Target)?;
+    let options = request.options();
     let key = clearing::job_identity_of_clear(&options, ClearMethod::Auto);
     let earlier = match Earlier::find_and_lock(session, &key, session.unfinished) {
         // The clear itself refuses a job that is running.
@@ -129,10 +125,8 @@ pub fn clear<'a>(
     plan: ClearPlan,
 ) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
-        let (server, options) = (
-            Server::from_connection(&request.connection),
-            request.options(),
-        );
+        let server = Server::from_connection(&request.connection);
+        let options = request.options();
         let request = request_of(session, &server, Work::Clear(vec![options.clone()]));
         clearing::clear(
             &Driver::new(session, &request),
@@ -221,10 +215,8 @@ pub async fn merge_questions(
 ) -> Result<Vec<(Plan, CollectionName)>> {
     let (server, options) = restore_options(requests)?;
     let operation = RestoreOperation::open_archives(session, &server, options)?;
-    let (group, earlier) = (
-        operation.plan_targets().await?,
-        earlier_of(session, &operation)?,
-    );
+    let group = operation.plan_targets().await?;
+    let earlier = earlier_of(session, &operation)?;
     let questions = restoring::overwrite_confirmation_questions(session, &group, earlier.as_ref());
     questions.await.map(with_names)
 }
@@ -236,10 +228,8 @@ pub async fn vectorize_questions(
 ) -> Result<Vec<(Plan, String)>> {
     let (server, options) = restore_options(requests)?;
     let operation = RestoreOperation::open_archives(session, &server, options)?;
-    let (group, earlier) = (
-        operation.plan_targets().await?,
-        earlier_of(session, &operation)?,
-    );
+    let group = operation.plan_targets().await?;
+    let earlier = earlier_of(session, &operation)?;
     let questions = restoring::vector_cost_questions(session, &group, earlier.as_ref());
     questions.await.map(with_texts)
 }
@@ -362,10 +352,8 @@ fn resume<'a>(
     servers: &'a Servers,
 ) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
-        let (request, server) = (
-            &RecordedCommand::load_from_job(&session.state, job)?.request,
-            &servers.main,
-        );
+        let request = &RecordedCommand::load_from_job(&session.state, job)?.request;
+        let server = &servers.main;
         let mut driver = Driver {
             is_resumed_by_id: true,
             unfinished: Unfinished::Resume,

@@ -59,12 +59,13 @@ impl Decimal {
 impl Ord for Decimal {
     fn cmp(&self, other: &Self) -> Ordering {
         let size = || (self.point, &self.digits).cmp(&(other.point, &other.digits));
-        self.sign()
-            .cmp(&other.sign())
-            .then_with(|| match self.is_negative {
-                true => size().reverse(),
-                false => size(),
-            })
+        self.sign().cmp(&other.sign()).then_with(|| {
+            if self.is_negative {
+                size().reverse()
+            } else {
+                size()
+            }
+        })
     }
 }
 

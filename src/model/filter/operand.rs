@@ -108,7 +108,8 @@ pub(super) fn text(json: &str) -> Option<Cow<'_, str>> {
 /// The nanoseconds from 1970 to a date. Without a zone it is in UTC, and without a time it is midnight.
 fn instant(text: &str) -> Option<i128> {
     let pieces = Pieces::parse(text).ok()?;
-    let (date, time) = (pieces.date(), pieces.time().unwrap_or_default());
+    let date = pieces.date();
+    let time = pieces.time().unwrap_or_default();
     // jiff's timestamps end in 9999 and cannot hold every date that the server accepts.
     let days = date.duration_since(jiff::civil::date(1970, 1, 1)).as_secs() / 86_400;
     let clock = i64::from(time.hour()) * 3_600 + i64::from(time.minute()) * 60;

@@ -111,9 +111,10 @@ impl Parser {
         }
         if self.takes_symbol("(") {
             let inner = self.deeper(Parser::any)?;
-            return match self.takes_symbol(")") {
-                true => Ok(inner),
-                false => Err(self.unexpected("`and`, `or` or `)`")),
+            return if self.takes_symbol(")") {
+                Ok(inner)
+            } else {
+                Err(self.unexpected("`and`, `or` or `)`"))
             };
         }
         self.test()
@@ -143,9 +144,10 @@ impl Parser {
                 return Err(self.unexpected("`null`"));
             }
             let is_null = test(Check::IsNull);
-            return Ok(match is_negated {
-                true => Tree::Not(Box::new(is_null)),
-                false => is_null,
+            return Ok(if is_negated {
+                Tree::Not(Box::new(is_null))
+            } else {
+                is_null
             });
         }
         if self.takes_word("in") {
@@ -158,9 +160,10 @@ impl Parser {
         let relation = relations.find(|(symbol, _)| self.peek().sort == Sort::Symbol(symbol));
         let Some((_, relation)) = relation else {
             let mistake = self.unexpected("a comparison such as `=`, `in` or `is null`");
-            return Err(match self.takes_word("not") {
-                true => mistake.with_hint("write `not` before the property: not tag in [\"a\"]"),
-                false => mistake,
+            return Err(if self.takes_word("not") {
+                mistake.with_hint("write `not` before the property: not tag in [\"a\"]")
+            } else {
+                mistake
             });
         };
         self.next += 1;

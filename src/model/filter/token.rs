@@ -67,7 +67,8 @@ const FOREIGN: [(&str, &str); 7] = [
 
 /// The parts of the filter; the last one is [`Sort::End`].
 pub(super) fn tokens(text: &str) -> Result<Vec<Token>, Mistake> {
-    let (mut tokens, mut at) = (Vec::new(), 0);
+    let mut tokens = Vec::new();
+    let mut at = 0;
     while let Some(first) = text[at..].chars().next() {
         if first.is_whitespace() {
             at += first.len_utf8();
@@ -139,7 +140,8 @@ fn unexpected(text: &str, first: char) -> Mistake {
 
 /// Text in double quotes, with the escapes of JSON.
 fn json_text(text: &str) -> Result<(Sort, usize), Mistake> {
-    let (mut is_escaped, mut end) = (false, None);
+    let mut is_escaped = false;
+    let mut end = None;
     for (at, letter) in text.char_indices().skip(1) {
         match letter {
             _ if is_escaped => is_escaped = false,
