@@ -73,7 +73,8 @@ fn the_commands_that_check_a_setup_say_that_grpc_has_no_address() {
 
 #[test]
 fn the_warning_names_the_setting_of_the_end_that_lacks_the_address() {
-    let (world, other) = (World::with(30), World::new(Settings::default()));
+    let world = World::with(30);
+    let other = World::new(Settings::default());
     let url = other.sandbox.url();
     write_profile(&world, &format!("[profile.new]\nurl = '{url}'\n"));
     for (words, advice) in [
@@ -159,7 +160,8 @@ fn a_job_that_has_moved_nothing_continues_without_its_guessed_address() {
 
 #[test]
 fn a_copy_with_a_guessed_target_names_a_command_that_takes_the_address() {
-    let (world, other) = (World::with(60), World::new(Settings::default()));
+    let world = World::with(60);
+    let other = World::new(Settings::default());
     let url = other.sandbox.url();
     let words = format!("col copy Article --to {url} --batch-size 10 --workers 1");
     other.kill_command(world.command(&words), 3, BATCH, Moment::Before);
@@ -179,7 +181,8 @@ fn a_copy_with_a_guessed_target_names_a_command_that_takes_the_address() {
 
 /// Two servers with an empty `Cache`, and with an `Article` whose objects have the same ids and other contents.
 fn two_servers_with_an_empty_collection() -> (World, World) {
-    let (first, second) = (World::with(20), World::with(20));
+    let first = World::with(20);
+    let second = World::with(20);
     second.store().fill("Article", 20, 0, 1);
     for world in [&first, &second] {
         world.store().create(&sample_definition("Cache")).unwrap();
@@ -203,7 +206,8 @@ fn an_empty_collection_does_not_confirm_grpc_for_the_reading_of_another() {
 #[test]
 fn an_empty_collection_does_not_confirm_grpc_for_the_comparisons_of_a_merge() {
     let (first, second) = two_servers_with_an_empty_collection();
-    let (url, wrong) = (second.sandbox.url(), first.sandbox.grpc_url());
+    let url = second.sandbox.url();
+    let wrong = first.sandbox.grpc_url();
     let before = first.store().dump("Article");
     let words =
         format!("col copy Cache Article --to {url} --target-grpc-url {wrong} --merge --force");
@@ -231,7 +235,8 @@ fn with_tenants(seed: u64) -> World {
 
 #[test]
 fn a_collection_confirms_grpc_at_its_first_objects_and_not_by_an_empty_tenant() {
-    let (first, second) = (with_tenants(1), with_tenants(2));
+    let first = with_tenants(1);
+    let second = with_tenants(2);
     first.store().set_activity("Article", "full", Activity::Hot);
     let words = "col backup Article --activate-tenants --batch-size 10 --workers 1";
     let wrong = first.sandbox.grpc_url();
@@ -253,7 +258,8 @@ fn a_wrong_grpc_address_that_shows_only_after_the_first_page_is_reported() {
         (Activity::Hot, "belongs to another server"),
         (Activity::Cold, "tenant not active"),
     ] {
-        let (other, world) = (with_tenants(1), with_tenants(2));
+        let other = with_tenants(1);
+        let world = with_tenants(2);
         other.store().set_activity("Article", "full", activity);
         let words = format!(
             "col backup Article --activate-tenants --batch-size 10 --workers 1 --grpc-url {}",
@@ -269,7 +275,8 @@ fn a_wrong_grpc_address_that_shows_only_after_the_first_page_is_reported() {
 
 #[test]
 fn a_collection_that_only_the_grpc_address_lacks_is_not_called_deleted() {
-    let (other, world) = (World::new(Settings::default()), World::with(20));
+    let other = World::new(Settings::default());
+    let world = World::with(20);
     let wrong = other.sandbox.grpc_url();
     let saved = world.run(&format!("col backup Article -o b --grpc-url {wrong}"));
     let said = saved.with(0).stderr;
@@ -281,8 +288,10 @@ fn a_collection_that_only_the_grpc_address_lacks_is_not_called_deleted() {
 
 #[test]
 fn a_file_that_names_another_server_keeps_a_command_from_the_default_one() {
-    let (first, second) = (World::with(5), World::with(5));
-    let (url, grpc) = (second.sandbox.url(), second.sandbox.grpc_url());
+    let first = World::with(5);
+    let second = World::with(5);
+    let url = second.sandbox.url();
+    let grpc = second.sandbox.grpc_url();
     let profiles = format!(
         "[profile.default]\nurl = '{}'\n[profile.named]\nurl = '{url}'\n",
         first.sandbox.url()

@@ -114,9 +114,10 @@ fn walk(folder: &std::path::Path) -> Vec<PathBuf> {
     let mut all = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        match path.is_dir() {
-            true => all.extend(walk(&path)),
-            false => all.push(path),
+        if path.is_dir() {
+            all.extend(walk(&path))
+        } else {
+            all.push(path)
         }
     }
     all
@@ -231,9 +232,10 @@ fn the_objects_of_a_resealed_archive_are_verified() {
 fn what_is_intact_of_a_damaged_archive_is_saved_and_restored_as_incomplete() {
     let (world, archives) = world();
     for (number, archive) in archives.iter().enumerate() {
-        let file = match archive.is_file() {
-            true => archive.clone(),
-            false => walk(&archive.join("objects")).remove(0),
+        let file = if archive.is_file() {
+            archive.clone()
+        } else {
+            walk(&archive.join("objects")).remove(0)
         };
         let mut bytes = std::fs::read(&file).unwrap();
         let middle = bytes.len() / 2;

@@ -195,10 +195,8 @@ fn a_resumed_run_reads_no_committed_page_again() {
 #[ignore = "thorough"]
 fn a_full_cycle_of_1_000_objects_with_the_original_deleted() {
     let world = World::with(1000);
-    let (objects, definition) = (
-        world.store().dump("Article"),
-        world.store().definition("Article"),
-    );
+    let objects = world.store().dump("Article");
+    let definition = world.store().definition("Article");
     let path = world.run("col backup Article -o out -z").with(0).path();
     world.run("col rm Article --force").with(0);
     assert_eq!(world.store().collections(), [""; 0]);

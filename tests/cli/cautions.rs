@@ -56,10 +56,8 @@ fn two_vectors(vectorizer: &Value) -> Value {
 #[test]
 #[ignore = "thorough"]
 fn a_merge_keeps_the_vectors_that_a_file_lacks_in_equal_objects() {
-    let (two, only_a) = (
-        two_vectors(&json!({"none": {}})),
-        json!({"vectors": {"a": [1, 0]}}),
-    );
+    let two = two_vectors(&json!({"none": {}}));
+    let only_a = json!({"vectors": {"a": [1, 0]}});
     for (schema, all, fewer) in [(json!({}), unnamed(), json!({})), (two, named(), only_a)] {
         let world = restored(&plants(schema.clone(), &all));
         let before = world.store().dump("Plant");
@@ -192,7 +190,8 @@ fn an_index_of_a_new_type_keeps_its_distance_and_a_shared_compression() {
 #[ignore = "thorough"]
 fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences() {
     let world = restored(&plants(json!({}), &unnamed()));
-    let (store, id) = (world.store(), Uuid::from_u128(2001));
+    let store = world.store();
+    let id = Uuid::from_u128(2001);
     let before = store.dump("Plant");
     let merge = || {
         world

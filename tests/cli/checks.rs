@@ -33,10 +33,8 @@ fn damaged(objects: usize) -> World {
 }
 
 fn with_tenants() -> World {
-    let (world, mut definition) = (
-        World::new(Settings::default()),
-        sample_definition("Article"),
-    );
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();
     for tenant in ["a", "b", "c"] {
@@ -48,7 +46,8 @@ fn with_tenants() -> World {
 }
 
 fn change_first(world: &World, name: &str, change: impl FnOnce(&mut Object)) {
-    let (store, id) = (world.store(), world.store().dump(name)[0].id);
+    let store = world.store();
+    let id = world.store().dump(name)[0].id;
     let mut object = Object::clone(&store.object(name, "", id).unwrap());
     change(&mut object);
     object.updated += 1;
@@ -80,10 +79,8 @@ fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
     for transport in ["rest", "grpc"] {
         let world = damaged(50);
         world.store().fill("Author", 5, 4, 2);
-        let (check, before) = (
-            format!("col check Article Author --transport {transport}"),
-            world.store().dump("Article"),
-        );
+        let check = format!("col check Article Author --transport {transport}");
+        let before = world.store().dump("Article");
         assert_eq!(
             named(&world.run(&format!("{check} --json")).with(13)),
             holes(&world)
@@ -247,7 +244,8 @@ fn a_tenant_that_closes_during_the_check_is_a_note() {
     for (is_deleted, time) in [(false, "2s"), (true, "15m")] {
         for request in [("GET", "/v1/objects"), ("POST", "/v1/graphql")] {
             let world = with_tenants();
-            let (store, mut others) = (world.store().clone(), world.store().unfindable("Article"));
+            let store = world.store().clone();
+            let mut others = world.store().unfindable("Article");
             others.retain(|(tenant, _)| tenant != "a");
             world.at_request(1, request, move || {
                 if is_deleted {
@@ -314,10 +312,8 @@ fn a_repair_does_not_hide_a_write_to_a_standby() {
 
 #[test]
 fn an_alias_always_waits_for_the_index() {
-    let (world, copy) = (
-        World::with(10),
-        "col copy Article New --block-writes --switch-alias Live",
-    );
+    let world = World::with(10);
+    let copy = "col copy Article New --block-writes --switch-alias Live";
     world.run(&format!("{copy} --no-wait-for-index")).with(2);
     world.run_killed(copy, 1, ("POST", "/v1/batch/objects"), Moment::Before);
     let job = world.unfinished().unwrap();

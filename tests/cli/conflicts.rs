@@ -162,9 +162,10 @@ fn job_folder(world: &World) -> std::path::PathBuf {
 fn garble(folder: &Path) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        match path.is_dir() {
-            true => garble(&path),
-            false => std::fs::write(&path, [0x5a; 700]).unwrap(),
+        if path.is_dir() {
+            garble(&path)
+        } else {
+            std::fs::write(&path, [0x5a; 700]).unwrap()
         }
     }
 }
@@ -175,9 +176,10 @@ fn a_missing_or_damaged_journal_exits_9_and_a_restart_works() {
     for is_deleted in [true, false] {
         let world = killed();
         let journal = job_folder(&world).join("journal");
-        match is_deleted {
-            true => std::fs::remove_dir_all(&journal).unwrap(),
-            false => garble(&journal),
+        if is_deleted {
+            std::fs::remove_dir_all(&journal).unwrap()
+        } else {
+            garble(&journal)
         }
         let ended = world.run(&format!("{BACKUP} --resume")).with(9);
         assert!(ended.stderr.contains("error: "), "{ended:#?}");

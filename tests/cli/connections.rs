@@ -30,7 +30,8 @@ fn remove(command: &mut Command, name: &str) {
 
 /// Two servers with the same data and different keys.
 fn two() -> (World, World) {
-    let (one, other) = (locked("of-one"), locked("of-other"));
+    let one = locked("of-one");
+    let other = locked("of-other");
     one.store().fill("Article", 60, 4, 1);
     let snapshot: Snapshot = one.store().snapshot();
     other.store().restore(&snapshot);
@@ -78,7 +79,8 @@ fn write_profile(world: &World, text: &str) {
 #[test]
 fn variables_are_read_from_a_file_only_if_it_is_named() {
     let world = locked("$a#b");
-    let (url, other) = (world.sandbox.url(), "http://127.0.0.1:1");
+    let url = world.sandbox.url();
+    let other = "http://127.0.0.1:1";
     let text = format!("# server\nexport WEAVIATE_URL=\"{url}\"\nWEAVIATE_API_KEY='$a#b'\n");
     std::fs::write(world.path().join(".env"), text).unwrap();
     let shown = run_with(&world, "config show", &[]).with(0).stdout;
@@ -120,7 +122,8 @@ fn a_resumed_job_keeps_its_address_profile_and_key_whatever_the_environment_cont
         Moment::Before,
     );
     let job = one.unfinished().unwrap();
-    let (url, grpc) = (other.sandbox.url(), other.sandbox.grpc_url());
+    let url = other.sandbox.url();
+    let grpc = other.sandbox.grpc_url();
     let elsewhere = [
         ("WEAVIATE_URL", url.as_str()),
         ("WEAVIATE_GRPC_URL", grpc.as_str()),
@@ -151,7 +154,8 @@ fn a_resumed_job_keeps_its_grpc_address() {
 #[test]
 fn a_resumed_job_uses_the_key_of_the_environment_only_for_its_own_server() {
     let (one, other) = two();
-    let (url, url_of_other) = (one.sandbox.url(), other.sandbox.url());
+    let url = one.sandbox.url();
+    let url_of_other = other.sandbox.url();
     let key = ("WEAVIATE_API_KEY", "of-one");
     let mut begun = one.command("col backup Article -o out --batch-size 10");
     begun.env("WEAVIATE_API_KEY", "of-one");
@@ -245,7 +249,8 @@ fn a_resumed_clear_respects_protection_that_was_added_to_the_profile() {
 
 #[test]
 fn a_job_of_an_earlier_version_is_not_resumed_on_another_server() {
-    let (one, other) = (World::with(60), World::with(60));
+    let one = World::with(60);
+    let other = World::with(60);
     one.run_killed(
         "col backup Article -o out --batch-size 10",
         3,

@@ -50,7 +50,8 @@ fn a_copy_under_another_name_is_equal() {
 #[test]
 #[ignore = "thorough"]
 fn a_copy_on_another_server_has_the_same_tenants_states_and_aliases() {
-    let (world, other) = (with_tenants(), empty());
+    let world = with_tenants();
+    let other = empty();
     world.store().add_alias("News", "Article");
     let before = world.store().tenants("Article");
     world.run(&to(&other, "")).with(6);
@@ -71,7 +72,8 @@ fn a_copy_on_another_server_has_the_same_tenants_states_and_aliases() {
 #[ignore = "thorough"]
 fn a_killed_copy_continues_and_repeats_at_most_one_batch() {
     for moment in [Moment::Before, Moment::After] {
-        let (world, other) = (World::with(120), empty());
+        let world = World::with(120);
+        let other = empty();
         let words = to(&other, "--workers 1");
         // The target gets the batches, and the source is asked for pages.
         world.run_killed(&words, 5, LAST_PAGES, moment);
@@ -103,7 +105,8 @@ fn a_copy_killed_before_or_after_its_first_write_continues() {
         (BATCH, Moment::Before),
         (BATCH, Moment::After),
     ] {
-        let (world, other) = (with_tenants(), empty());
+        let world = with_tenants();
+        let other = empty();
         let words = to(&other, "--activate-tenants --resume");
         other.kill_command(world.command(&words), 1, kind, moment);
         assert!(world.unfinished().is_some(), "{kind:?} {moment:?}");
@@ -119,7 +122,8 @@ fn a_copy_killed_before_or_after_its_first_write_continues() {
 #[test]
 #[ignore = "thorough"]
 fn changes_of_the_source_during_the_copy_are_counted() {
-    let (world, other) = (World::with(120), empty());
+    let world = World::with(120);
+    let other = empty();
     let store = world.store().clone();
     world.at_request(5, LAST_PAGES, move || {
         store.fill("Article", 3, 4, 7);
@@ -146,7 +150,8 @@ fn another_source_or_target_with_the_same_name_is_never_taken_for_that_of_the_jo
         ("jobs cancel JOB --remove-target --force", 8, 0),
     ] {
         for (is_source, code) in [(false, target_code), (true, source_code)] {
-            let (world, other) = (World::with(120), empty());
+            let world = World::with(120);
+            let other = empty();
             let words = to(&other, "--workers 1");
             world.run_killed(&words, 5, LAST_PAGES, Moment::Before);
             let changed = if is_source { &world } else { &other };
@@ -170,7 +175,8 @@ fn another_source_or_target_with_the_same_name_is_never_taken_for_that_of_the_jo
 #[test]
 #[ignore = "thorough"]
 fn an_object_deleted_before_its_batch_is_repeated_is_no_loss() {
-    let (world, other) = (World::with(60), empty());
+    let world = World::with(60);
+    let other = empty();
     let words = to(&other, "--workers 1 --resume");
     other.kill_command(world.command(&words), 2, BATCH, Moment::Before);
     let copied = other.store().dump("Article");
@@ -189,7 +195,8 @@ fn an_object_deleted_before_its_batch_is_repeated_is_no_loss() {
 #[test]
 #[ignore = "thorough"]
 fn copies_that_cannot_work_are_refused_before_anything_is_written() {
-    let (world, other) = (World::with(10), World::with(10));
+    let world = World::with(10);
+    let other = World::with(10);
     let itself = to(&world, "--merge --force").replace("127.0.0.1", "localhost");
     for (words, code) in [
         ("col copy Article Article".to_owned(), 2),
@@ -229,7 +236,8 @@ fn a_merge_into_the_source_under_another_address_is_refused() {
 #[test]
 #[ignore = "thorough"]
 fn a_merge_into_an_earlier_copy_with_tenants_is_allowed() {
-    let (world, other) = (with_tenants(), empty());
+    let world = with_tenants();
+    let other = empty();
     let ended = world.run(&to(&other, "--skip-inactive")).with(0);
     let server = format!("writes to {}", other.sandbox.url());
     assert!(ended.stderr.contains(&server), "{ended:#?}");
@@ -241,7 +249,8 @@ fn a_merge_into_an_earlier_copy_with_tenants_is_allowed() {
 #[test]
 #[ignore = "thorough"]
 fn references_lead_to_the_new_name_or_to_a_collection_at_the_target() {
-    let (world, other) = (empty(), empty());
+    let world = empty();
+    let other = empty();
     world.store().fill("Author", 5, 4, 1);
     let id = |name: &str, at| sample_id(name, 1, at);
     let mut definition = sample_definition("Article");
@@ -292,7 +301,8 @@ fn references_lead_to_the_new_name_or_to_a_collection_at_the_target() {
 
 #[test]
 fn a_cancelled_copy_removes_its_target_on_request() {
-    let (world, other) = (World::with(120), empty());
+    let world = World::with(120);
+    let other = empty();
     world.run_killed(&to(&other, "--workers 1"), 5, LAST_PAGES, Moment::Before);
     let job = world.unfinished().unwrap();
     world
@@ -319,7 +329,8 @@ pub fn request(world: &World, method: &str, path: &str, body: &str) {
 
 /// Holds a copy after its first pages, and adds, changes and deletes objects of the source.
 fn copy_of_busy_source(rest: &str) -> (World, World, Ended) {
-    let (world, other) = (World::with(120), empty());
+    let world = World::with(120);
+    let other = empty();
     let running = world.start_held(&to(&other, &format!("--workers 1 {rest}")), 6, LAST_PAGES);
     world.store().fill("Article", 3, 4, 7);
     let id = |at| sample_id("Article", 1, at);

@@ -75,7 +75,8 @@ fn the_line_finds_the_programs_of_key_commands_and_hooks() {
         });
         world.store().fill("Article", 3, 4, 1);
         install(&world);
-        let (tool, ran) = (world.at("bin/own-tool"), world.at("ran"));
+        let tool = world.at("bin/own-tool");
+        let ran = world.at("ran");
         std::fs::write(&tool, format!("#!/bin/sh\necho key | tee {ran}")).unwrap();
         std::fs::set_permissions(&tool, std::fs::Permissions::from_mode(0o700)).unwrap();
         let profile = format!("[profile.default]\nurl = '{}'\n{keys}", world.sandbox.url());

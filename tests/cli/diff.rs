@@ -73,7 +73,8 @@ fn locked(key: &str) -> World {
 /// The key of one server must not be sent to the other.
 #[test]
 fn each_side_uses_the_key_of_its_own_server() {
-    let (world, other) = (locked("of-the-first"), locked("of-the-other"));
+    let world = locked("of-the-first");
+    let other = locked("of-the-other");
     world.store().fill("Article", 40, 4, 1);
     other.store().restore(&world.store().snapshot());
     let url = other.sandbox.url();
@@ -193,7 +194,8 @@ fn diff_without_environment(world: &World, words: &str) -> support::program::End
 #[ignore = "thorough"]
 fn a_profile_before_a_collection_selects_its_server_whatever_url_contains() {
     let (world, other) = profiled();
-    let (url, url_of_other) = (world.sandbox.url(), other.sandbox.url());
+    let url = world.sandbox.url();
+    let url_of_other = other.sandbox.url();
     for (words, code) in [
         (format!("col diff Article other:Article --url {url}"), 13),
         (format!("col diff other:Article Article --url {url}"), 13),
@@ -258,7 +260,8 @@ fn an_ambiguous_server_is_refused_with_both_interpretations() {
 #[test]
 fn the_plan_of_a_comparison_shows_both_addresses_and_their_origins() {
     let (world, other) = profiled();
-    let (url, url_of_other) = (world.sandbox.url(), other.sandbox.url());
+    let url = world.sandbox.url();
+    let url_of_other = other.sandbox.url();
     let words = format!("col diff Article other:Article --url {url} -v");
     let ended = diff_without_environment(&world, &words).with(13);
     for said in [

@@ -14,13 +14,15 @@ use crate::plans::plan;
 /// Requires that the dry run changes nothing and ends like the real run; returns the plan and the error.
 #[track_caller]
 fn refused(world: &World, words: &str, code: i32) -> (String, String) {
-    let (writes, jobs) = (world.writes(), world.jobs());
+    let writes = world.writes();
+    let jobs = world.jobs();
     let ended = world.run(&format!("{words} --dry-run")).with(code);
     assert_eq!(world.writes(), writes, "`{words}` changed something");
     assert_eq!(world.jobs(), jobs, "`{words}` touched a job");
     let real = world.run(words).with(code);
     let of = |text: &str| text[text.find("error: ").unwrap()..].to_owned();
-    let (dry, real) = (of(&ended.stderr), of(&real.stderr));
+    let dry = of(&ended.stderr);
+    let real = of(&real.stderr);
     let first = |text: &str| text.lines().next().unwrap().to_owned();
     assert_eq!(first(&dry), first(&real));
     (named(world, &ended.stdout), dry)

@@ -579,10 +579,8 @@ impl<'a> Stage<'a> {
     /// Calls `action` with the number of each request that arrives while the id of a job can be resumed. Between the
     /// backup of a clear and its own job, only the same command continues it.
     fn count_requests(&self, action: impl Fn(u64) + Send + Sync + 'static) -> Arc<AtomicU64> {
-        let (jobs, count) = (
-            self.world.state_dir().join("jobs"),
-            Arc::<AtomicU64>::default(),
-        );
+        let jobs = self.world.state_dir().join("jobs");
+        let count = Arc::<AtomicU64>::default();
         let counted = count.clone();
         self.world.sandbox.on_request(move |_| {
             let mut folders = std::fs::read_dir(&jobs).into_iter().flatten().flatten();
@@ -657,7 +655,8 @@ impl<'a> Stage<'a> {
 
     /// What is on the server and in the folder, and the settings that each job has worked with last.
     fn effects(&self, code: Option<i32>) -> BTreeSet<String> {
-        let (world, store) = (&self.world, self.world.store());
+        let world = &self.world;
+        let store = self.world.store();
         let mut all = BTreeSet::from([format!("exit {code:?}"), format!("{:?}", store.aliases())]);
         for name in store.collections() {
             let objects = blake3::hash(format!("{:?}", store.dump(&name)).as_bytes());

@@ -244,7 +244,8 @@ fn server_gone() -> (World, Ended) {
 
 fn source_dropped() -> (World, Ended) {
     let world = World::with(230);
-    let (store, nothing) = (world.store().clone(), Store::new().snapshot());
+    let store = world.store().clone();
+    let nothing = Store::new().snapshot();
     world.at_request(1, PAGES, move || store.restore(&nothing));
     let (world, ended) = run(world, BACKUP);
     assert_eq!((world.jobs().len(), world.hidden("out").len()), (0, 0));
@@ -254,7 +255,8 @@ fn source_dropped() -> (World, Ended) {
 fn target_dropped() -> (World, Ended) {
     let world = World::with(230);
     let archive = world.run("col backup Article -o first").with(0).path();
-    let (store, nothing) = (world.store().clone(), Store::new().snapshot());
+    let store = world.store().clone();
+    let nothing = Store::new().snapshot();
     world.at_request(1, BATCHES, move || store.restore(&nothing));
     let archive = archive.display();
     let words = format!("col restore {archive} --name Copy --batch-size 40 --workers 1");

@@ -70,7 +70,8 @@ fn archives_of_the_same_second_are_numbered_and_have_true_times() {
     for number in [2, 3] {
         let path = world.run("col backup Article -o out").with(0).path();
         let metadata = document(&world, &path)["metadata"].clone();
-        let (started, finished) = (time(&metadata["started"]), time(&metadata["finished"]));
+        let started = time(&metadata["started"]);
+        let finished = time(&metadata["finished"]);
         assert!(started <= finished, "{metadata}");
         assert!(finished <= Timestamp::now(), "{metadata}");
         assert_eq!(metadata["timestamp"], metadata["started"]);

@@ -237,16 +237,17 @@ fn judge(row: &Row, world: &World, ended: &Ended) -> Result<(), String> {
         && there == expected
         && row.arrived.is_none_or(|(_, count)| counts == [count])
         && said.contains(&true);
-    match is_right {
-        true => Ok(()),
-        false => Err(format!(
+    if is_right {
+        Ok(())
+    } else {
+        Err(format!(
             "{} {}: {:?} {there:?} {counts:?}\n{}{}",
             row.file,
             row.flags,
             ended.code,
             ended.stderr,
             dump.concat()
-        )),
+        ))
     }
 }
 
@@ -311,9 +312,10 @@ fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
             continue;
         };
         let rows = |vector: &Value| -> Vec<Vec<u32>> {
-            match vector.get(0).is_some_and(Value::is_array) {
-                true => vector.as_array().unwrap().iter().map(bits).collect(),
-                false => vec![bits(vector)],
+            if vector.get(0).is_some_and(Value::is_array) {
+                vector.as_array().unwrap().iter().map(bits).collect()
+            } else {
+                vec![bits(vector)]
             }
         };
         let named = object["vectors"].as_object().into_iter().flatten();

@@ -101,7 +101,8 @@ fn report(world: &World) -> Value {
 #[test]
 #[ignore = "thorough"]
 fn a_cycle_is_copied_to_another_server() {
-    let (world, other) = (library(), empty());
+    let world = library();
+    let other = empty();
     let words = format!("col copy Book --to {} --resume", other.sandbox.url());
     world.run(&words).with(14);
     let words = format!("{words} --with-references --verify");

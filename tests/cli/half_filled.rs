@@ -17,7 +17,8 @@ fn a_merge_into_the_target_of_an_unfinished_job_is_refused_until_that_is_cancell
         // The job that is restarted is no other job.
         let again = format!("{} --restart --force", first.replace("--force", ""));
         world.run_killed(&again, 3, BATCH, Moment::Before);
-        let (job, before) = (world.unfinished().unwrap(), world.store().count("Copy"));
+        let job = world.unfinished().unwrap();
+        let before = world.store().count("Copy");
         let url = world.sandbox.url();
         for url in [url.clone(), url.replace("127.0.0.1", "localhost")] {
             let ended = world.run(&format!("{MERGE} --target-url {url}")).with(8);

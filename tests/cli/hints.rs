@@ -135,7 +135,8 @@ fn the_short_help_has_what_the_first_pages_use_and_an_unknown_command_lists_the_
 
 #[test]
 fn a_collection_with_tenants_that_refuses_shards_is_named_so_that_it_can_be_excluded() {
-    let (world, empty) = (World::with(3), World::new(Settings::default()));
+    let world = World::with(3);
+    let empty = World::new(Settings::default());
     let mut definition = sample_definition("Stalls");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();

@@ -98,7 +98,8 @@ fn ids_that_are_derived_from_all_values_get_a_warning() {
 
 #[test]
 fn a_schema_may_spell_its_numbers_otherwise_than_the_server() {
-    let (world, mut schema) = (world(), bird());
+    let world = world();
+    let mut schema = bird();
     schema["invertedIndexConfig"] = json!({"bm25": {"b": 0.75, "k1": 2}});
     write(&world, "bird.json", &schema);
     world.run("col create bird.json").with(0);
@@ -201,7 +202,8 @@ fn a_table_with_the_columns_of_an_archive_needs_no_flags() {
         json!({"song": {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"}});
     write(&world, "bird.json", schema);
     world.run("col create bird.json").with(0);
-    let (time, offset) = ("2026-01-01T00:00:00Z", "2020-01-01T00:00:00+02:00");
+    let time = "2026-01-01T00:00:00Z";
+    let offset = "2020-01-01T00:00:00+02:00";
     let rows = [
         "id,creation_time,update_time,tenant,vector,seen,property:update_time,vector:song,exact:seen,extra".to_owned(),
         format!(r#"{},{time},{time},,,,dawn,[1. 2.],"""{offset}""","#, id(1)),
@@ -326,7 +328,8 @@ fn a_hint_says_if_its_flag_needs_another_kind_of_restore() {
 
 #[test]
 fn a_dry_run_refuses_more_replicas_than_nodes() {
-    let (world, mut schema) = (world(), bird());
+    let world = world();
+    let mut schema = bird();
     schema["replicationConfig"] = json!({"factor": 3});
     write(&world, "bird.json", &schema);
     write(&world, "birds.json", document(&schema, &[1]));

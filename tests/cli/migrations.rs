@@ -29,8 +29,10 @@ impl Application {
     /// `known` are the titles of the objects, by id.
     fn start(world: &World, mut known: BTreeMap<String, u64>) -> Application {
         let address = world.sandbox.addr();
-        let (stop, acknowledged) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
-        let (stopped, counter) = (stop.clone(), acknowledged.clone());
+        let stop = Arc::<AtomicBool>::default();
+        let acknowledged = Arc::<AtomicU64>::default();
+        let stopped = stop.clone();
+        let counter = acknowledged.clone();
         let thread = std::thread::spawn(move || {
             let mut line = TcpStream::connect(address).unwrap();
             let mut random = fastrand::Rng::with_seed(7);
@@ -95,7 +97,8 @@ fn send(line: &mut TcpStream, method: &str, path: &str, body: &Value) -> bool {
     );
     line.write_all(text.as_bytes()).unwrap();
     let mut reader = BufReader::new(line);
-    let (mut head, mut length) = (String::new(), 0);
+    let mut head = String::new();
+    let mut length = 0;
     while !head.ends_with("\r\n\r\n") {
         let from = head.len();
         reader.read_line(&mut head).unwrap();
@@ -216,7 +219,8 @@ fn copy_with_change_while_blocked(
     world: &World,
     change: impl Fn(&Store) + Send + Sync + 'static,
 ) -> Ended {
-    let (store, is_due) = (world.store().clone(), Mutex::new(None));
+    let store = world.store().clone();
+    let is_due = Mutex::new(None);
     world.sandbox.on_request(move |request| {
         let mut is_due = is_due.lock().unwrap();
         let is_block = request.path.starts_with(SHARDS.1) && request.status.is_some();
@@ -389,7 +393,8 @@ fn the_source_stays_blocked_for_the_drain_time_after_the_switch_also_after_a_kil
             assert!(ended.signal.is_some(), "{ended:#?}");
         }
         let drained = Arc::new(Mutex::new(Duration::ZERO));
-        let (switched, seen) = (Mutex::new(Instant::now()), drained.clone());
+        let switched = Mutex::new(Instant::now());
+        let seen = drained.clone();
         world.sandbox.on_request(move |request| {
             if request.method != "PUT" || request.status.is_some() {
                 return;

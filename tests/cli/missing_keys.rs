@@ -58,7 +58,8 @@ fn an_empty_reply_in_the_place_of_the_list_is_no_outage() {
 
 #[test]
 fn the_hint_names_the_flag_for_the_server_and_for_its_way_to_sign_in() {
-    let (source, oidc) = (World::with(3), World::new(Settings::default()));
+    let source = World::with(3);
+    let oidc = World::new(Settings::default());
     let refusal = r#"{"code":401,"message":"anonymous access not enabled. Please authenticate through one of the available methods: [OIDC]"}"#;
     answer(&oidc, "/v1/", 401, refusal);
     let copy = |to: &World| source.run(&format!("col copy Article --to {}", to.sandbox.url()));

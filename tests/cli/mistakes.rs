@@ -85,7 +85,8 @@ fn a_repeated_restore_with_verify_notices_changed_objects() {
     );
     world.run(&words).with(0);
     world.run(&words).with(0);
-    let (store, id) = (world.store(), world.store().dump("Copy")[0].id);
+    let store = world.store();
+    let id = world.store().dump("Copy")[0].id;
     let mut changed = (*store.object("Copy", "", id).unwrap()).clone();
     changed.vector = None;
     store.put("Copy", "", id, Some(changed));

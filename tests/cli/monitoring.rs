@@ -16,7 +16,8 @@ const PAGES: &str = "/v1/objects?class=Article";
 /// Every sample with its labels, as in the text. Requires that the text follows the rules of its format: OpenMetrics,
 /// or the older text format, in which a counter has its whole name everywhere.
 fn samples(text: &str, is_open_metrics: bool) -> BTreeMap<String, f64> {
-    let (mut types, mut samples) = (BTreeMap::new(), BTreeMap::new());
+    let mut types = BTreeMap::new();
+    let mut samples = BTreeMap::new();
     let mut lines = text.lines().peekable();
     while let Some(line) = lines.next() {
         if line == "# EOF" {
@@ -41,9 +42,10 @@ fn samples(text: &str, is_open_metrics: bool) -> BTreeMap<String, f64> {
             "{line}"
         );
         let of = |ending: &str| types.get(name.strip_suffix(ending)?).copied();
-        let is_typed = match is_open_metrics {
-            true => of("_total") == Some("counter"),
-            false => of("") == Some("counter"),
+        let is_typed = if is_open_metrics {
+            of("_total") == Some("counter")
+        } else {
+            of("") == Some("counter")
         };
         let is_bucket = ["_bucket", "_sum", "_count"]
             .map(of)
@@ -295,7 +297,8 @@ fn a_hook_gets_the_summary_and_no_secrets() {
     let summary: Value = serde_json::from_str(&read("summary.json")).unwrap();
     check_line(&schema(), &summary);
     assert_eq!(summary["jobs"][0]["objects_done"], 40);
-    let (job, archive) = (world.jobs()[0].job.to_string(), ended.path());
+    let job = world.jobs()[0].job.to_string();
+    let archive = ended.path();
     let variables = read("variables");
     for line in [
         format!("ELYSIACTL_JOB={job}"),

@@ -64,7 +64,8 @@ fn a_missing_permission_is_found_before_the_first_change() {
         ),
         ("col clear Article --force", "delete_collections"),
     ] {
-        let (world, words) = (world(action, "*"), format!("{words} --api-key-file key"));
+        let world = world(action, "*");
+        let words = format!("{words} --api-key-file key");
         world.run("col backup Article --api-key-file key").with(0);
         let dry = world.run(&format!("{words} --dry-run")).with(0);
         let refused = world.run(&words).with(12);

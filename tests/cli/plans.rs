@@ -7,7 +7,8 @@ use support::program::words::named;
 /// Runs the command, requires that nothing was changed, and returns the plan.
 #[track_caller]
 pub fn plan(world: &World, words: &str) -> String {
-    let (writes, jobs) = (world.writes(), world.jobs().len());
+    let writes = world.writes();
+    let jobs = world.jobs().len();
     let names = || {
         let entries = std::fs::read_dir(world.path()).unwrap();
         let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();

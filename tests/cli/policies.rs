@@ -38,7 +38,8 @@ fn restore_and_copy() -> [(World, World, String); 2] {
         target
     };
     let source = World::like(&archived.store().snapshot());
-    let (restored, copied) = (target(), target());
+    let restored = target();
+    let copied = target();
     let url = source.sandbox.url();
     let copy = format!(
         "col copy Article Article --url {url} --target-url {}",

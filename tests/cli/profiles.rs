@@ -60,10 +60,8 @@ fn every_command_finds_the_archives_of_the_profile() {
 #[test]
 #[ignore = "thorough"]
 fn retention_holds_only_for_its_own_server_and_destination() {
-    let (world, other) = (
-        world_with("keep_last = 1\nkeep_tags = ['hold']"),
-        World::with(3),
-    );
+    let world = world_with("keep_last = 1\nkeep_tags = ['hold']");
+    let other = World::with(3);
     world.run("col backup --tag hold").with(0);
     for words in [
         "col backup",
@@ -115,7 +113,8 @@ fn a_resumed_night_keeps_what_every_rule_keeps_and_old_jobs_go() {
 fn a_night_fails_while_the_destination_of_the_profile_is_not_mounted() {
     for mount_point in ["no folder", "empty", "with a placeholder"] {
         let world = world_with("keep_jobs = '1s'");
-        let (vault, share) = (world.at("vault"), world.at("share"));
+        let vault = world.at("vault");
+        let share = world.at("share");
         world.run("col backup -q").with(0);
         std::fs::rename(&vault, &share).unwrap();
         if mount_point != "no folder" {
@@ -281,7 +280,8 @@ fn init_names_every_failure_and_writes_nothing() {
 
 #[test]
 fn init_asks_only_at_a_terminal() {
-    let (world, mut terminal) = (World::with(3), Pty::open());
+    let world = World::with(3);
+    let mut terminal = Pty::open();
     world.run("config init").with(2);
     let mut command = world.command("config init");
     command.env_remove("WEAVIATE_URL").stdin(terminal.end());

@@ -21,7 +21,8 @@ impl Proxy {
         let seen = heads.clone();
         std::thread::spawn(move || {
             for near in listener.incoming() {
-                let (near, seen) = (near.unwrap(), seen.clone());
+                let near = near.unwrap();
+                let seen = seen.clone();
                 std::thread::spawn(move || serve(near, credentials, &seen));
             }
         });
@@ -52,7 +53,8 @@ fn serve(near: TcpStream, credentials: Option<&str>, seen: &Mutex<Vec<String>>) 
         return None;
     }
     let mut words = head.split(' ');
-    let (method, target) = (words.next()?, words.next()?);
+    let method = words.next()?;
+    let target = words.next()?;
     let host = target.trim_start_matches("http://").split('/').next()?;
     let mut far = TcpStream::connect(host).ok()?;
     if method == "CONNECT" {
@@ -169,10 +171,8 @@ fn a_socks_proxy_is_refused_before_any_request() {
 /// certificate.
 pub fn serve_tls(name: &str) -> u16 {
     let folder = format!("{}/tests/cli/certificates", env!("CARGO_MANIFEST_DIR"));
-    let (cert, key) = (
-        format!("{folder}/{name}.pem"),
-        format!("{folder}/{name}.key"),
-    );
+    let cert = format!("{folder}/{name}.pem");
+    let key = format!("{folder}/{name}.key");
     use rustls::pki_types::pem::PemObject;
     use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     let provider = Arc::new(rustls::crypto::ring::default_provider());

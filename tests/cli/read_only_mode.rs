@@ -42,7 +42,8 @@ fn read_only() -> World {
 
 fn assert_has_active_tenants(world: &World) {
     world.sandbox.faults().clear();
-    let (folder, archives) = (world.at("backups"), world.archives("backups"));
+    let folder = world.at("backups");
+    let archives = world.archives("backups");
     assert_eq!(archives.len(), 1);
     world.run(&format!("col restore {folder}/{} --name Copy", archives[0]));
     assert_eq!(world.store().dump("Copy").len(), 20);

@@ -218,7 +218,8 @@ fn at(version: &str) -> World {
 #[test]
 #[ignore = "thorough"]
 fn an_older_server_is_read_over_rest_and_never_changed() {
-    let (old, new) = (at("1.24.26"), World::new(Settings::default()));
+    let old = at("1.24.26");
+    let new = World::new(Settings::default());
     let calls = old.sandbox.count_calls("");
     old.run("health").with(0);
     old.run("col ls").with(0);

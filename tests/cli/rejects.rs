@@ -46,7 +46,8 @@ fn rejects_are_sent_again_once_and_nothing_else() {
     assert_eq!(world.writes().len(), before);
     world.run(&words).with(0);
     world.assert_equal("Article", "Copy");
-    let (mut sent, flush) = (world.writes().split_off(before), "DELETE /v1/batch/objects");
+    let mut sent = world.writes().split_off(before);
+    let flush = "DELETE /v1/batch/objects";
     assert_eq!(sent.pop().unwrap(), flush);
     assert!(!sent.is_empty());
     assert!(
@@ -113,7 +114,8 @@ fn a_killed_retry_continues() {
 #[test]
 #[ignore = "thorough"]
 fn rejects_are_sent_to_no_other_collection() {
-    let (world, other) = (World::with(60), World::with(60));
+    let world = World::with(60);
+    let other = World::with(60);
     let job = rejected(&world, 5);
     let words = format!("col restore --retry-rejects {job}");
     let url = other.sandbox.url();

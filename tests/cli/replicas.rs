@@ -119,7 +119,8 @@ impl Cluster {
     fn archived(&self) -> Vec<Dumped> {
         let archives = self.world.archives("backups");
         assert_eq!(archives.len(), 1, "{archives:?}");
-        let (other, path) = (World::new(Settings::default()), self.world.at("backups"));
+        let other = World::new(Settings::default());
+        let path = self.world.at("backups");
         let restore = format!("col restore {path}/{} --replication-factor 1", archives[0]);
         other.run(&restore).with(0);
         other.store().dump("Article")
@@ -309,7 +310,8 @@ fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
                 },
                 4,
             );
-            let (truth, nodes) = (cluster.store().dump("Article"), cluster.node_urls());
+            let truth = cluster.store().dump("Article");
+            let nodes = cluster.node_urls();
             let words = format!(
                 "col clear Article --force --backup-to backups --consistency all --batch-size 7 {nodes}"
             );
@@ -354,7 +356,8 @@ fn writes_are_blocked_on_the_patch_releases_that_report_refused_batches() {
 
 #[test]
 fn too_few_addresses_and_those_of_another_cluster_are_refused() {
-    let (cluster, other) = (Cluster::new(USUAL), Cluster::new(USUAL));
+    let cluster = Cluster::new(USUAL);
+    let other = Cluster::new(USUAL);
     let first = format!("--node-url {}", cluster.nodes[0].sandbox.url());
     let twice = cluster
         .world
@@ -405,7 +408,8 @@ fn a_read_does_not_delete_an_object_that_was_inserted_again() {
         has_tenants: true,
         ..USUAL
     });
-    let (store, truth) = (cluster.store(), cluster.store().dump("Article"));
+    let store = cluster.store();
+    let truth = cluster.store().dump("Article");
     for dumped in truth.iter().take(3) {
         let object = store.object("Article", &dumped.tenant, dumped.id).unwrap();
         store.put("Article", &dumped.tenant, dumped.id, None);
@@ -799,7 +803,8 @@ fn a_replica_that_refuses_writes_is_missing_if_that_is_allowed() {
         r#"cannot reach enough replicas: required 3 replicas, got 2: replica "c": "c": status code: 418, error: 418 Maintenance mode; "#,
     ] {
         let cluster = Cluster::new(USUAL);
-        let (world, truth) = (&cluster.nodes[0], cluster.store().dump("Article"));
+        let world = &cluster.nodes[0];
+        let truth = cluster.store().dump("Article");
         let archive = world.run("col backup Article").with(0).path();
         cluster.store().set_deaf(STALE, true);
         let faults = world.sandbox.faults().clone();
@@ -840,7 +845,8 @@ fn a_node_in_maintenance_is_found_before_a_listing_waits_for_it() {
 #[test]
 fn a_replica_that_misses_the_deletions_of_a_replace_does_not_bring_the_objects_back() {
     let cluster = Cluster::new(USUAL);
-    let (world, store) = (&cluster.nodes[0], cluster.store().clone());
+    let world = &cluster.nodes[0];
+    let store = cluster.store().clone();
     let archive = world.run("col backup Article -o out").with(0).path();
     store.fill("Article", 80, 4, 1);
     world.at_request(1, ("DELETE", "/v1/batch/objects"), move || {
@@ -862,7 +868,8 @@ fn a_replica_that_misses_the_deletions_of_a_replace_does_not_bring_the_objects_b
 #[ignore = "thorough"]
 fn a_merge_that_compares_no_replicas_still_rechecks_scattered_objects_at_quorum() {
     let cluster = Cluster::new(USUAL);
-    let (world, store) = (&cluster.world, cluster.store());
+    let world = &cluster.world;
+    let store = cluster.store();
     let dumped = store.dump("Article");
     let [stale, archived, newest] =
         [("stale", 0), ("archived", 1_000), ("newest", 2_000)].map(|(title, later)| {

@@ -423,7 +423,8 @@ fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_failed
 fn a_job_that_was_killed_at_its_last_moment_gets_its_report_and_loses_its_lease() {
     for is_resumed in [true, false] {
         let world = three_collections();
-        let (out, (send, lease)) = (world.path().join("out"), std::sync::mpsc::channel());
+        let out = world.path().join("out");
+        let (send, lease) = std::sync::mpsc::channel();
         let folder = out.clone();
         world.at_request(4, ("GET", "/v1/objects?class=NightA"), move || {
             let mut paths = std::fs::read_dir(folder)
@@ -435,7 +436,8 @@ fn a_job_that_was_killed_at_its_last_moment_gets_its_report_and_loses_its_lease(
         });
         let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast --verify";
         let ended = interrupted(&world, "NightB", world.command(words));
-        let ((bytes, lease), archive) = (lease.recv().unwrap().unwrap(), &world.archives("out")[0]);
+        let (bytes, lease) = lease.recv().unwrap().unwrap();
+        let archive = &world.archives("out")[0];
         let papers = ["report", "verified"].map(|it| out.join(format!(".{archive}.{it}.json")));
         let report = std::fs::read_to_string(&papers[0]).unwrap();
         std::fs::write(&lease, bytes).unwrap();
@@ -485,7 +487,8 @@ fn a_deleted_folder_is_not_blamed_on_another_run() {
 #[ignore = "thorough"]
 fn a_job_that_has_moved_with_its_source_belongs_to_the_new_address() {
     for verb in ["backup Article", "copy Article Copy --target-url TARGET"] {
-        let (world, target) = (World::with(120), World::new(Settings::default()));
+        let world = World::with(120);
+        let target = World::new(Settings::default());
         let moved = World::like(&world.store().snapshot());
         let verb = verb.replace("TARGET", &target.sandbox.url());
         let at_old = format!("col {verb} --batch-size 20 --workers 1 --resume");

@@ -201,10 +201,8 @@ fn only_selected_properties_are_archived_copied_and_restored() {
 fn a_clear_deletes_only_what_matches_and_saves_exactly_that() {
     let world = World::new(Settings::default());
     hot(&world, &["a", "b"]);
-    let (before, wanted) = (
-        all(&world, "Article"),
-        with_views_below(&world, "Article", 100_000),
-    );
+    let before = all(&world, "Article");
+    let wanted = with_views_below(&world, "Article", 100_000);
     let flags = ["--where", FEW];
     let shown = run(&world, "col clear Article --dry-run", &flags).with(0);
     let count = format!("{} of 300", wanted.len());

@@ -25,7 +25,8 @@ fn an_alias_that_another_move_has_switched_is_not_taken_back() {
             .run(&format!("{COPY} {flag} --switch-alias Current"))
             .with(8);
         assert!(world.store().read_only_shards("Article").is_empty());
-        let (job, writes) = (world.unfinished().unwrap(), world.writes());
+        let job = world.unfinished().unwrap();
+        let writes = world.writes();
         let ended = world.run(&format!("jobs resume {job}")).with(8);
         assert!(ended.stderr.contains("now leads to `Third`"), "{ended:#?}");
         assert_eq!(world.writes(), writes);
@@ -38,10 +39,8 @@ fn an_alias_that_another_move_has_switched_is_not_taken_back() {
 #[ignore = "thorough"]
 fn a_move_writes_nothing_once_somebody_else_has_switched_its_alias() {
     for flag in ["--block-writes", "--catch-up"] {
-        let (world, words) = (
-            World::with(30),
-            format!("{COPY} {flag} --switch-alias Current"),
-        );
+        let world = World::with(30);
+        let words = format!("{COPY} {flag} --switch-alias Current");
         world.run_killed(&words, 2, BATCH, Moment::After);
         world.store().add_alias("Current", "Copy");
         let before = world.store().dump("Copy");
@@ -246,15 +245,17 @@ fn an_interrupted_move_stops_at_once_if_somebody_has_pointed_an_alias_at_its_tar
 #[ignore = "thorough"]
 fn an_alias_with_the_name_of_one_of_the_source_stops_a_move_unless_the_job_has_copied_it() {
     for is_by_hand in [true, false] {
-        let (world, other) = (World::with(30), empty());
+        let world = World::with(30);
+        let other = empty();
         world.store().add_alias("News", "Article");
         let words = format!(
             "col copy Article Article --target-url {} --batch-size 10 --workers 1 --block-writes --resume",
             other.sandbox.url()
         );
-        let (number, request) = match is_by_hand {
-            true => (2, BATCH),
-            false => (1, ("POST", "/v1/aliases")),
+        let (number, request) = if is_by_hand {
+            (2, BATCH)
+        } else {
+            (1, ("POST", "/v1/aliases"))
         };
         let ended = other.kill_command(world.command(&words), number, request, Moment::After);
         assert!(ended.signal.is_some(), "{ended:#?}");

@@ -127,7 +127,8 @@ fn without_the_server_the_archives_are_still_shown() {
 #[test]
 fn a_killed_backup_shows_as_a_job_with_tenants_left_active() {
     let world = safe_world();
-    let (store, mut definition) = (world.store(), sample_definition("Tenanted"));
+    let store = world.store();
+    let mut definition = sample_definition("Tenanted");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     store.create(&definition).unwrap();
     store.add_tenant("Tenanted", "cold", Activity::Hot);
@@ -185,7 +186,8 @@ fn status_and_health_name_read_only_shards() {
 #[test]
 #[ignore = "thorough"]
 fn a_promoted_standby_is_a_problem_until_a_sync_passes() {
-    let (world, sync) = (safe_world(), "col copy Article Spare --sync --resume");
+    let world = safe_world();
+    let sync = "col copy Article Spare --sync --resume";
     world.run(sync).with(0);
     world.store().fill("Spare", 1, 4, 2);
     world.run(&format!("{sync} --dry-run")).with(8);
@@ -235,7 +237,8 @@ fn the_tenants_that_a_killed_restore_has_left_active_are_named() {
 
 #[test]
 fn the_active_window_of_a_killed_restore_into_a_new_collection_is_named() {
-    let (world, mut definition) = (World::with(0), sample_definition("Shop"));
+    let world = World::with(0);
+    let mut definition = sample_definition("Shop");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     let store = world.store();
     store.create(&definition).unwrap();

@@ -155,7 +155,8 @@ fn the_commands_that_hints_about_archives_name_work() {
 fn the_grpc_port_in_the_url_is_recognised() {
     let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let world = World::with(0);
-    let (address, is_over) = (port.local_addr().unwrap(), AtomicBool::new(false));
+    let address = port.local_addr().unwrap();
+    let is_over = AtomicBool::new(false);
     let said = std::thread::scope(|scope| {
         scope.spawn(|| {
             for mut connection in port

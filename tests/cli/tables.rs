@@ -602,7 +602,8 @@ fn as_parquet(ids: &[String], rows: &[Value]) -> Vec<u8> {
 #[ignore = "thorough"]
 fn a_random_table_arrives_with_every_value_in_each_dialect() {
     for (seed, writer) in (0..).zip([Writer::Json, Writer::Python, Writer::Postgres]) {
-        let (mut rng, world) = (fastrand::Rng::with_seed(seed), world(&COLUMNS));
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let world = world(&COLUMNS);
         std::fs::create_dir(world.path().join("all")).unwrap();
         let mut expected = Vec::new();
         for dialect in 0..20 {
@@ -641,7 +642,8 @@ fn a_file_is_read_at_most_three_times() {
     };
     let rows: Vec<Value> = ids.iter().map(&mut row).collect();
     let table = |at: usize, count: usize| {
-        let (ids, rows) = (&ids[at..][..count], &rows[at..][..count]);
+        let ids = &ids[at..][..count];
+        let rows = &rows[at..][..count];
         [
             ("parquet", as_parquet(ids, rows)),
             ("csv", as_text_table(ids, rows, Writer::Json, 0)),
@@ -690,7 +692,8 @@ fn the_hash_of_a_parquet_file_is_that_of_its_bytes() {
         .map(|it| uuid::Uuid::from_u128(it).to_string())
         .collect();
     let rows: Vec<Value> = ids.iter().map(|_| random_row(&mut rng)).collect();
-    let (world, bytes) = (world(&COLUMNS), as_parquet(&ids, &rows));
+    let world = world(&COLUMNS);
+    let bytes = as_parquet(&ids, &rows);
     write(&world, "a.parquet", &bytes);
     let reading = elysiactl::archive::Reading {
         collections: vec![elysiactl::model::CollectionName::parse("T").unwrap()],
@@ -948,7 +951,8 @@ fn what_is_left_out_or_made_up_is_named() {
             r#"{{"result":{{"points":[{{"id":"@","payload":{{"title":"a"}}}}],"next_page_offset":{next}}}}}"#
         )
     };
-    let (first, last) = (page("3"), page("null"));
+    let first = page("3");
+    let last = page("null");
     for (name, text, flags, code, words) in [
         (
             "a.json",
@@ -1117,7 +1121,8 @@ fn the_flags_of_the_hints_restore_a_dump() {
             r#"{"_index":"i","_id":"x","_score":1,"_source":{"title":"a","v":[1,2]}}"#,
         ),
     ] {
-        let (world, mut flags) = (world(&[("title", "text")]), String::new());
+        let world = world(&[("title", "text")]);
+        let mut flags = String::new();
         for _ in 0..3 {
             let ended = restore(&world, name, text.replace('@', ID), flags.trim());
             let Some((_, hint)) = ended.stderr.split_once("hint: pass ") else {

@@ -82,10 +82,8 @@ fn the_error_names_the_time_that_is_held_back() {
 fn a_tenant_that_falls_asleep_during_the_drain_gets_no_request() {
     let world = with_inactive(1);
     world.run_killed(&format!("{COPY} {MOVE}"), 1, SWITCH, Moment::After);
-    let (store, lists) = (
-        world.store().clone(),
-        std::sync::atomic::AtomicUsize::new(0),
-    );
+    let store = world.store().clone();
+    let lists = std::sync::atomic::AtomicUsize::new(0);
     // The first list precedes the drain, and the second follows it.
     world.sandbox.on_request(move |request| {
         let is_list = request.status.is_none() && request.matches(NODES.0, NODES.1);
@@ -93,10 +91,8 @@ fn a_tenant_that_falls_asleep_during_the_drain_gets_no_request() {
             store.set_activity("Article", "x", Cold);
         }
     });
-    let (before, job) = (
-        world.sandbox.count(BLOCK.0, BLOCK.1),
-        world.unfinished().unwrap(),
-    );
+    let before = world.sandbox.count(BLOCK.0, BLOCK.1);
+    let job = world.unfinished().unwrap();
     world.run(&format!("jobs cancel {job}")).with(0);
     assert_eq!(world.sandbox.count(BLOCK.0, BLOCK.1), before);
     assert_eq!(world.store().read_only_shards("Article"), [""; 0]);

@@ -63,7 +63,8 @@ fn change_added_object(store: &Store, later: i64) {
 /// Returns the exit code of a verified merge in which [`ADDED`] changes once all objects are complete.
 fn verify_after_change(command: &str, policy: &str, has_references: bool, later: i64) -> i32 {
     let world = scene(has_references);
-    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    let store = world.store().clone();
+    let is_done = AtomicBool::new(false);
     let is_complete = move |it: Object| it.properties.contains("beacon") == has_references;
     world.sandbox.on_request(move |_| {
         if store.count("Copy") == 6 && !stored(&store, ADDED).is_some_and(is_complete) {
@@ -102,7 +103,8 @@ fn verification_tells_the_writes_of_the_job_from_those_of_applications() {
 
 /// Changes [`ADDED`] before the request that follows its write.
 fn change_right_after_write(world: &World, later: i64) {
-    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    let store = world.store().clone();
+    let is_done = AtomicBool::new(false);
     world.sandbox.on_request(move |_| {
         if stored(&store, ADDED).is_some() && !is_done.swap(true, Relaxed) {
             change_added_object(&store, later);
@@ -129,7 +131,8 @@ fn an_upsert_one_millisecond_after_the_write_of_the_job_is_kept() {
 #[ignore = "thorough"]
 fn a_node_whose_clock_is_ahead_of_the_replies_hides_no_wrong_object() {
     let world = scene(false);
-    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    let store = world.store().clone();
+    let is_done = AtomicBool::new(false);
     world.sandbox.on_request(move |_| {
         if stored(&store, 6).is_some() && !is_done.swap(true, Relaxed) {
             for id in ADDED..=6 {
@@ -192,7 +195,8 @@ fn a_kill_does_not_turn_the_indexing_of_a_wrong_object_into_the_write_of_an_appl
     change_right_after_write(&world, 0);
     let merge = format!("{RESTORE} {FLAGS} --verify --on-conflict skip --resume");
     // Two PATCHes index the object, and the job is killed at the read that follows them.
-    let (pid, patches) = (Arc::new(OnceLock::new()), AtomicUsize::new(0));
+    let pid = Arc::new(OnceLock::new());
+    let patches = AtomicUsize::new(0);
     let victim = pid.clone();
     world.sandbox.on_request(move |request| {
         if request.method == "PATCH" && request.status.is_none() {

@@ -34,7 +34,8 @@ fn plain() -> World {
 /// `Article` behind the alias `Live`, with the inactive tenants `t00` to `t13`, the active tenant `x`, and two objects
 /// in each.
 fn with_tenants() -> World {
-    let (store, mut definition) = (Store::new(), sample_definition("Article"));
+    let store = Store::new();
+    let mut definition = sample_definition("Article");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     store.create(&definition).unwrap();
     for number in 0..14 {
@@ -62,7 +63,8 @@ fn count_requests(world: World, words: &str, (method, path): Request) -> u64 {
 
 /// Returns a world in which the job was killed before its last request of this kind.
 fn killed_at_last(world: impl Fn() -> World, words: &str, kind: Request) -> World {
-    let (last, world) = (count_requests(world(), words, kind), world());
+    let last = count_requests(world(), words, kind);
+    let world = world();
     let ended = world.run_killed(words, last, kind, Moment::Before);
     assert_eq!(ended.signal, Some(9), "{ended:#?}");
     world
@@ -71,8 +73,10 @@ fn killed_at_last(world: impl Fn() -> World, words: &str, kind: Request) -> Worl
 /// Returns a world in which a job on inactive tenants was killed after its checks: at the request that deactivates the
 /// tenant of its first witness, which stays active to the end.
 fn killed_after_checks(words: &str) -> World {
-    let (world, victim) = (backed_up(with_tenants()), Arc::new(Mutex::new(None)));
-    let (store, seen) = (world.store().clone(), victim.clone());
+    let world = backed_up(with_tenants());
+    let victim = Arc::new(Mutex::new(None));
+    let store = world.store().clone();
+    let seen = victim.clone();
     world.sandbox.on_request(move |_| {
         let is_due =
             store.count("Copy") == 30 && store.tenants("Copy").get("t00") == Some(&Activity::Cold);
@@ -186,7 +190,8 @@ fn a_copy_switches_only_if_nothing_was_written_since_any_of_its_late_requests() 
 #[test]
 #[ignore = "thorough"]
 fn no_merge_is_advised_for_a_target_with_a_tenant_that_the_source_has_deleted() {
-    let (world, words) = (with_tenants(), format!("{MOVE} --activate-tenants"));
+    let world = with_tenants();
+    let words = format!("{MOVE} --activate-tenants");
     world.run_killed(&words, 1, SWITCH, Moment::Before);
     world.store().remove_tenant("Article", "t07");
     world
@@ -312,7 +317,8 @@ fn a_new_tenant_of_the_source_makes_a_copy_incomplete_unless_it_is_empty() {
 #[test]
 fn a_switch_that_has_failed_is_not_retried_on_the_same_comparison() {
     let world = plain();
-    let (store, first) = (world.store().clone(), When::Nth(1..=1));
+    let store = world.store().clone();
+    let first = When::Nth(1..=1);
     let cut = Rule::new(SWITCH.0, SWITCH.1, first, Fault::ResetBefore);
     world.sandbox.faults().add(cut);
     world.at_request(1, SWITCH, move || write_more(&store, "Article"));
@@ -396,7 +402,8 @@ fn a_copy_whose_verification_has_seen_a_write_is_incomplete() {
 fn nothing_is_checked_again_in_a_target_that_applications_use() {
     let restore = format!("{RESTORE} --switch-alias Live");
     for words in [MOVE, &restore] {
-        let (world, words) = (backed_up(plain()), format!("{words} --verify"));
+        let world = backed_up(plain());
+        let words = format!("{words} --verify");
         world.run_killed(&words, 1, SWITCH, Moment::After);
         delete_objects(&world, "Copy", "");
         write_more(world.store(), "Copy");
@@ -416,7 +423,8 @@ fn the_pending_alias_of_a_half_switched_group_is_checked_again() {
         "--switch-alias Live=Article --switch-alias Writer=Author --name-suffix 2 --force --resume";
     for verb in ["copy * --to :", "restore --from out --latest"] {
         for is_changed in [false, true] {
-            let (world, words) = (plain(), format!("col {verb} {aliases}"));
+            let world = plain();
+            let words = format!("col {verb} {aliases}");
             world.store().fill("Author", 30, 4, 1);
             world.store().add_alias("Writer", "Author");
             world.run("col backup --all -o out").with(0);
@@ -457,10 +465,8 @@ fn an_alias_that_was_moved_by_hand_to_an_incomplete_target_lets_no_other_follow(
 
 #[test]
 fn a_resumed_restore_does_not_switch_to_a_target_that_has_lost_objects() {
-    let (world, words) = (
-        backed_up(plain()),
-        format!("{RESTORE} --switch-alias Live --verify"),
-    );
+    let world = backed_up(plain());
+    let words = format!("{RESTORE} --switch-alias Live --verify");
     world.run_killed(&words, 1, SWITCH, Moment::Before);
     delete_objects(&world, "Copy", "");
     world
@@ -475,7 +481,8 @@ fn a_resumed_restore_does_not_switch_to_a_target_that_has_lost_objects() {
 fn a_pending_switch_is_verified_again() {
     let restore = format!("{RESTORE} --switch-alias Live");
     for words in [MOVE, &restore] {
-        let (world, words) = (backed_up(plain()), format!("{words} --verify"));
+        let world = backed_up(plain());
+        let words = format!("{words} --verify");
         world.run_killed(&words, 1, SWITCH, Moment::Before);
         let all = world.store().dump("Copy");
         let mut object = (*world.store().object("Copy", "", all[0].id).unwrap()).clone();
@@ -549,7 +556,8 @@ fn a_job_whose_source_is_gone_names_the_way_to_end_it() {
 
 #[test]
 fn a_job_that_the_server_refuses_halfway_names_the_ways_to_end_it() {
-    let (world, later) = (plain(), When::Nth(3..=u64::MAX));
+    let world = plain();
+    let later = When::Nth(3..=u64::MAX);
     let forbidden = Fault::Status {
         status: 403,
         retry_after: None,
@@ -584,7 +592,8 @@ fn a_resumed_copy_that_needs_another_flag_names_a_way_that_works() {
 fn a_restore_ends_if_only_its_inactive_tenants_still_identify_the_target() {
     let world = with_tenants();
     world.store().set_activity("Article", "t00", Activity::Hot);
-    let (world, words) = (backed_up(world), format!("{RESTORE} --switch-alias Live"));
+    let world = backed_up(world);
+    let words = format!("{RESTORE} --switch-alias Live");
     world.run_killed(&words, 1, SWITCH, Moment::Before);
     for tenant in ["t00", "x"] {
         delete_objects(&world, "Copy", tenant);

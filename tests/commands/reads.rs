@@ -60,7 +60,8 @@ fn a_catch_up_keeps_the_rate() {
 #[test]
 #[ignore = "thorough"]
 fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
-    let (world, round) = (World::with(2), Arc::new(AtomicUsize::new(0)));
+    let world = World::with(2);
+    let round = Arc::new(AtomicUsize::new(0));
     // After the object with this id, the first pass cannot meet the new ones.
     let first = world
         .store()
@@ -70,7 +71,8 @@ fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
         .store()
         .put("Article", "", last_id, first.as_deref().cloned());
     let grow = || {
-        let (store, round) = (world.store().clone(), round.clone());
+        let store = world.store().clone();
+        let round = round.clone();
         move || {
             let round = round.fetch_add(1, Ordering::Relaxed) + 1;
             add_objects(&store, 7 + round as u64, 60 * round);

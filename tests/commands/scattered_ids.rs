@@ -300,7 +300,8 @@ fn a_short_or_empty_reply_of_the_filter_makes_no_id_new() {
 #[ignore = "thorough"]
 fn an_id_that_the_job_has_sent_or_seen_is_read_singly() {
     let scene = Scene::new(2_400, 4);
-    let (sent, seen) = (&scene.new[..5], &scene.new[BATCH..BATCH + 5]);
+    let sent = &scene.new[..5];
+    let seen = &scene.new[BATCH..BATCH + 5];
     let repeated = [sent, seen].concat();
     scene.write_file(&repeated);
     let running = scene.start_held();

@@ -24,7 +24,8 @@ const LEAVE: &str = "--block-writes --leave-blocked";
 /// `Article` behind the alias `Live`, with inactive tenants from `t00` on, the active tenants `x` and `y`, and two
 /// objects in each.
 pub fn with_inactive(count: usize) -> World {
-    let (store, mut definition) = (Store::new(), sample_definition("Article"));
+    let store = Store::new();
+    let mut definition = sample_definition("Article");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     store.create(&definition).unwrap();
     for number in 0..count {
@@ -72,7 +73,8 @@ fn when(
     is_due: impl FnMut(&Store, &RequestInfo) -> bool + Send + 'static,
     act: impl FnOnce(&Store) + Send + 'static,
 ) {
-    let (store, pending) = (world.store().clone(), Mutex::new(Some((is_due, act))));
+    let store = world.store().clone();
+    let pending = Mutex::new(Some((is_due, act)));
     world.sandbox.on_request(move |request| {
         let mut pending = pending.lock().unwrap();
         if let Some((_, act)) =
@@ -103,7 +105,8 @@ fn is_listing(request: &RequestInfo, collection: &str, tenant: &str) -> bool {
 /// Requires exit code 0, and equal objects and states.
 #[track_caller]
 pub fn assert_migrates(world: &World, flags: &str) -> Ended {
-    let (ended, store) = (copy(world, flags).with(0), world.store());
+    let ended = copy(world, flags).with(0);
+    let store = world.store();
     assert!(
         store.dump("Article") == store.dump("Copy"),
         "{flags}: {ended:#?}"
@@ -253,7 +256,8 @@ fn a_tenant_that_is_used_inside_a_window_is_compared_again() {
 #[test]
 fn no_write_is_accepted_between_the_last_look_into_a_tenant_and_its_deactivation() {
     let world = with_inactive(3);
-    let (store, (sender, tries)) = (world.store().clone(), std::sync::mpsc::channel());
+    let store = world.store().clone();
+    let (sender, tries) = std::sync::mpsc::channel();
     world.sandbox.on_request(move |request| {
         let deactivates =
             request.matches(SET_STATES.0, SET_STATES.1) && store.tenants("Article")["t02"] == Hot;
@@ -489,7 +493,8 @@ fn a_tenant_that_sleeps_for_a_moment_fails_no_pass() {
 
 #[test]
 fn a_cancelled_migration_deactivates_its_tenants_and_advises_a_merge_that_works() {
-    let (world, batch) = (with_inactive(3), ("POST", "/v1/batch/objects"));
+    let world = with_inactive(3);
+    let batch = ("POST", "/v1/batch/objects");
     world.run_killed(
         &format!("{COPY} {MOVE} --batch-size 2"),
         4,
@@ -508,7 +513,8 @@ fn a_cancelled_migration_deactivates_its_tenants_and_advises_a_merge_that_works(
 #[ignore = "thorough"]
 fn a_pass_ends_although_each_visit_is_shorter_than_it() {
     let world = with_inactive(2).over_rest();
-    let (store, visited) = (world.store().clone(), Mutex::new(["t00", "t01"]));
+    let store = world.store().clone();
+    let visited = Mutex::new(["t00", "t01"]);
     after_objects_pass(&world, |store| store.set_activity("Article", "t00", Hot));
     // Until the block, the visited tenant falls asleep whenever the job lists it, and the other one wakes.
     world.sandbox.on_request(move |request| {

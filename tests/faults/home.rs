@@ -9,7 +9,8 @@ use support::program::{World, start};
 #[test]
 #[ignore = "thorough"]
 fn the_hint_for_settings_in_a_closed_home_names_the_variable() {
-    let (world, store) = (World::with(0), ObjectStore::start());
+    let world = World::with(0);
+    let store = ObjectStore::start();
     let home = world.at("home");
     fs::create_dir(&home).unwrap();
     fs::set_permissions(&home, Permissions::from_mode(0o600)).unwrap();

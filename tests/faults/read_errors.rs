@@ -39,7 +39,8 @@ fn fail_each_read(world: &World, path: &str, words: &str) {
             .unwrap()
             .success()
     );
-    let (before, objects) = (world.store().snapshot(), world.store().count("Article"));
+    let before = world.store().snapshot();
+    let objects = world.store().count("Article");
     for read in 1.. {
         world.store().restore(&Store::new().snapshot());
         let state = support::memory_folder();
@@ -128,7 +129,8 @@ fn a_failed_read_of_an_export_is_no_damage() {
 #[test]
 #[ignore = "thorough"]
 fn a_failed_download_is_no_damage() {
-    let (world, store) = (World::with(2), ObjectStore::start());
+    let world = World::with(2);
+    let store = ObjectStore::start();
     let name = back_up(&world, "--format json");
     std::fs::copy(world.at(&format!("out/{name}")), store.file("a.json")).unwrap();
     for failing in 0..3 {

@@ -117,7 +117,8 @@ fn a_mount_that_renames_no_folder_is_refused_before_an_object_is_read() {
 /// Runs, restarts, cancels and prunes jobs and runs with the state directory on a share that has this `rule`.
 fn jobs_live_and_end_on(rule: &'static str) {
     let share = Share::with_rule(rule);
-    let (world, store) = (&share.world, share.world.store());
+    let world = &share.world;
+    let store = share.world.store();
     let run = |words: &str| share.run(&format!("{words} --state-dir @/state")).with(0);
     let folders = |kind: &str| {
         let folder = format!("share/state/{kind}");

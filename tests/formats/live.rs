@@ -116,7 +116,8 @@ async fn a_collection_comes_back_with_the_same_digest_in_every_layout() {
             "ElysiactlLiveOne",
             &folder.path().join(format!("{format:?}{codec:?}")),
         );
-        (request.format, request.codec) = (format, codec);
+        request.format = format;
+        request.codec = codec;
         let saved = backup(&session, &request).await.unwrap();
         assert_eq!((saved.exit_code, saved.tally.accepted), (0, 3_000));
         let archive = saved.archive.unwrap();
@@ -139,7 +140,8 @@ async fn a_collection_comes_back_with_the_same_digest_in_every_layout() {
             "ElysiactlLiveTwo",
             &folder.path().join(format!("again{format:?}{codec:?}")),
         );
-        (request.format, request.codec) = (Format::Jsonl, Codec::Zstd);
+        request.format = Format::Jsonl;
+        request.codec = Codec::Zstd;
         let again = backup(&session, &request).await.unwrap().archive.unwrap();
         assert_eq!(
             verify(&again).unwrap().digest,
@@ -243,7 +245,8 @@ fn a_backup_and_a_restore_killed_again_and_again_end_the_same() {
     ];
     until_done(folder.path(), &words);
     let mut request = backup_request(&server(), "ElysiactlLiveFive", &folder.path().join("five"));
-    (request.format, request.codec) = (Format::Jsonl, Codec::Zstd);
+    request.format = Format::Jsonl;
+    request.codec = Codec::Zstd;
     let again = runtime
         .block_on(backup(&session, &request))
         .unwrap()

@@ -31,9 +31,10 @@ fn declaration(text: &str) -> Declaration {
     };
     Declaration {
         constant: between(text, "", ":").to_owned(),
-        file: match text.contains("file: OneFile") {
-            true => name.to_owned(),
-            false => format!("{name}-COLLECTION"),
+        file: if text.contains("file: OneFile") {
+            name.to_owned()
+        } else {
+            format!("{name}-COLLECTION")
         },
         after_restart: match variant("OnRestart::").as_str() {
             "Inherited" => "inherited",

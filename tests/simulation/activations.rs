@@ -129,7 +129,8 @@ fn a_slow_request_activates_no_tenant_after_an_interrupted_job_has_ended() {
     for ((method, path), transport) in [(CHANGE_OF_STATE, "auto"), (read, "auto"), (read, "rest")] {
         let world = world_with([Hot, Cold]);
         let (arrive, arrived) = std::sync::mpsc::channel();
-        let (changes, has_struck) = (AtomicU32::new(0), AtomicBool::new(false));
+        let changes = AtomicU32::new(0);
+        let has_struck = AtomicBool::new(false);
         // The sandbox would drop a request that a fault has stalled, as soon as its client leaves.
         world.sandbox.on_request(move |request| {
             if request.status.is_some() {
@@ -172,7 +173,8 @@ fn the_undo_of_a_clear_does_not_miss_the_tenants_that_the_clear_has_skipped() {
 #[test]
 #[ignore = "thorough"]
 fn the_undo_of_a_resumed_clear_reaches_the_server_of_the_job() {
-    let (world, other) = (World::with(6), World::new(Settings::default()));
+    let world = World::with(6);
+    let other = World::new(Settings::default());
     let objects = world.store().dump(NAME);
     let clear = "col clear Article --backup-to saved --force --batch-size 1";
     world.run_killed(clear, 5, ("GET", "/v1/objects?"), Moment::Before);
@@ -195,7 +197,8 @@ fn a_clear_that_skips_all_tenants_has_nothing_to_save_or_to_undo() {
 #[test]
 #[ignore = "thorough"]
 fn a_clear_that_is_killed_before_it_creates_the_tenants_again_can_be_restarted() {
-    let (world, clear) = (world_with([Hot, Hot]), "col clear Article --force");
+    let world = world_with([Hot, Hot]);
+    let clear = "col clear Article --force";
     let killed = world.run_killed(clear, 1, ("POST", CHANGE_OF_STATE.1), Moment::Before);
     assert_eq!((killed.code, states(&world, NAME)), (None, vec![]));
     world.run(&format!("{clear} --restart")).with(0);
@@ -228,10 +231,8 @@ fn a_copy_of_some_objects_is_resumed_inside_an_activated_tenant() {
 #[test]
 #[ignore = "thorough"]
 fn a_conflict_in_an_inactive_tenant_of_the_source_stops_a_copy_before_it_writes() {
-    let (world, copy) = (
-        world_with([Hot, Cold]),
-        "col copy Article Next --activate-tenants",
-    );
+    let world = world_with([Hot, Cold]);
+    let copy = "col copy Article Next --activate-tenants";
     world.run(&format!("{copy} --tenant b")).with(0);
     world.store().fill(NAME, 6, 0, 1);
     let before = world.store().dump("Next");
@@ -248,7 +249,8 @@ fn a_conflict_in_an_inactive_tenant_of_the_source_stops_a_copy_before_it_writes(
 #[ignore = "thorough"]
 fn a_job_that_is_killed_in_its_first_batch_restarts_unless_others_have_written() {
     for (objects_of_others, code) in [(0, 0), (8, 8)] {
-        let (world, copy) = (world_with([Hot, Hot]), "col copy Article Next --force");
+        let world = world_with([Hot, Hot]);
+        let copy = "col copy Article Next --force";
         world.run_killed(copy, 1, BATCH, Moment::After);
         world.store().fill("Next", objects_of_others, 2, 2);
         let before = world.store().count("Next");

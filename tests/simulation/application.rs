@@ -85,7 +85,8 @@ impl Application {
 
     /// Creates what is missing of a collection, and undoes every temporary change.
     pub fn repair(&self, subject: usize) {
-        let (collection, store) = (&self.collections[subject], self.server.store());
+        let collection = &self.collections[subject];
+        let store = self.server.store();
         let name = &collection.name;
         if store.definition(name).is_none() {
             assert!(self.send("POST", "/v1/schema", &self.definition(name)));
@@ -114,10 +115,8 @@ impl Application {
 
     /// Inserts the missing anchors, and enough objects for several batches.
     pub fn fill(&mut self, subject: usize) {
-        let (now, tenants) = (
-            &self.collections[subject].ledger.now,
-            self.active_tenants(subject),
-        );
+        let now = &self.collections[subject].ledger.now;
+        let tenants = self.active_tenants(subject);
         let anchors = tenants.into_iter().map(|tenant| (tenant, ANCHOR));
         let anchors = anchors.filter(|key| !now.contains_key(key)).collect();
         let missing = if now.len() < 8 {
@@ -172,7 +171,8 @@ impl Application {
 
     /// Adds, deletes, activates or deactivates a tenant. The first one always stays active.
     pub fn change_a_tenant(&mut self, subject: usize) {
-        let (collection, store) = (&mut self.collections[subject], self.server.store());
+        let collection = &mut self.collections[subject];
+        let store = self.server.store();
         if collection.tenants.is_empty() {
             return;
         }
@@ -190,7 +190,8 @@ impl Application {
     }
 
     pub fn add_a_tenant(&mut self, subject: usize) {
-        let (collection, tenant) = (&mut self.collections[subject], format!("c{}", self.version));
+        let collection = &mut self.collections[subject];
+        let tenant = format!("c{}", self.version);
         if collection.tenants.is_empty() {
             return;
         }

@@ -43,7 +43,8 @@ impl Archive {
     pub fn read(&mut self, sites: &Sites) -> Verdict {
         let store = sites.store(Site::Reader);
         let empty = store.snapshot();
-        let (path, state) = (self.path(sites), sites.path("reader"));
+        let path = self.path(sites);
+        let state = sites.path("reader");
         let mut line = format!("col restore {path} --name Read --replication-factor 1");
         if sites.setup.is_encrypted {
             line += " --decrypt-with backup.key";

@@ -62,7 +62,8 @@ impl fmt::Display for Figures {
 
 /// Prints each finding with the runs that have led to it.
 pub fn run(plans: impl Iterator<Item = Plan> + Send) -> Figures {
-    let (plans, total) = (Mutex::new(plans), Mutex::new(Figures::default()));
+    let plans = Mutex::new(plans);
+    let total = Mutex::new(Figures::default());
     let next = || plans.lock().unwrap().next();
     let work = || {
         while let Some(plan) = next() {
@@ -81,7 +82,8 @@ pub fn run(plans: impl Iterator<Item = Plan> + Send) -> Figures {
             }) = verdict
             {
                 total.has_harm |= !is_refusal;
-                let (kind, seed) = (format!("{}: {what}", history.verb), plan.seed);
+                let kind = format!("{}: {what}", history.verb);
+                let seed = plan.seed;
                 println!("=== seed {seed}: {kind}: {details}\n{:?}", plan.setup);
                 println!("{}", history.trace);
                 total.findings.entry(kind).or_default().push(seed);

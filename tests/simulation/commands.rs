@@ -230,7 +230,8 @@ impl<'a> Task<'a> {
 
     /// What the operator types when this number of shares is done.
     pub fn next_line(&self, sites: &Sites, shares_done: u32) -> String {
-        let (shares, id) = (self.step.shares, format!("--run-id day{}", self.day));
+        let shares = self.step.shares;
+        let id = format!("--run-id day{}", self.day);
         match shares {
             0 => self.line(sites),
             _ if shares_done < shares => format!(
@@ -242,11 +243,13 @@ impl<'a> Task<'a> {
     }
 
     fn line(&self, sites: &Sites) -> String {
-        let (command, setup) = (self.step.command, &sites.setup);
+        let command = self.step.command;
+        let setup = &sites.setup;
         let mut line = Line(self.command_line(sites));
         line.add(true, &self.job_flags(sites));
         if command.is_job() {
-            let (size, workers) = (self.step.batch_size, self.step.workers);
+            let size = self.step.batch_size;
+            let workers = self.step.workers;
             line.add(true, &format!("--batch-size {size} --workers {workers}"));
             line.add(
                 true,
@@ -288,8 +291,10 @@ impl<'a> Task<'a> {
     }
 
     fn command_line(&self, sites: &Sites) -> String {
-        let (source, target) = (&self.source.name, &self.target);
-        let (destination, archive) = (sites.destination(), self.archive.as_ref());
+        let source = &self.source.name;
+        let target = &self.target;
+        let destination = sites.destination();
+        let archive = self.archive.as_ref();
         let path = archive.map(|it| it.path(sites)).unwrap_or_default();
         let mut line = Line(match self.step.command {
             Command::Backup(backup) if backup.is_of_all => "col backup --all".to_owned(),

@@ -106,10 +106,12 @@ impl Site {
     }
 
     fn write_profile(&self) {
-        let (url, out) = (self.world.sandbox.url(), self.world.at("out"));
-        let list = match self.listed.is_empty() {
-            true => String::new(),
-            false => format!("collections = {:?}", self.listed),
+        let url = self.world.sandbox.url();
+        let out = self.world.at("out");
+        let list = if self.listed.is_empty() {
+            String::new()
+        } else {
+            format!("collections = {:?}", self.listed)
         };
         let key = String::from_iter(
             self.key
@@ -133,7 +135,8 @@ impl Site {
 
     /// Runs a command, and notes what a backup has saved.
     fn run(&mut self, words: &str) -> Ended {
-        let (before, mut command) = (self.world.archives("out"), self.world.command(""));
+        let before = self.world.archives("out");
+        let mut command = self.world.command("");
         command.args(shlex::split(&self.with_key(words)).unwrap());
         let ended = start(command).wait();
         self.story.push(format!("{words}: {:?}", ended.code));
@@ -276,7 +279,8 @@ impl Site {
     }
 
     fn day(&mut self, number: u64) {
-        let (name, kind) = (self.dice.choice(NAMES).unwrap(), self.dice.u8(..12));
+        let name = self.dice.choice(NAMES).unwrap();
+        let kind = self.dice.u8(..12);
         let store = self.world.store().clone();
         let behind = store.aliases()["Shop"].clone();
         self.story.push(format!("event {kind} of {name}"));
@@ -377,7 +381,8 @@ fn status_predicts_the_restore_of_everything() {
             site.run("col backup");
             site.recover();
         }
-        let (new, printed) = (World::new(Settings::default()), site.run("status").stdout);
+        let new = World::new(Settings::default());
+        let printed = site.run("status").stdout;
         let command = printed
             .split('`')
             .find_map(|it| it.strip_prefix("elysiactl "))
@@ -412,7 +417,8 @@ fn status_predicts_the_restore_of_everything() {
 #[ignore = "thorough"]
 fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
     const RUNBOOK: &str = "col restore --all --verify --resume --batch-size 2 --workers 1";
-    let (mut refused, mut completed) = (0, 0);
+    let mut refused = 0;
+    let mut completed = 0;
     for seed in seeds(sample::size(6, 60)) {
         let mut site = Site::new(seed);
         for day in 1..site.dice.u64(3..7) {
@@ -442,7 +448,8 @@ fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
         }
         site.world.store().restore(&Store::new().snapshot());
         if !loses_copies {
-            let (words, request) = (site.with_key(RUNBOOK), site.dice.u64(1..8));
+            let words = site.with_key(RUNBOOK);
+            let request = site.dice.u64(1..8);
             site.world.run_killed(
                 &words,
                 request,

@@ -284,7 +284,8 @@ impl Chooser<'_> {
 
     fn strike(&mut self, table: &[(Fault, u32)]) -> Strike {
         let fault = self.fault(table);
-        let (command, setup) = (self.command, self.setup);
+        let command = self.command;
+        let setup = self.setup;
         let uses_bucket = setup.place != Place::Folder && command.uses_destination();
         let creates = command.target_site().is_some() || matches!(command, Command::Clear(_));
         let changes_schema = creates && command != Command::Sync || command.blocks_writes();

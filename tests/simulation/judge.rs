@@ -353,7 +353,8 @@ impl Judge<'_> {
     }
 
     fn check_live(&self, collection: &Collection) -> Verdict {
-        let (store, name) = (self.sites.store(Site::Main), &collection.name);
+        let store = self.sites.store(Site::Main);
+        let name = &collection.name;
         let aliased = store.aliases().remove(&collection.alias);
         require(aliased.as_ref() == Some(name), "an alias is wrong", aliased)?;
         model::compare(&collection.ledger.now, &held(store, name)?)
@@ -437,7 +438,8 @@ impl Judge<'_> {
 
     /// What exit code 0 promises of a command that creates or compares a collection.
     fn check_result(&self, subject: &Collection) -> Verdict {
-        let (task, command) = (self.task, self.task.step.command);
+        let task = self.task;
+        let command = self.task.step.command;
         let promise = self.promise(self.outcome.printed.contains("is not proven"));
         let archive = task.archive.as_ref();
         match command {
@@ -468,7 +470,8 @@ impl Judge<'_> {
         tenants: &Tenants,
         promise: Promise,
     ) -> Verdict {
-        let (store, name) = (self.sites.store(site), &self.task.target);
+        let store = self.sites.store(site);
+        let name = &self.task.target;
         // References come in a second pass, which cannot read a deleted tenant. The copy must say so.
         let is_said = self
             .outcome
@@ -500,7 +503,8 @@ impl Judge<'_> {
 
     /// Whichever collection the alias leads to is the live one from now on.
     fn check_move(&self, subject: &mut Collection) -> Verdict {
-        let (store, outcome) = (self.sites.store(Site::Main), self.outcome);
+        let store = self.sites.store(Site::Main);
+        let outcome = self.outcome;
         if store.aliases().get(&subject.alias) != Some(&self.task.target) {
             return require(!outcome.is_success, "the alias is not switched", "");
         }
@@ -515,11 +519,10 @@ impl Judge<'_> {
 
     /// However it has ended, each object is as before or as archived, and other tenants are as before.
     fn check_replacement(&self, subject: &mut Collection) -> Verdict {
-        let (store, archive) = (
-            self.sites.store(Site::Main),
-            self.task.archive.as_ref().unwrap(),
-        );
-        let (mut wanted, mut tenants) = (subject.ledger.now.clone(), archive.tenants.clone());
+        let store = self.sites.store(Site::Main);
+        let archive = self.task.archive.as_ref().unwrap();
+        let mut wanted = subject.ledger.now.clone();
+        let mut tenants = archive.tenants.clone();
         wanted.retain(|(tenant, _), _| !tenant.is_empty() && !tenants.contains_key(tenant));
         wanted.extend(archive.contents.clone());
         let found = store.tenants(&subject.name);
@@ -543,10 +546,8 @@ impl Judge<'_> {
         }
         let mut found = Contents::new();
         for object in store.dump(&subject.name) {
-            let (key, properties) = (
-                (object.tenant, object.id),
-                serde_json::from_str::<Value>(&object.properties).unwrap(),
-            );
+            let key = (object.tenant, object.id);
+            let properties = serde_json::from_str::<Value>(&object.properties).unwrap();
             let version = properties["views"].as_u64().unwrap();
             // Its references may be missing. The next steps need whole objects.
             let whole = std::sync::Arc::unwrap_or_clone(
@@ -575,10 +576,8 @@ impl Judge<'_> {
 
     /// An alias that has moved leads to the whole archive, and the old collection is unchanged.
     fn check_switch(&self, subject: &mut Collection) -> Verdict {
-        let (store, archive) = (
-            self.sites.store(Site::Main),
-            self.task.archive.as_ref().unwrap(),
-        );
+        let store = self.sites.store(Site::Main);
+        let archive = self.task.archive.as_ref().unwrap();
         if store.aliases().get(&subject.alias) != Some(&self.task.target) {
             return require(!self.outcome.is_success, "the alias is not switched", "");
         }
@@ -614,7 +613,8 @@ impl Judge<'_> {
             // The new collection must stay as it is.
             return Ok(());
         }
-        let (ledger, outcome) = (&subject.ledger, self.outcome);
+        let ledger = &subject.ledger;
+        let outcome = self.outcome;
         let left = held(self.sites.store(Site::Main), &subject.name)?;
         let new = self.archives.iter().filter(|it| it.day == self.day);
         let archived: Vec<&Contents> = new.map(|it| &it.contents).collect();

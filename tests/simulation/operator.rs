@@ -114,7 +114,8 @@ impl Operator<'_> {
         if !matches!(self.task.step.command, Command::Clear(_)) {
             return false;
         }
-        let (tenants, store) = (&self.task.source.tenants, self.sites.store(Site::Main));
+        let tenants = &self.task.source.tenants;
+        let store = self.sites.store(Site::Main);
         let is_active = |it: &Dumped| tenants.get(&it.tenant) == Some(&Activity::Hot);
         self.outcome.may_miscount(&self.sites.setup) && !self.outcome.has(Fault::Recreation)
             || !tenants.is_empty() && !store.dump(&self.task.source.name).iter().any(is_active)
@@ -132,7 +133,8 @@ impl Operator<'_> {
 
     /// What happens before a run.
     fn prepare(&mut self, attempt: &Attempt, is_first: bool) {
-        let (sites, step) = (self.sites, self.task.step);
+        let sites = self.sites;
+        let step = self.task.step;
         if step.has_writers && !is_first {
             (0..2).for_each(|_| sites.application().write(step.subject));
         }
@@ -156,8 +158,10 @@ impl Operator<'_> {
     }
 
     fn strike(&mut self, fault: Fault) {
-        let (sites, task) = (self.sites, self.task);
-        let (main, subject) = (sites.world(Site::Main), task.step.subject);
+        let sites = self.sites;
+        let task = self.task;
+        let main = sites.world(Site::Main);
+        let subject = task.step.subject;
         match fault {
             Fault::StaleNode => {
                 let node = self.random.choice([1, 3, 3]).unwrap();
@@ -229,7 +233,8 @@ impl Operator<'_> {
 
     /// `None` if the operator gives up.
     fn recovery_line(&mut self, recovery: Recovery, last: &Ended) -> Option<String> {
-        let (command, typed) = (self.task.step.command, self.typed_line());
+        let command = self.task.step.command;
+        let typed = self.typed_line();
         if !command.is_job() {
             return Some(typed);
         }
@@ -302,7 +307,8 @@ impl Operator<'_> {
     }
 
     fn run(&mut self, line: &str, strikes: &[Strike], is_calm: bool) -> Verdict<Ended> {
-        let (sites, step) = (self.sites, self.task.step);
+        let sites = self.sites;
+        let step = self.task.step;
         if !self.outcome.is_success {
             let _ = std::fs::remove_dir(sites.path(SUCCESS_MARK));
         }
@@ -339,7 +345,8 @@ impl Operator<'_> {
         sites.set_access(if is_read_only { "read" } else { "write" });
         let target = &self.task.target;
         let written = || sites.store(step.command.site()).count(target);
-        let (began, written_before) = (Instant::now(), written());
+        let began = Instant::now();
+        let written_before = written();
         let report = run.carry_out(sites);
         // A slow machine only raises this bound.
         let allowed = (began.elapsed() * RATE).as_secs() + u64::from(step.batch_size);
@@ -357,7 +364,8 @@ impl Operator<'_> {
             .map(|it| (it, "second "))
             .chain([(&report.ended, "")])
         {
-            let (text, code) = (&ended.stderr, ended.code);
+            let text = &ended.stderr;
+            let code = ended.code;
             writeln!(self.trace, "{text}-> {which}exit code {code:?}").unwrap();
             self.outcome.printed.push_str(text);
             if report.is_endless || text.contains("panicked at") || code.is_none() && !has_crashed {

@@ -192,8 +192,11 @@ fn backup(random: &mut Rng, setup: &Setup) -> Backup {
 
 fn command(random: &mut Rng, setup: &Setup) -> Command {
     let to = weighted(random, &[(Site::Main, 2), (Site::Spare, 1)]);
-    let (age, keep_last, is_thorough) = (random.usize(..3), random.usize(1..3), random.bool());
-    let (is_by_id, backs_up) = (random.u8(..3) == 0, random.u8(..3) > 0);
+    let age = random.usize(..3);
+    let keep_last = random.usize(1..3);
+    let is_thorough = random.bool();
+    let is_by_id = random.u8(..3) == 0;
+    let backs_up = random.u8(..3) > 0;
     // In a tenant, the server would refuse the references that a cancelled clear leaves without their target.
     let is_by_id = is_by_id && !(setup.has_tenants && setup.has_references);
     let clear = Clear {
@@ -271,7 +274,8 @@ fn recovery(random: &mut Rng) -> Recovery {
 impl Attempt {
     fn random(random: &mut Rng, command: Command, setup: &Setup, number: u32) -> Self {
         let recovery = recovery(random);
-        let (has_crash, has_fault) = (random.u8(..4) > 0, random.bool());
+        let has_crash = random.u8(..4) > 0;
+        let has_fault = random.bool();
         let has_prelude = random.u8(..4) <= u8::from(command.has_checkpoint(setup));
         let mut chooser = Chooser {
             random,

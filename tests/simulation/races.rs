@@ -24,8 +24,10 @@ fn create_with_tenants(store: &Store, objects: usize, seed: u64) {
 
 /// Refuses the key as soon as the folder `b` has an archive and this tenant is active.
 fn fail_once_published(world: &World, tenant: &'static str) {
-    let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
-    let (destination, has_failed) = (world.path().join("b"), std::sync::Once::new());
+    let store = world.store().clone();
+    let faults = world.sandbox.faults().clone();
+    let destination = world.path().join("b");
+    let has_failed = std::sync::Once::new();
     world.sandbox.on_request(move |_| {
         let mut files = std::fs::read_dir(&destination)
             .into_iter()
@@ -82,8 +84,10 @@ fn cluster_with_a_stale_node() -> Store {
 #[test]
 fn a_deletion_and_an_insertion_during_the_comparison_of_ids_are_no_unlisted_object() {
     let world = World::with(10);
-    let (store, objects) = (world.store().clone(), world.store().dump(NAME));
-    let (early, late) = (objects[0].id, objects[1].id);
+    let store = world.store().clone();
+    let objects = world.store().dump(NAME);
+    let early = objects[0].id;
+    let late = objects[1].id;
     let inserted = store.object(NAME, "", late).map(|it| (*it).clone());
     // Each change waits for the next request of its kind: a count, a listing, a count.
     let changes = Mutex::new(vec![
@@ -171,10 +175,8 @@ fn a_merge_into_an_empty_collection_with_tenants_continues_by_its_id() {
     let world = World::new(Settings::default());
     create_with_tenants(world.store(), 20, 1);
     world.store().set_activity(NAME, "b", Activity::Hot);
-    let (objects, archive) = (
-        world.store().dump(NAME),
-        world.run("col backup Article -o b").with(0).path(),
-    );
+    let objects = world.store().dump(NAME);
+    let archive = world.run("col backup Article -o b").with(0).path();
     world.run("col clear Article --force").with(0);
     let merge = format!("col restore {} --merge --force", archive.display());
     world.run_killed(&merge, 1, ("POST", "/v1/batch/objects"), Moment::Before);
@@ -318,7 +320,8 @@ fn a_cancellation_after_the_switch_of_a_move_deactivates_tenants_as_in_the_sourc
 
 #[test]
 fn a_merge_keeps_an_object_that_was_created_while_its_node_was_down() {
-    let (cluster, id) = (cluster(), sample_id(NAME, 1, 0));
+    let cluster = cluster();
+    let id = sample_id(NAME, 1, 0);
     let world = World::over(Settings::default(), cluster.node(3));
     let archive = world.run("col backup Article -o b").with(0).path();
     let mut later = (*cluster.object(NAME, "", id).unwrap()).clone();
@@ -348,10 +351,8 @@ fn an_insertion_and_a_deletion_do_not_hide_an_object_that_a_replica_lacks() {
     let cluster = cluster_with_a_stale_node();
     let deleted = sample_id(NAME, 1, 0);
     let world = World::over(Settings::default(), cluster.node(3));
-    let (page, store) = (
-        ("GET", "/v1/objects?class=Article&limit=50"),
-        cluster.clone(),
-    );
+    let page = ("GET", "/v1/objects?class=Article&limit=50");
+    let store = cluster.clone();
     world.at_request(1, page, move || store.fill(NAME, 1, 4, 3));
     world.at_request(2, page, move || cluster.put(NAME, "", deleted, None));
     let ended = world.run("col backup Article -o b --batch-size 50 --retry-for 1ms");
@@ -400,7 +401,8 @@ fn a_missed_object_that_is_rewritten_before_the_second_listing_leaves_the_backup
 #[ignore = "thorough"]
 fn an_activated_tenant_of_another_collection_does_not_identify_the_source() {
     for command in ["backup Article -o b", "copy Article Copy"] {
-        let (world, other) = (World::new(Settings::default()), Store::new());
+        let world = World::new(Settings::default());
+        let other = Store::new();
         create_with_tenants(world.store(), 20, 1);
         create_with_tenants(&other, 20, 2);
         let store = world.store().clone();

@@ -98,8 +98,10 @@ impl Run<'_> {
         running.wait_for_output();
         let mut disturber = state.lock().unwrap();
         disturber.pid = None;
-        let (second, struck) = (disturber.second.take(), disturber.struck.clone());
-        let (requests, has_effects) = (disturber.requests, disturber.has_effects);
+        let second = disturber.second.take();
+        let struck = disturber.struck.clone();
+        let requests = disturber.requests;
+        let has_effects = disturber.has_effects;
         drop(disturber);
         let second = second.map(|it| it.join().unwrap());
         let ended = running.wait();
@@ -192,7 +194,9 @@ impl Disturber {
         };
         let due: Vec<Strike> = self.strikes.extract_if(.., is_due).collect();
         for strike in due {
-            let (number, method, path) = (self.requests, request.method, request.path);
+            let number = self.requests;
+            let method = request.method;
+            let path = request.path;
             let moment = format!("request {number}, {method} {path}");
             self.struck.push((strike.fault, moment));
             self.strike(strike.fault, request);
@@ -320,7 +324,8 @@ impl Disturber {
     }
 
     fn kill_later(&mut self) {
-        let (this, micros) = (self.this.clone(), self.random.u64(..20_000));
+        let this = self.this.clone();
+        let micros = self.random.u64(..20_000);
         std::thread::spawn(move || {
             std::thread::sleep(Duration::from_micros(micros));
             if let Some(this) = this.upgrade() {

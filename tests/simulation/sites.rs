@@ -90,7 +90,8 @@ impl Sites {
             }
         };
         for server in self.servers() {
-            let (forward, faults) = (forward(), server.sandbox.faults().clone());
+            let forward = forward();
+            let faults = server.sandbox.faults().clone();
             server.sandbox.on_request(move |request| {
                 if request.status.is_none() {
                     forward(Request {
@@ -113,7 +114,8 @@ impl Sites {
 
     /// Writes the profile of the main site.
     pub fn set_access(&self, access: &str) {
-        let (folder, url) = (self.path("config/elysiactl"), self.main.sandbox.url());
+        let folder = self.path("config/elysiactl");
+        let url = self.main.sandbox.url();
         let profile = format!("[profile.main]\nurl = \"{url}\"\naccess = \"{access}\"\n");
         std::fs::create_dir_all(&folder).unwrap();
         std::fs::write(folder.join("config.toml"), profile).unwrap();
@@ -175,7 +177,8 @@ impl Sites {
 
     /// A command line as a shell would split it. The variables name the server of `site`.
     pub fn command(&self, site: Site, line: &str) -> Command {
-        let (mut command, server) = (self.main.command(""), &self.world(site).sandbox);
+        let mut command = self.main.command("");
+        let server = &self.world(site).sandbox;
         command
             .args(shlex::split(line).unwrap())
             .envs(self.bucket.environment())

@@ -10,7 +10,8 @@ const SLOW_BACKUP: &str = "col backup Article -o adhoc --batch-size 10 --workers
 
 /// Runs a command as a person does, with a terminal as its input.
 fn typed(world: &World, words: &str) -> Ended {
-    let (pty, mut command) = (Pty::open(), world.command(words));
+    let pty = Pty::open();
+    let mut command = world.command(words);
     command.stdin(pty.end());
     start(command).wait()
 }
@@ -87,7 +88,8 @@ fn a_clear_is_resumed_only_by_its_id() {
     let world = World::with(50);
     let clear = "col clear Article --force --method by-id --batch-size 10 --workers 1";
     world.run_killed(clear, 2, ("DELETE", WRITES.1), Moment::Before);
-    let (job, left) = (world.unfinished().unwrap(), world.store().count("Article"));
+    let job = world.unfinished().unwrap();
+    let left = world.store().count("Article");
     let said = typed(&world, "jobs resume").with(2).stderr;
     assert!(
         said.contains(&format!("jobs resume {job}")) && said.contains("deletes objects"),
@@ -398,7 +400,8 @@ fn words_of_other_programs_get_a_hint() {
 fn a_changed_object_is_a_sentence_in_the_result_and_in_jobs_show() {
     let world = World::with(12);
     world.run("col backup Article").with(0);
-    let (store, id) = (world.store().clone(), world.store().dump("Article")[0].id);
+    let store = world.store().clone();
+    let id = world.store().dump("Article")[0].id;
     let other = store.object("Article", "", store.dump("Article")[1].id);
     // Another client overwrites an object of the first batch.
     world.at_request(5, WRITES, move || {

@@ -85,7 +85,8 @@ fn a_verification_shows_its_frames_only_with_verbose() {
 
 #[test]
 fn only_labels_are_called_clusters() {
-    let (one, other) = (World::with(3), World::with(3));
+    let one = World::with(3);
+    let other = World::with(3);
     for (noun, labels) in [
         ("addresses", ["", ""]),
         ("clusters", ["--cluster-label a", "--cluster-label b"]),

@@ -190,7 +190,8 @@ fn a_list_that_omits_properties_is_refused_with_a_patch_that_works() {
 #[test]
 #[ignore = "thorough"]
 fn a_list_with_a_new_name_is_refused_with_the_patch_that_renames() {
-    let (world, mut patch) = (seeds(), list(["text", "text", "int", "text"]));
+    let world = seeds();
+    let mut patch = list(["text", "text", "int", "text"]);
     patch["properties"][2]["name"] = json!("drawer");
     for verb in VERBS {
         let ended = refused(&world, verb, &patch, 14, "renames `bin`");
@@ -393,7 +394,8 @@ fn a_live_migration_converts_late_writes_and_keeps_its_alias_if_one_does_not_fit
     for (year, code, aliased) in [("1999", 0, "New"), ("soon", 3, "Old")] {
         let world = seeds();
         world.store().add_alias("Live", "Old");
-        let (store, address) = (world.store().clone(), world.sandbox.addr());
+        let store = world.store().clone();
+        let address = world.sandbox.addr();
         write(&world, "patch.json", &year_and_drawer());
         let words = "col copy Old New --schema-patch patch.json --block-writes --switch-alias Live --drain 1ms --verify";
         let running = world.start_held(words, 1, BATCH);

@@ -36,10 +36,8 @@ fn single() -> Value {
 
 /// Each object as `tenant:crop`.
 fn crops(world: &World, collection: &str) -> String {
-    let (objects, crops) = (
-        world.store().dump(collection),
-        values(world, collection, "crop"),
-    );
+    let objects = world.store().dump(collection);
+    let crops = values(world, collection, "crop");
     let each = objects.iter().zip(crops.as_array().unwrap());
     Vec::from_iter(each.map(|(it, crop)| format!("{}:{}", it.tenant, crop.as_str().unwrap())))
         .join(" ")

@@ -247,7 +247,8 @@ fn a_model_in_the_place_for_the_unnamed_vector_is_refused_with_the_patch_for_the
 fn a_missing_or_wrong_key_of_the_vectorizer_stops_the_job_and_leaves_nothing() {
     let missing = "API Key: no api key found neither in request header: X-Cohere-Api-Key nor in environment variable under COHERE_APIKEY";
     let wrong = "connection to Cohere failed with status: 401 error: invalid api token";
-    let (world, patch) = (teas(), json!({"vectorizer": COHERE}));
+    let world = teas();
+    let patch = json!({"vectorizer": COHERE});
     for (said, hint) in [
         (missing, "--header X-Cohere-Api-Key=@"),
         (wrong, "--header <NAME>=@"),
@@ -275,7 +276,8 @@ fn a_missing_or_wrong_key_of_the_vectorizer_stops_the_job_and_leaves_nothing() {
 
 #[test]
 fn another_server_gets_the_headers_for_the_target_and_not_those_of_the_source() {
-    let (world, target) = (teas(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let world = teas();
+    let target = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = target.local_addr().unwrap();
     let running = world.start(&format!(
         "col copy Old Old --target-url http://{address} --header X-Source=a --target-header X-Cohere-Api-Key=b"

@@ -33,7 +33,8 @@ fn assert_only_listed(world: &World, words: &str, parts: &[&str]) {
 #[test]
 fn resume_alone_continues_the_only_restore_to_this_server() {
     let (world, job) = killed(RESTORE);
-    let (other, command) = (World::with(0), format!("jobs resume {job}"));
+    let other = World::with(0);
+    let command = format!("jobs resume {job}");
     for flags in [
         "--dry-run",
         "--name Other",

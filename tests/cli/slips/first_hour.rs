@@ -87,9 +87,11 @@ fn resume_with_verify_continues_and_verifies() {
 
 #[test]
 fn another_server_and_other_settings_lead_to_the_command_that_continues() {
-    let (world, other) = (World::with(50), World::with(0));
+    let world = World::with(50);
+    let other = World::with(0);
     let job = kill(&world, "col backup Article", READS);
-    let (terminal, mut bare) = (Pty::open(), world.command("jobs resume"));
+    let terminal = Pty::open();
+    let mut bare = world.command("jobs resume");
     bare.env("WEAVIATE_URL", other.sandbox.url())
         .stdin(terminal.end());
     let elsewhere = start(bare).wait().with(2).stderr;
@@ -113,7 +115,8 @@ fn every_reader_takes_the_path_that_a_backup_has_printed() {
         let ended = world.run(&format!("col backup Article -o out {flags}"));
         ended.with(0).path().display().to_string()
     };
-    let (older, path) = (backup(""), backup("--format jsonl"));
+    let older = backup("");
+    let path = backup("--format jsonl");
     world
         .run(&format!("backups show {}", world.at(&older)))
         .with(0)

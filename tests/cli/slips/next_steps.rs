@@ -27,10 +27,8 @@ fn the_patch_for_any_vector_in_the_place_of_the_unnamed_one_is_named_and_works()
     world.store().restore(&shop().store().snapshot());
     world.store().create(&schema).unwrap();
     let status = world.run("status").with(13).stdout;
-    let (write, merge) = (
-        quoted(&status, "echo"),
-        quoted(&status, "elysiactl col restore"),
-    );
+    let write = quoted(&status, "echo");
+    let merge = quoted(&status, "elysiactl col restore");
     for (flags, code) in [("--force", 14), ("--force-schema --dry-run", 0)] {
         let ended = world.run(&format!("col restore --latest Lamps --merge {flags}"));
         ended
@@ -96,7 +94,8 @@ fn only_a_clear_of_most_objects_but_not_all_names_the_repair() {
         ("hnsw", 10, false),
         ("flat", 6, false),
     ] {
-        let (world, mut schema) = (shop(), sample_definition("Lamps"));
+        let world = shop();
+        let mut schema = sample_definition("Lamps");
         schema["vectorIndexType"] = json!(index);
         world.store().create(&schema).unwrap();
         world.store().fill("Lamps", 10, 4, 1);
@@ -147,7 +146,8 @@ fn an_id_that_cannot_be_derived_is_not_answered_with_derive_ids() {
 #[test]
 #[ignore = "thorough"]
 fn a_signal_during_a_slow_download_does_not_blame_the_store() {
-    let (world, store) = (filled(&["Lamps"]), ObjectStore::start());
+    let world = filled(&["Lamps"]);
+    let store = ObjectStore::start();
     let start_with_store = |words: &str| {
         let mut command = world.command(words);
         command.envs(store.environment());

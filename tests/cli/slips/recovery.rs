@@ -357,7 +357,8 @@ fn without_a_profile_the_printed_commands_keep_the_encryption_and_the_state_dire
 fn the_printed_file_for_new_keys_does_not_exist_yet() {
     let old = with_saved_roles();
     let recovery = printed(&old.run(STATUS).with(0).stdout, "col restore --all");
-    let (first, world) = (replacement_of(&old), replacement_of(&old));
+    let first = replacement_of(&old);
+    let world = replacement_of(&old);
     first.run(&recovery).with(0);
     let mut words = recovery.split(' ');
     let keys = words.find(|it| it.starts_with("keys-")).unwrap();

@@ -44,9 +44,10 @@ async fn a_resume_does_not_delete_a_collection_that_an_application_recreated() {
             fixture.break_at(place, nth).await;
             // Its objects are only two milliseconds newer.
             fixture.store().advance_clock(Duration::from_millis(2));
-            match fixture.store().collections().is_empty() && shape[1] != "{}" {
-                true => crate::clear::fixture::make_with_tenants(fixture.store()),
-                false => fixture.recreated_by_an_application(),
+            if fixture.store().collections().is_empty() && shape[1] != "{}" {
+                crate::clear::fixture::make_with_tenants(fixture.store())
+            } else {
+                fixture.recreated_by_an_application()
             }
             let theirs = fixture.store().dump(NAME);
             if (place, nth) == BEFORE_CREATION && shape[1] == "{}" {
@@ -232,10 +233,7 @@ async fn a_recreated_collection_is_not_cleared_without_permission_to_list_shards
             Ok(outcome) => outcome.exit_code,
             Err(error) => error.kind().exit_code(),
         };
-        let expected: &[u8] = match place == CREATION {
-            true => &[3],
-            false => &[7, 8],
-        };
+        let expected: &[u8] = if place == CREATION { &[3] } else { &[7, 8] };
         assert!(expected.contains(&code), "{method:?} at {place:?}: {code}");
         assert!(!theirs.is_empty() && fixture.store().dump(NAME) == theirs);
     }
@@ -246,7 +244,8 @@ async fn a_deleted_collection_is_not_recreated_on_another_server() {
     let mut fixture = ClearFixture::plain().await;
     let shape = fixture.shape();
     fixture.break_at(CREATION, 2).await;
-    let (first, home) = (fixture.store().clone(), fixture.sandbox.url());
+    let first = fixture.store().clone();
+    let home = fixture.sandbox.url();
     let away = ClearFixture::of(elysiactl::sandbox::Store::new(), Settings::default()).await;
     fixture.request.connection = Connection::to(away.sandbox.url());
     for outcome in [fixture.clear().await.map(drop), fixture.cancel().await] {
@@ -353,16 +352,13 @@ async fn an_interrupted_clear_of_inactive_tenants_can_be_cancelled_or_restarted(
         let refused = fixture.clear().await.unwrap_err();
         assert_eq!(refused.kind(), Kind::Mismatch, "{refused}");
         assert!(refused.hint().unwrap().contains("--restart"), "{refused:?}");
-        match is_cancelled {
-            true => {
-                fixture.cancel().await.unwrap();
-                assert_eq!(fixture.jobs().len(), 0);
-                assert_eq!(fixture.store().count(NAME), OBJECTS);
-            }
-            false => {
-                assert_eq!(fixture.restart().await.unwrap().exit_code, 0);
-                assert_eq!(fixture.store().count(NAME), 0);
-            }
+        if is_cancelled {
+            fixture.cancel().await.unwrap();
+            assert_eq!(fixture.jobs().len(), 0);
+            assert_eq!(fixture.store().count(NAME), OBJECTS);
+        } else {
+            assert_eq!(fixture.restart().await.unwrap().exit_code, 0);
+            assert_eq!(fixture.store().count(NAME), 0);
         }
         assert_eq!(fixture.shape(), shape);
     }

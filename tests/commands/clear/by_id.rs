@@ -20,10 +20,8 @@ async fn by_id() -> ClearFixture {
 async fn add_in_braces(fixture: &ClearFixture) {
     let id = sample_id(NAME, 5, 0).braced().to_string();
     let object = json!({"class": NAME, "id": id, "properties": {"title": "x"}});
-    let (address, body) = (
-        fixture.sandbox.addr(),
-        json!({"objects": [object]}).to_string(),
-    );
+    let address = fixture.sandbox.addr();
+    let body = json!({"objects": [object]}).to_string();
     let reply = tokio::task::spawn_blocking(move || post(address, "/v1/batch/objects", &body));
     assert!(reply.await.unwrap().starts_with("HTTP/1.1 200"));
 }
@@ -84,7 +82,8 @@ async fn objects_written_during_the_clear_are_kept_and_counted() {
 
 /// One more object, and another version of one that was there.
 async fn write(fixture: &ClearFixture) {
-    let (address, new) = (fixture.sandbox.addr(), sample_id(NAME, 5, 0));
+    let address = fixture.sandbox.addr();
+    let new = sample_id(NAME, 5, 0);
     let objects = [new, sample_id(NAME, 1, 3)].map(|id| {
         json!({"class": NAME, "id": id.to_string(), "properties": {"title": "written meanwhile"}})
     });
@@ -198,10 +197,8 @@ async fn a_failing_batch_is_deleted_object_by_object() {
     fixture.fault(BATCHES, When::Always, status(500));
     let outcome = fixture.clear().await.unwrap();
     assert_eq!((outcome.exit_code, fixture.store().count(NAME)), (0, 0));
-    let (batches, singly) = (
-        fixture.sandbox.count(BATCHES.0, BATCHES.1),
-        fixture.sandbox.count(ONE.0, ONE.1),
-    );
+    let batches = fixture.sandbox.count(BATCHES.0, BATCHES.1);
+    let singly = fixture.sandbox.count(ONE.0, ONE.1);
     assert_eq!(batches as u64, 3 * outcome.tally.batches);
     assert_eq!(singly, OBJECTS);
 }
@@ -249,7 +246,8 @@ async fn lost_replies_to_a_batch_change_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_selected_tenant_is_cleared() {
     let mut fixture = ClearFixture::with_tenants().await;
-    let (shape, before) = (fixture.shape(), fixture.store().dump(NAME));
+    let shape = fixture.shape();
+    let before = fixture.store().dump(NAME);
     fixture.request.tenants = vec!["a".to_owned()];
     assert_eq!(fixture.clear().await.unwrap().exit_code, 0);
     let rest: Vec<_> = before
@@ -280,9 +278,10 @@ async fn inactive_and_unknown_tenants_are_refused() {
 #[ignore = "thorough"]
 async fn a_resume_does_not_clear_a_recreated_collection() {
     for tenants in [false, true] {
-        let mut fixture = match tenants {
-            false => by_id().await,
-            true => ClearFixture::with_tenants().await,
+        let mut fixture = if tenants {
+            ClearFixture::with_tenants().await
+        } else {
+            by_id().await
         };
         if tenants {
             fixture.request.tenants = vec!["a".to_owned(), "c".to_owned()];
@@ -291,13 +290,12 @@ async fn a_resume_does_not_clear_a_recreated_collection() {
         fixture.store().advance_clock(NEXT_SECOND);
         fixture.recreated_by_an_application();
         let theirs = fixture.store().dump(NAME);
-        match tenants {
+        if tenants {
             // Nothing was deleted yet, so the new plan must be confirmed.
-            true => {
-                let plan = commands::plan_clear(&fixture.session(), &fixture.request).await;
-                assert!(!plan.unwrap().is_resumed);
-            }
-            false => assert_eq!(fixture.kind().await, Kind::Mismatch),
+            let plan = commands::plan_clear(&fixture.session(), &fixture.request).await;
+            assert!(!plan.unwrap().is_resumed);
+        } else {
+            assert_eq!(fixture.kind().await, Kind::Mismatch)
         }
         assert!(fixture.store().dump(NAME) == theirs);
         assert_eq!(fixture.restart().await.unwrap().exit_code, 0);

@@ -147,7 +147,8 @@ impl ClearFixture {
         is_done: bool,
         action: impl Fn(&Store, &str) + Send + Sync + 'static,
     ) {
-        let (store, did) = (self.store().clone(), AtomicBool::new(false));
+        let store = self.store().clone();
+        let did = AtomicBool::new(false);
         let of = (of.0.to_owned(), of.1.to_owned());
         self.sandbox.on_request(move |request| {
             let is_it = request.method == of.0
@@ -162,9 +163,10 @@ impl ClearFixture {
     /// An application deletes the collection and creates one with the same definition and its own objects.
     pub fn recreated_by_an_application(&self) {
         let aside = Store::new();
-        match self.store().tenants(NAME).is_empty() {
-            true => aside.fill(NAME, 7, 8, 99),
-            false => make_with_tenants(&aside),
+        if self.store().tenants(NAME).is_empty() {
+            aside.fill(NAME, 7, 8, 99)
+        } else {
+            make_with_tenants(&aside)
         }
         self.store().restore(&aside.snapshot());
     }

@@ -23,7 +23,8 @@ async fn clear_survives(of: (&str, &str), nth: u64) {
             ClearFixture::plain().await,
             ClearFixture::with_tenants().await,
         ] {
-            let (shape, nth) = (fixture.shape(), fixture.nth(of, nth));
+            let shape = fixture.shape();
+            let nth = fixture.nth(of, nth);
             let rule = fixture.fault(of, When::Nth(nth..=nth), fault.clone());
             let outcome = fixture.clear().await.unwrap();
             assert_eq!(
@@ -219,7 +220,8 @@ async fn a_key_without_create_permission_deletes_by_id() {
         &[CREATION, ("DELETE", SCRATCH)],
     ] {
         let fixture = ClearFixture::plain().await;
-        let (shards, shape) = (fixture.store().shards(NAME), fixture.shape());
+        let shards = fixture.store().shards(NAME);
+        let shape = fixture.shape();
         for of in forbidden {
             fixture.fault(*of, When::Always, status(403));
         }
@@ -291,7 +293,8 @@ async fn inactive_tenants_are_refused_without_a_flag() {
 async fn the_objects_of_activated_tenants_are_counted() {
     let mut fixture = ClearFixture::with_tenants().await.by(ClearMethod::Recreate);
     fixture.request.inactive = ClearInactive::Activate;
-    let (shape, all) = (fixture.shape(), fixture.store().count(NAME) as u64);
+    let shape = fixture.shape();
+    let all = fixture.store().count(NAME) as u64;
     let outcome = fixture.clear().await.unwrap();
     assert_eq!((outcome.exit_code, outcome.tally.accepted), (0, all));
     assert_eq!((fixture.shape(), fixture.store().count(NAME)), (shape, 0));
@@ -314,19 +317,19 @@ async fn a_collection_that_is_written_all_the_time_is_deleted_if_that_is_asked_f
                     .unwrap();
                 fixture.store().fill(NAME, 50, 8, 9 + u64::from(with_new));
                 let outcome = commands::clear(&session, &fixture.request, plan).await;
-                match with_new {
-                    true => assert_eq!(outcome.unwrap().exit_code, 0),
-                    false => {
-                        let error = outcome.unwrap_err();
-                        assert_eq!(error.kind(), Kind::Difference, "{error}");
-                        let way_out = match delete_schema {
-                            true => "--with-new",
-                            false => "--method by-id",
-                        };
-                        assert!(error.hint().unwrap().contains(way_out), "{error:?}");
-                        assert_eq!(fixture.jobs().len(), 0);
-                        assert_eq!(fixture.store().count(NAME), OBJECTS + 50);
-                    }
+                if with_new {
+                    assert_eq!(outcome.unwrap().exit_code, 0)
+                } else {
+                    let error = outcome.unwrap_err();
+                    assert_eq!(error.kind(), Kind::Difference, "{error}");
+                    let way_out = if delete_schema {
+                        "--with-new"
+                    } else {
+                        "--method by-id"
+                    };
+                    assert!(error.hint().unwrap().contains(way_out), "{error:?}");
+                    assert_eq!(fixture.jobs().len(), 0);
+                    assert_eq!(fixture.store().count(NAME), OBJECTS + 50);
                 }
             }
             let is_there = !fixture.store().collections().is_empty();

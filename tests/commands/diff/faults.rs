@@ -60,7 +60,8 @@ async fn a_collection_that_is_recreated_while_it_is_read_is_not_compared() {
         let mut is_done = is_done.lock().unwrap();
         if request.status.is_none() && request.path.starts_with("/v1/objects") && !*is_done {
             *is_done = true;
-            let (snapshot, other) = (store.snapshot(), Store::new());
+            let snapshot = store.snapshot();
+            let other = Store::new();
             other.fill("One", 3_000, 16, 1);
             drop(snapshot);
             store.restore(&other.snapshot());

@@ -155,7 +155,8 @@ impl DiffFixture {
 
     /// Compares `One` with `Two`.
     pub async fn compare(&self) -> Comparison {
-        let (one, two) = (self.live("One"), self.live("Two"));
+        let one = self.live("One");
+        let two = self.live("Two");
         self.diff(one, two).await.unwrap()
     }
 
@@ -175,7 +176,8 @@ impl DiffFixture {
             .path()
             .join(format!("{}{}", format.name(), codec.name()));
         let mut request = support::backup_request(&self.connection(), name, &folder);
-        (request.format, request.codec) = (format, codec);
+        request.format = format;
+        request.codec = codec;
         request.inactive = inactive;
         let saved = backup(&self.session(), &request).await.unwrap();
         saved.archive.unwrap()

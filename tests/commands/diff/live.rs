@@ -30,7 +30,8 @@ async fn verified_backup(fixture: &DiffFixture) -> Outcome {
 
 async fn verified_restore(fixture: &DiffFixture, path: &Path, name: &str, merge: bool) -> Outcome {
     let mut request = restore_request(&support::rest(&fixture.sandbox), path, Some(name));
-    (request.verify, request.merge) = (true, merge);
+    request.verify = true;
+    request.merge = merge;
     restore(&fixture.session(), &request).await.unwrap()
 }
 
@@ -84,7 +85,8 @@ async fn tenants_that_are_not_in_the_backup_are_not_compared() {
         "One",
         &fixture.path().join("out"),
     );
-    (request.verify, request.tenants) = (true, vec!["a".into()]);
+    request.verify = true;
+    request.tenants = vec!["a".into()];
     let saved = backup(&fixture.session(), &request).await.unwrap();
     assert_eq!(saved.exit_code, 0);
     let found = against_live(&fixture, &saved.archive.unwrap(), "One").await;
@@ -133,7 +135,8 @@ async fn writes_during_a_backup_are_reported_and_do_not_count_as_losses() {
     for object in &mut objects {
         object["class"] = json!("One");
     }
-    let (store, address) = (fixture.store().clone(), fixture.sandbox.addr());
+    let store = fixture.store().clone();
+    let address = fixture.sandbox.addr();
     let body = json!({"objects": objects}).to_string();
     // The sandbox serves the writes on the threads that this one leaves free.
     let write = move || {
@@ -217,7 +220,8 @@ async fn objects_lost_after_a_restore_are_listed_and_exit_13() {
     let fixture = DiffFixture::of(&(0..250).map(object).collect::<Vec<_>>()).await;
     let path = fixture.back_up("One", Format::Json, Codec::None).await;
     let taken: Arc<Mutex<Option<Snapshot>>> = Arc::default();
-    let (store, keep) = (fixture.store().clone(), taken.clone());
+    let store = fixture.store().clone();
+    let keep = taken.clone();
     fixture.sandbox.on_request(move |request| {
         let is_batch = request.path.starts_with("/v1/batch/objects") && request.status.is_some();
         let mut kept = keep.lock().unwrap();
@@ -272,9 +276,10 @@ async fn objects_from_before_a_merge_are_not_differences() {
 #[ignore = "thorough"]
 async fn a_collection_that_changes_during_the_comparison_is_reported() {
     for has_tenants in [false, true] {
-        let fixture = match has_tenants {
-            true => DiffFixture::with_tenants().await,
-            false => DiffFixture::alike().await,
+        let fixture = if has_tenants {
+            DiffFixture::with_tenants().await
+        } else {
+            DiffFixture::alike().await
         };
         assert_eq!(fixture.compare().await.notes, [""; 0]);
         let store = fixture.store().clone();

@@ -21,7 +21,8 @@ fn small(tenant: Option<&str>, id: uuid::Uuid, views: u32) -> Value {
 
 /// A collection whose objects are shared by these tenants, and its verified archive.
 async fn saved(tenants: &[Option<&str>], format: Format) -> (DiffFixture, PathBuf) {
-    let (store, mut definition) = (Store::new(), definition("One"));
+    let store = Store::new();
+    let mut definition = definition("One");
     definition["multiTenancyConfig"] = json!({"enabled": tenants[0].is_some()});
     store.create(&definition).unwrap();
     for tenant in tenants.iter().flatten() {
@@ -35,9 +36,11 @@ async fn saved(tenants: &[Option<&str>], format: Format) -> (DiffFixture, PathBu
     let objects: Vec<Value> = (0..OBJECTS).map(object).collect();
     fixture.write("One", &objects).await;
     let mut request = backup_request(&fixture.connection(), "One", &fixture.path().join("out"));
-    (request.format, request.verify) = (format, true);
+    request.format = format;
+    request.verify = true;
     let mut session = fixture.session();
-    (session.tuning.batch_size, session.tuning.part_bytes) = (Some(400), Some(1));
+    session.tuning.batch_size = Some(400);
+    session.tuning.part_bytes = Some(1);
     let saved = backup(&session, &request).await.unwrap();
     assert_eq!(saved.exit_code, 0, "{:?}", saved.notes);
     (fixture, saved.archive.unwrap())
@@ -68,7 +71,8 @@ async fn differences_at_the_ends_of_units(tenants: &[Option<&str>], format: Form
     // The list ends in the last range.
     request.limit = 2 * ends.len() - 1;
     let found = compare(&fixture, &request, 4).await;
-    let (counts, each) = (&found.counts, ends.len() as u64);
+    let counts = &found.counts;
+    let each = ends.len() as u64;
     assert_eq!(
         (counts.different, counts.extra, counts.missing),
         (each, each, 0)

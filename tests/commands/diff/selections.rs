@@ -20,7 +20,8 @@ async fn try_back_up(fixture: &DiffFixture, tenants: &[&str], folder: &str) -> R
     let folder = fixture.path().join(folder);
     let mut request = backup_request(&rest(&fixture.sandbox), "One", &folder);
     request.tenants = tenants.iter().map(|name| (*name).to_owned()).collect();
-    (request.verify, request.inactive) = (true, Inactive::Activate);
+    request.verify = true;
+    request.inactive = Inactive::Activate;
     backup(&fixture.session(), &request).await
 }
 
@@ -161,7 +162,8 @@ async fn a_restore_of_an_empty_tenant_is_no_difference() {
     let fixture = DiffFixture::with_tenants().await;
     let path = fixture.back_up("One", Format::Json, Codec::None).await;
     let back = restored(&fixture, &path, |request| {
-        (request.verify, request.tenants) = (true, vec!["empty".into()]);
+        request.verify = true;
+        request.tenants = vec!["empty".into()];
     });
     let back = back.await;
     assert_eq!((back.exit_code, compared(&fixture)), (0, 0), "{back:?}");
@@ -175,7 +177,9 @@ async fn a_merge_of_some_tenants_is_compared_with_only_these() {
     fixture.write("Two", &of_tenant("b", 30..33)).await;
     let back = restored(&fixture, &path, |request| {
         request.name = Some(CollectionName::parse("Two").unwrap());
-        (request.verify, request.merge, request.tenants) = (true, true, vec!["a".into()]);
+        request.verify = true;
+        request.merge = true;
+        request.tenants = vec!["a".into()];
     });
     let back = back.await;
     assert_eq!((back.exit_code, compared(&fixture)), (0, 20), "{back:?}");
@@ -186,7 +190,8 @@ async fn a_restore_without_vectors_is_compared_without_vectors() {
     let fixture = DiffFixture::alike().await;
     let path = fixture.back_up("One", Format::Jsonl, Codec::Zstd).await;
     let back = restored(&fixture, &path, |request| {
-        (request.verify, request.skip_vectors) = (true, true);
+        request.verify = true;
+        request.skip_vectors = true;
     });
     let back = back.await;
     assert_eq!((back.exit_code, compared(&fixture)), (0, 25), "{back:?}");
@@ -221,7 +226,8 @@ async fn a_finished_restore_of_some_tenants_is_verified_again_with_only_these() 
     for verify in [false, true] {
         let back = restored(&fixture, &path, |request| {
             request.verify = verify;
-            (request.tenants, request.skip_vectors) = (vec!["a*".into()], true);
+            request.tenants = vec!["a*".into()];
+            request.skip_vectors = true;
         });
         let back = back.await;
         assert_eq!(back.exit_code, 0, "{back:?}");
@@ -387,7 +393,8 @@ async fn an_archive_that_skipped_all_tenants_never_counts_as_identical() {
     let fixture = DiffFixture::with_tenants().await;
     fixture.store().set_activity("One", "a", Activity::Cold);
     let mut request = backup_request(&rest(&fixture.sandbox), "One", &fixture.path().join("out"));
-    (request.tenants, request.inactive) = (vec!["a*".into()], Inactive::Skip);
+    request.tenants = vec!["a*".into()];
+    request.inactive = Inactive::Skip;
     let saved = backup(&fixture.session(), &request).await.unwrap();
     let path = saved.archive.unwrap();
     let found = against(&fixture, &path, true).await.unwrap();
@@ -404,7 +411,8 @@ async fn selected_tenants_of_a_document_of_another_program_are_compared() {
     let path = fixture.path().join("foreign.json");
     std::fs::write(&path, document.to_string()).unwrap();
     let back = restored(&fixture, &path, |request| {
-        (request.verify, request.tenants) = (true, vec!["a*".into()]);
+        request.verify = true;
+        request.tenants = vec!["a*".into()];
     });
     let back = back.await;
     assert_eq!((back.exit_code, compared(&fixture)), (0, 5), "{back:?}");

@@ -100,7 +100,8 @@ fn named(found: &Comparison, at: u32, number: u32) -> (Change, Vec<Part>) {
 async fn equal_tenants_of_every_size_are_identical() {
     let fixture = many().await;
     assert_identical(&compared(&fixture).await.unwrap(), total());
-    let (one, two) = (fixture.live("One"), fixture.live("Two"));
+    let one = fixture.live("One");
+    let two = fixture.live("Two");
     assert_identical(&fixture.diff(one, two).await.unwrap(), total());
 }
 

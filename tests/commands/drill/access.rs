@@ -55,7 +55,8 @@ fn restore(source: &World) -> String {
 }
 
 fn diff(source: &World, target: &World, name: &str) -> String {
-    let (url, grpc) = (target.sandbox.url(), target.sandbox.grpc_url());
+    let url = target.sandbox.url();
+    let grpc = target.sandbox.grpc_url();
     let words = format!("--target-url {url} --target-grpc-url {grpc} --with-access");
     let ended = source.run(&format!("col diff Article {name} {words}"));
     let found = ended.stdout.lines().filter(|it| it.contains("of access"));
@@ -88,7 +89,8 @@ fn assert_keys(world: &World, target: &World, printed: &str) {
 
 #[test]
 fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
-    let (source, target) = (source(), with_roles());
+    let source = source();
+    let target = with_roles();
     let restore = format!("{} --new-keys-to keys.json", restore(&source));
     let planned = target.run(&format!("{restore} --dry-run --json")).with(0);
     let added = &lines(&planned, "plan")[0]["access_added"];
@@ -110,7 +112,8 @@ fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
 #[test]
 #[ignore = "thorough"]
 fn users_wait_for_a_file_for_their_keys() {
-    let (source, target) = (source(), with_roles());
+    let source = source();
+    let target = with_roles();
     let ended = target.run(&restore(&source)).with(3);
     ended.assert_says("only with --new-keys-to");
     assert_eq!(target.store().count("Article"), 3);
@@ -124,9 +127,11 @@ fn users_wait_for_a_file_for_their_keys() {
 #[test]
 #[ignore = "thorough"]
 fn a_copy_lets_permissions_follow_the_new_name_and_removes_nothing() {
-    let (source, target) = (source(), with_roles());
+    let source = source();
+    let target = with_roles();
     add_role(&target, "reader", "delete_data", "Other");
-    let (url, grpc) = (target.sandbox.url(), target.sandbox.grpc_url());
+    let url = target.sandbox.url();
+    let grpc = target.sandbox.grpc_url();
     let words = format!("col copy Article New --target-url {url} --target-grpc-url {grpc}");
     let ended = source.run(&format!("{words} --with-access --new-keys-to keys.json"));
     let ended = ended.with(0);
@@ -224,14 +229,16 @@ fn what_cannot_work_is_refused_before_any_effect() {
 
 #[test]
 fn a_job_that_its_target_refuses_adds_no_user() {
-    let (source, target) = (source(), with_roles());
+    let source = source();
+    let target = with_roles();
     target.store().create(&json!({"class": "Article"})).unwrap();
     let flags = "--merge --force --new-keys-to keys.json";
     let ended = target
         .run(&format!("{} {flags}", restore(&source)))
         .with(14);
     ended.assert_says("nothing was written");
-    let (url, grpc) = (target.sandbox.url(), target.sandbox.grpc_url());
+    let url = target.sandbox.url();
+    let grpc = target.sandbox.grpc_url();
     let copy = format!("col copy Article Article --target-url {url} --target-grpc-url {grpc}");
     source
         .run(&format!("{copy} --with-access {flags}"))
@@ -242,7 +249,8 @@ fn a_job_that_its_target_refuses_adds_no_user() {
 #[test]
 #[ignore = "thorough"]
 fn a_permission_on_a_group_without_a_name_is_refused() {
-    let (source, target) = (with_roles(), with_roles());
+    let source = with_roles();
+    let target = with_roles();
     source.store().fill("Article", 3, 4, 1);
     let on = |group: &str| json!({"action": "read_groups", "groups": {"group": group, "groupType": "oidc"}});
     post(

@@ -57,7 +57,8 @@ pub fn spare(source: &World) -> (World, String) {
 /// The lines of this type. All lines must be as the schema describes them.
 #[track_caller]
 pub fn lines(ended: &Ended, kind: &str) -> Vec<Value> {
-    let (mut lines, schema) = (ended.json(), schema());
+    let mut lines = ended.json();
+    let schema = schema();
     lines.iter().for_each(|line| check_line(&schema, line));
     lines.retain(|line| line["type"] == kind);
     lines

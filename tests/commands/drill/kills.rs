@@ -25,7 +25,9 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
             (it.method.clone(), last)
         };
         let is_whole = support::sample::is_whole();
-        let (mut seen, mut numbers, mut with_scratch) = (Vec::new(), Vec::new(), 0);
+        let mut seen = Vec::new();
+        let mut numbers = Vec::new();
+        let mut with_scratch = 0;
         for (number, pair) in (2..).zip(requests.windows(2)) {
             let step = (kind(&pair[0]), kind(&pair[1]));
             if seen.contains(&step) && !is_whole {

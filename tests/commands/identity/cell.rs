@@ -214,9 +214,10 @@ impl Cell {
         if !is_here && !is_untouched(&world.here, &here) {
             damage.push("the first server was touched".into());
         }
-        let (place, before) = match is_here {
-            true => (&world.here, here),
-            false => (&world.there, there),
+        let (place, before) = if is_here {
+            (&world.here, here)
+        } else {
+            (&world.there, there)
         };
         if !matches!(code, 0 | 3) && !is_untouched(place, &before) {
             damage.push("a refusal touched the collection".into());
@@ -275,10 +276,7 @@ impl Cell {
 
 /// The first creation is that of the scratch collection. With tenants, creating them also counts.
 fn nth_creation(kind: Kind) -> u64 {
-    match kind.has_tenants() {
-        true => 3,
-        false => 2,
-    }
+    if kind.has_tenants() { 3 } else { 2 }
 }
 
 fn the_job(session: &Session) -> JobId {

@@ -17,7 +17,8 @@ const AT_ONCE: usize = 6;
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "thorough"]
 async fn no_verb_continues_with_another_collection() {
-    let (mut wrong, mut count) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut count = 0;
     let table = support::sample::table(Situation::ALL.len(), rows(), Situation::ALL);
     let expected = |cell: &Cell| {
         let (_, situations) = table
@@ -64,7 +65,8 @@ async fn no_verb_continues_with_another_collection() {
             codes += &format!(" {:>3}", found.code);
             count += 1;
             if found.code != expected || !found.damage.is_empty() {
-                let (code, words) = (found.code, &found.words);
+                let code = found.code;
+                let words = &found.words;
                 let damage = found.damage.join("; ");
                 wrong.push(format!(
                     "{cell:?}: expected {expected}, found {code}: {words}; {damage}"

@@ -57,7 +57,8 @@ const OTHER_COLLECTIONS: [Situation; 5] = [
 async fn a_finished_restore_is_not_done_for_another_collection() {
     for kind in Kind::ALL {
         let world = archived(kind).await;
-        let (here, there) = (rest(&world.here), rest(&world.there));
+        let here = rest(&world.here);
+        let there = rest(&world.there);
         assert_eq!(restore(&world, &here).await, 0, "{kind:?}");
         assert_eq!(restore(&world, &here).await, 0, "{kind:?}");
         let [restored, empty] = [&world.here, &world.there].map(|it| it.store().snapshot());
@@ -147,7 +148,8 @@ async fn a_collection_that_others_create_during_a_restore_is_not_changed() {
 async fn new_objects_in_other_tenants_do_not_hide_that_one_lost_its_objects() {
     for is_created_again in [true, false] {
         let world = archived(Kind::Tenants).await;
-        let (here, store) = (rest(&world.here), world.here.store());
+        let here = rest(&world.here);
+        let store = world.here.store();
         refuse_batch(&world, When::Nth(6..=6));
         assert_eq!(restore(&world, &here).await, 12);
         let before = store.count(NAME);
@@ -177,7 +179,8 @@ async fn new_objects_in_other_tenants_do_not_hide_that_one_lost_its_objects() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tenant_that_is_deactivated_during_a_restore_is_named_and_not_taken_for_a_loss() {
     let world = archived(Kind::Tenants).await;
-    let (here, store) = (rest(&world.here), world.here.store());
+    let here = rest(&world.here);
+    let store = world.here.store();
     refuse_batch(&world, When::Nth(6..=6));
     assert_eq!(restore(&world, &here).await, 12);
     // A resume activates a tenant that is inactive at its start, so this one is deactivated afterwards.

@@ -17,10 +17,8 @@ use crate::identity::world::{Kind as Collection, NAME, OBJECTS, Verb, World};
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn two_simultaneous_backups_run_once() {
     let world = World::new(Collection::Plain).await;
-    let (one, two) = (
-        world.session(Unfinished::Resume),
-        world.session(Unfinished::Resume),
-    );
+    let one = world.session(Unfinished::Resume);
+    let two = world.session(Unfinished::Resume);
     let request = world.backup(&rest(&world.here));
     let (one, two) = tokio::join!(api::backup(&one, &request), api::backup(&two, &request));
     let (won, lost) = match one {
@@ -60,10 +58,8 @@ async fn refused(
     verb: Verb,
     is_it: impl Fn(&RequestInfo) -> bool + Send + Sync + 'static,
 ) {
-    let (first, second) = (
-        world.session(Unfinished::Resume),
-        world.session(Unfinished::Resume),
-    );
+    let first = world.session(Unfinished::Resume);
+    let second = world.session(Unfinished::Resume);
     let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
     let (answer, answered) = std::sync::mpsc::channel::<()>();
     let answered = std::sync::Mutex::new(answered);
@@ -132,11 +128,10 @@ async fn a_second_run_exits_with_11_before_the_job_of_the_first_one_exists() {
     for verb in VERBS {
         // A run of its own counts the requests before the job is created.
         let world = world_for(verb).await;
-        let (jobs, count) = (
-            world.session(Unfinished::Resume).state,
-            Arc::new(AtomicUsize::new(0)),
-        );
-        let (before, counted) = (commands::list_jobs(&jobs).unwrap().len(), count.clone());
+        let jobs = world.session(Unfinished::Resume).state;
+        let count = Arc::new(AtomicUsize::new(0));
+        let before = commands::list_jobs(&jobs).unwrap().len();
+        let counted = count.clone();
         world.here.on_request(move |request: &RequestInfo| {
             if request.status.is_none() && commands::list_jobs(&jobs).unwrap().len() == before {
                 counted.fetch_add(1, Ordering::SeqCst);
@@ -144,7 +139,8 @@ async fn a_second_run_exits_with_11_before_the_job_of_the_first_one_exists() {
         });
         let session = world.session(Unfinished::Resume);
         run(&world, &session, verb).await.unwrap();
-        let (last, seen) = (count.load(Ordering::SeqCst), AtomicUsize::new(0));
+        let last = count.load(Ordering::SeqCst);
+        let seen = AtomicUsize::new(0);
         let world = world_for(verb).await;
         refused(&world, verb, move |_| {
             seen.fetch_add(1, Ordering::SeqCst) + 1 == last

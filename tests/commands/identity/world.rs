@@ -315,9 +315,10 @@ impl World {
                 self.there.store().restore(&here.snapshot());
             }
         }
-        match situation.is_elsewhere() {
-            true => rest(&self.there),
-            false => rest(&self.here),
+        if situation.is_elsewhere() {
+            rest(&self.there)
+        } else {
+            rest(&self.here)
         }
     }
 

@@ -53,7 +53,8 @@ fn objects_that_duplicates_cut_off_are_rewritten_once_and_fail_no_restore() {
     for (duplicates, tries) in [(40, 1), (0, 3)] {
         let world = World::with(60);
         let ids = set_vectors(world.store(), duplicates, |_| [1.0, 0.0, 0.0, 0.0]);
-        let (restore, store) = (back_up(&world, ""), world.store().clone());
+        let restore = back_up(&world, "");
+        let store = world.store().clone();
         world.at_request(1, FLUSH, move || store.cut_off("Copy", "", &ids[58..]));
         let ended = world.run(&format!("{restore} --verify")).with(0);
         ended.assert_has(&format!("{UNREACHED}: 2 objects"));

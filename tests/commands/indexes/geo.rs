@@ -13,7 +13,8 @@ const WAIT: &str = "until every replica has cleaned up its geo index";
 
 /// `Article` on three nodes of this version, with a property `place` of this type that no object has yet.
 fn cluster(version: &str, data_type: &str, objects: usize) -> World {
-    let (store, mut definition) = (Store::cluster(3), sample_definition("Article"));
+    let store = Store::cluster(3);
+    let mut definition = sample_definition("Article");
     definition["replicationConfig"] = json!({"factor": 3});
     let properties = definition["properties"].as_array_mut().unwrap();
     properties.push(json!({"name": "place", "dataType": [data_type]}));

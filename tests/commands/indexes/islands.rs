@@ -30,7 +30,8 @@ fn disturb(world: &World, ids: &[Uuid], hidden: std::ops::Range<usize>, has_hole
     let once = When::Nth(1..=1);
     let failure = Rule::new("POST", "/v1/batch/objects", once, support::unavailable());
     world.sandbox.faults().add(failure);
-    let (store, ids) = (world.store().clone(), ids.to_vec());
+    let store = world.store().clone();
+    let ids = ids.to_vec();
     world.at_request(1, FLUSH, move || {
         store.split_graph("Copy", "", &ids[110..], &ids[hidden]);
         store.unindex("Copy", "", &ids[105..105 + usize::from(has_hole)], None);

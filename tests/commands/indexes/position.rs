@@ -37,12 +37,11 @@ fn killed_in_the_check(is_copy: bool, hole: usize) -> (World, String) {
         back_up(&world, "")
     };
     // A rate limit makes a job check its indexes, and costs less than a comparison.
-    let (words, victim) = (
-        format!("{words} --rate 1000000/s --resume"),
-        Arc::new(OnceLock::new()),
-    );
+    let words = format!("{words} --rate 1000000/s --resume");
+    let victim = Arc::new(OnceLock::new());
     for number in 1..100 {
-        let (jobs, victim) = (world.state_dir().join("jobs"), victim.clone());
+        let jobs = world.state_dir().join("jobs");
+        let victim = victim.clone();
         world.at_request(number, SEARCH, move || {
             let mut jobs = std::fs::read_dir(jobs).into_iter().flatten().flatten();
             let pid: &Mutex<Option<Pid>> = victim.wait();
@@ -108,8 +107,10 @@ impl Reporter for Steps {
 async fn the_check_knows_its_total() {
     let fixture = Fixture::with_objects(4_500).start().await;
     let mut request = fixture.restore_request(&fixture.archive().await, "Copy");
-    let (mut session, steps) = (fixture.session("state"), Arc::new(Steps::default()));
-    (request.verify, session.reporter) = (true, steps.clone());
+    let mut session = fixture.session("state");
+    let steps = Arc::new(Steps::default());
+    request.verify = true;
+    session.reporter = steps.clone();
     commands::restore(&session, &request).await.unwrap();
     let expected = [4_000, 4_500].map(|done| (done, Some(4_500)));
     assert_eq!(steps.0.lock().unwrap().1, expected);

@@ -59,7 +59,8 @@ fn updates(world: &World) -> usize {
 
 #[track_caller]
 fn assert_like_source(world: &World) {
-    let (store, names) = (world.store(), ["Article", "Copy"]);
+    let store = world.store();
+    let names = ["Article", "Copy"];
     let [source, copy] = names.map(|name| {
         let mut trained = store.compressed_shards(name);
         trained.sort();
@@ -96,7 +97,8 @@ fn the_training_comes_as_soon_as_the_target_holds_the_limit() {
         } else {
             back_up(&world, "")
         };
-        let (store, (tell, told)) = (world.store().clone(), mpsc::channel());
+        let store = world.store().clone();
+        let (tell, told) = mpsc::channel();
         world.at_request(1, UPDATE, move || tell.send(store.count("Copy")).unwrap());
         world.run(&format!("{words} {SMALL}")).with(0);
         assert_eq!(told.try_recv(), Ok(20));
@@ -110,7 +112,8 @@ fn a_resumed_job_counts_what_the_earlier_run_has_written() {
     let world = source(30, true);
     let words = format!("{} {SMALL} --resume", back_up(&world, ""));
     world.run_killed(&words, 3, ("POST", "/v1/batch/objects"), Moment::Before);
-    let (store, (tell, told)) = (world.store().clone(), mpsc::channel());
+    let store = world.store().clone();
+    let (tell, told) = mpsc::channel();
     world.at_request(1, UPDATE, move || tell.send(store.count("Copy")).unwrap());
     world.run(&words).with(0);
     assert_eq!(told.try_recv(), Ok(30));
@@ -241,7 +244,8 @@ fn a_clear_warns_only_of_a_compression_that_was_trained() {
     for (method, was_trained) in [("by-id", true), ("auto", true), ("auto", false)] {
         let world = source(20, was_trained);
         let ended = world.run(&format!("col clear Article --force --method {method}"));
-        let (ended, is_lost) = (ended.with(0), was_trained && method == "auto");
+        let ended = ended.with(0);
+        let is_lost = was_trained && method == "auto";
         assert_eq!(ended.has("trained SQ compression"), is_lost, "{ended:#?}");
         assert_eq!(ended.has(HOW), is_lost);
     }
@@ -254,7 +258,8 @@ fn a_clear_does_not_train_on_what_applications_write_first() {
     let world = world_with(&settings);
     world.store().add_tenant("Article", "a", Activity::Hot);
     world.store().fill("Article", 5, 4, 1);
-    let (before, store) = (world.store().definition("Article"), world.store().clone());
+    let before = world.store().definition("Article");
+    let store = world.store().clone();
     world.at_request(1, ("PUT", "/v1/schema/Article"), move || {
         store.fill("Article", 1, 4, 2)
     });
@@ -270,7 +275,8 @@ fn a_clear_does_not_train_on_what_applications_write_first() {
 fn a_tenant_that_gets_another_name_keeps_its_state() {
     for (tenants, is_wanted) in [(["at", "b", "c"], true), (["a", "bt", "ct"], false)] {
         let world = with_tenants(1_000, &tenants);
-        let (restore, moved) = (back_up(&world, ""), tenants[0]);
+        let restore = back_up(&world, "");
+        let moved = tenants[0];
         world
             .run(&format!("{restore} --tenant {moved} --tenant-for-all new"))
             .with(0);

@@ -96,7 +96,8 @@ fn another_folder_with_the_id_of_a_finished_job_is_opened() {
 #[ignore = "thorough"]
 fn a_job_and_an_archive_that_appear_during_a_run_are_found() {
     let world = world_of(3);
-    let (files, folder) = (add_history(&world), world.path().join("b"));
+    let files = add_history(&world);
+    let folder = world.path().join("b");
     for number in 0..100 {
         fs::write(folder.join(format!(".other-{number}")), "").unwrap();
     }

@@ -17,7 +17,8 @@ fn a_small_verified_collection_takes_16_requests_to_the_server() {
         assert_eq!(world.sandbox.count("POST", "/grpc.health"), 1);
         Vec::from_iter(world.sandbox.requests().into_iter().map(|it| it.path))
     };
-    let (one, three) = (requests(1), requests(3));
+    let one = requests(1);
+    let three = requests(3);
     assert!(three.len() <= one.len() + 2 * 16, "{one:#?} {three:#?}");
 }
 
@@ -25,7 +26,8 @@ fn a_small_verified_collection_takes_16_requests_to_the_server() {
 #[ignore = "thorough"]
 fn a_small_verified_collection_takes_at_most_40_requests_to_a_store() {
     let second_night = |collections| {
-        let (world, store) = (world_of(collections), ObjectStore::start());
+        let world = world_of(collections);
+        let store = ObjectStore::start();
         let night = || {
             let mut command = world.command("col backup --all -o s3://backups/b --verify");
             command.envs(store.environment());
@@ -43,7 +45,8 @@ fn a_small_verified_collection_takes_at_most_40_requests_to_a_store() {
         );
         requests
     };
-    let (one, three) = (second_night(1), second_night(3));
+    let one = second_night(1);
+    let three = second_night(3);
     assert!(
         three.len() <= one.len() + 2 * 40,
         "{} {three:#?}",
@@ -55,7 +58,8 @@ fn a_small_verified_collection_takes_at_most_40_requests_to_a_store() {
 #[ignore = "thorough"]
 fn the_step_for_one_collection_reads_neither_the_catalogue_nor_the_drills_of_others() {
     let reads_with = |collections| {
-        let (world, store) = (world_of(collections), ObjectStore::start());
+        let world = world_of(collections);
+        let store = ObjectStore::start();
         let reads = |words: &str, ending: &str| {
             let mut command = world.command(words);
             command.envs(store.environment());
@@ -83,7 +87,8 @@ fn the_step_for_one_collection_reads_neither_the_catalogue_nor_the_drills_of_oth
 #[ignore = "thorough"]
 fn a_drill_of_restore_points_reads_the_runs_once_and_finds_a_renamed_holder() {
     let reads_with = |collections: usize| {
-        let (world, store) = (world_of(0), ObjectStore::start());
+        let world = world_of(0);
+        let store = ObjectStore::start();
         let run = |words: &str| {
             let mut command = world.command(words);
             command.envs(store.environment());

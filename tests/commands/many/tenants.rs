@@ -27,7 +27,8 @@ fn world_with(count: usize, large: usize) -> World {
 /// Like `world_with`, with or without `autoTenantActivation`.
 fn world_with_automation(count: usize, large: usize, is_automatic: bool) -> World {
     let world = World::new(Settings::default());
-    let (store, mut definition) = (world.store(), sample_definition(NAME));
+    let store = world.store();
+    let mut definition = sample_definition(NAME);
     definition["multiTenancyConfig"] =
         json!({"enabled": true, "autoTenantActivation": is_automatic});
     store.create(&definition).unwrap();
@@ -56,7 +57,8 @@ struct Costs {
 
 /// Records the costs from now on, with the activations in the collection `name`.
 fn watch(world: &World, name: &'static str) -> Arc<Mutex<Costs>> {
-    let (shared, store) = (Arc::<Mutex<Costs>>::default(), world.store().clone());
+    let shared = Arc::<Mutex<Costs>>::default();
+    let store = world.store().clone();
     let costs = shared.clone();
     world.sandbox.on_request(move |request| {
         let mut costs = costs.lock().unwrap();
@@ -98,7 +100,8 @@ fn a_verified_backup_takes_less_than_a_round_trip_for_each_tenant_and_pass() {
     for transport in ["auto", "rest"] {
         let world = world_with(MANY, 0);
         world.store().set_activity(NAME, &tenant(0), Activity::Hot);
-        let (before, costs) = (world.store().tenants(NAME), watch(&world, NAME));
+        let before = world.store().tenants(NAME);
+        let costs = watch(&world, NAME);
         move_away(&world);
         world
             .run(&format!("{BACKUP} --transport {transport}"))
@@ -146,14 +149,16 @@ fn the_checks_that_share_an_activation_each_find_their_fault() {
             .find(|it| it.tenant == tenant)
             .unwrap()
     };
-    let (victim, id) = (tenant(20), object(&tenant(20)).id);
+    let victim = tenant(20);
+    let id = object(&tenant(20)).id;
     for (fault, code, words) in [
         ("unindexed", 0, "index lacked 1 object;"),
         ("deleted", 3, "another program has deleted them: 1 object"),
         ("changed", 13, "t0020"),
     ] {
         let target = World::new(Settings::default());
-        let (store, victim) = (target.store().clone(), victim.clone());
+        let store = target.store().clone();
+        let victim = victim.clone();
         let costs = watch(&target, NAME);
         let is_struck = AtomicBool::new(false);
         // The fault strikes when the tenant is activated for its checks.
@@ -185,8 +190,10 @@ fn the_checks_that_share_an_activation_each_find_their_fault() {
 #[test]
 #[ignore = "thorough"]
 fn only_small_tenants_widen_a_window() {
-    let (source, target) = (world_with(MANY, 20), World::new(Settings::default()));
-    let (read, written) = (watch(&source, NAME), watch(&target, NAME));
+    let source = world_with(MANY, 20);
+    let target = World::new(Settings::default());
+    let read = watch(&source, NAME);
+    let written = watch(&target, NAME);
     let archive = source.path().join(source.run(BACKUP).with(0).path());
     target
         .run(&format!("col restore {} --verify", archive.display()))
@@ -206,7 +213,8 @@ fn only_small_tenants_widen_a_window() {
 #[ignore = "thorough"]
 fn a_tenant_of_a_wide_window_stays_active_after_an_application_has_written_to_it() {
     let world = world_with(MANY, 0);
-    let (store, used) = (world.store().clone(), tenant(300));
+    let store = world.store().clone();
+    let used = tenant(300);
     let object = store.dump(NAME).into_iter().find(|it| it.tenant == used);
     let object = Mutex::new(object);
     // The write comes after the count of the activated tenant.
@@ -295,7 +303,8 @@ fn no_command_lists_all_tenants_for_each_window() {
 #[ignore = "thorough"]
 fn the_training_of_more_than_a_thousand_activated_tenants_is_recorded() {
     let world = World::new(Settings::default());
-    let (store, mut definition) = (world.store(), sample_definition(NAME));
+    let store = world.store();
+    let mut definition = sample_definition(NAME);
     definition["multiTenancyConfig"] = json!({"enabled": true});
     definition["vectorIndexConfig"] = json!({"sq": {"enabled": true}});
     store.create(&definition).unwrap();
@@ -325,7 +334,8 @@ fn mixed_world(version: &str, active: usize, inactive: usize, has_sq: bool) -> W
         version: version.to_owned(),
         ..Settings::default()
     });
-    let (store, mut definition) = (world.store(), sample_definition(NAME));
+    let store = world.store();
+    let mut definition = sample_definition(NAME);
     definition["multiTenancyConfig"] = json!({"enabled": true});
     definition["vectorIndexConfig"] = json!({"sq": {"enabled": has_sq}});
     store.create(&definition).unwrap();
@@ -403,6 +413,7 @@ fn the_training_of_a_window_does_not_list_all_tenants() {
         );
         listings(&target)
     };
-    let (plain, trained) = (listings_with(false), listings_with(true));
+    let plain = listings_with(false);
+    let trained = listings_with(true);
     assert!(trained <= plain + 4, "{plain} {trained}");
 }

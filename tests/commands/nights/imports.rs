@@ -12,7 +12,8 @@ const NIGHT: &str =
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=7&");
 
 fn world() -> World {
-    let (world, mut definition) = (World::new(Settings::default()), sample_definition(NAME));
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition(NAME);
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();
     world.store().add_tenant(NAME, "a", Activity::Hot);
@@ -39,7 +40,8 @@ fn import(store: &Store) {
 fn a_backup_starts_over_after_an_import_of_all_objects() {
     for during_verification in [false, true] {
         let world = world();
-        let (store, folder) = (world.store().clone(), world.path().join("b"));
+        let store = world.store().clone();
+        let folder = world.path().join("b");
         if during_verification {
             let once = std::sync::Once::new();
             world.sandbox.on_request(move |_: &RequestInfo| {
@@ -109,10 +111,8 @@ fn a_sync_and_a_catch_up_follow_an_import_of_all_objects() {
 fn a_write_without_a_new_time_keeps_an_activated_tenant_active() {
     for deletes in [false, true] {
         let world = world();
-        let (store, old) = (
-            world.store().clone(),
-            world.store().dump(NAME).pop().unwrap(),
-        );
+        let store = world.store().clone();
+        let old = world.store().dump(NAME).pop().unwrap();
         store.set_activity(NAME, "a", Activity::Cold);
         world.at_request(1, PAGES, move || {
             let object = Object::clone(&store.object(NAME, "a", old.id).unwrap());

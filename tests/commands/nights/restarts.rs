@@ -77,7 +77,8 @@ fn thirty_nights_keep_every_night_of_the_healthy_collections() {
 #[test]
 #[ignore = "thorough"]
 fn after_exit_code_3_an_hourly_backup_saves_the_healthy_collections_and_a_loop_counts_once() {
-    let (world, mut schema) = (World::new(Settings::default()), sample_definition(FAILING));
+    let world = World::new(Settings::default());
+    let mut schema = sample_definition(FAILING);
     schema["multiTenancyConfig"] = serde_json::json!({"enabled": true});
     world.store().create(&schema).unwrap();
     world.store().add_tenant(FAILING, "far", Activity::Frozen);

@@ -13,7 +13,8 @@ const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=7&");
 /// The tenants `a` to `e` with ten objects each, made an hour ago.
 fn world_with(inactive: &[&str], is_automatic: bool) -> World {
     let world = World::new(Settings::default());
-    let (store, mut definition) = (world.store(), sample_definition(NAME));
+    let store = world.store();
+    let mut definition = sample_definition(NAME);
     definition["multiTenancyConfig"] =
         json!({"enabled": true, "autoTenantActivation": is_automatic});
     store.create(&definition).unwrap();
@@ -107,7 +108,8 @@ fn tenants_may_change_at_any_request() {
 #[ignore = "thorough"]
 fn tenants_may_change_between_two_runs() {
     for more in ["", "--tenant *", "--differential"] {
-        let (world, night) = (world_with(&["e"], false), format!("{NIGHT} {more}"));
+        let world = world_with(&["e"], false);
+        let night = format!("{NIGHT} {more}");
         world.run_killed(&night, 4, PAGES, Moment::Before);
         busy_moment(world.store());
         let ended = world.run(&night);

@@ -11,7 +11,8 @@ const GROWER: &str = "00000000-0000-4000-8000-000000000001";
 #[test]
 fn files_that_are_named_after_several_collections_are_not_mixed() {
     let world = World::new(Settings::default());
-    let (dump, schema) = (file("dump"), file("fruit.schema.json"));
+    let dump = file("dump");
+    let schema = file("fruit.schema.json");
     for name in ["", "--name Pear"] {
         let refused = world.run(&format!("col restore {dump} --schema {schema} {name}"));
         refused.with(14).assert_has_words("pass each file");
@@ -34,7 +35,8 @@ fn assert_first_refers_to_grower(world: &World, name: &str) {
 #[test]
 fn an_id_is_a_reference_if_its_property_has_one_target() {
     let world = orchard("growers");
-    let (trees, schema) = (file("trees.csv"), file("tree.schema.json"));
+    let trees = file("trees.csv");
+    let schema = file("tree.schema.json");
     world
         .run(&format!("col restore {trees} --schema {schema} --verify"))
         .with(0);

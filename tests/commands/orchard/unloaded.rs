@@ -149,7 +149,8 @@ fn status_offers_the_removal_only_if_nothing_is_loaded_and_an_archive_exists() {
 #[test]
 fn a_job_waits_for_a_server_that_is_still_loading() {
     let world = orchard("apples");
-    let (store, intact) = (world.store().clone(), world.store().snapshot());
+    let store = world.store().clone();
+    let intact = world.store().snapshot();
     world.store().damage("Apple", "", false);
     let backup = world.start("col backup Apple -o m --verify --retry-for 1m");
     backup.says(APPLE);

@@ -66,7 +66,8 @@ fn the_replace_of_one_tenant_does_not_explain_the_loss_of_the_others() {
 #[ignore = "thorough"]
 fn a_replace_that_has_kept_a_write_explains_what_it_has_deleted_and_no_more() {
     let world = saved(plain(&["Leaf"]), "");
-    let (good, store) = (archives(&world, "Leaf").remove(0), world.store().clone());
+    let good = archives(&world, "Leaf").remove(0);
+    let store = world.store().clone();
     store.fill("Leaf", 30, 4, 2);
     world.run("col backup").with(0);
     world.at_request(1, ("DELETE", "/v1/batch/objects"), move || {
@@ -173,7 +174,8 @@ fn status_knows_what_the_restore_says_about_a_vectorizer() {
         modules: vec!["text2vec-ollama".to_owned()],
         ..Settings::default()
     };
-    let (world, mut schema) = (World::new(with_module()), sample_definition("A"));
+    let world = World::new(with_module());
+    let mut schema = sample_definition("A");
     schema["vectorizer"] = json!("text2vec-ollama");
     support::post(world.sandbox.addr(), "/v1/schema", &schema.to_string());
     world.store().fill("A", 5, 4, 1);
@@ -225,7 +227,8 @@ fn the_schema_on_the_server_shows_the_references_of_an_encrypted_archive() {
 #[ignore = "thorough"]
 fn the_growth_of_one_tenant_does_not_hide_what_a_replace_cannot_explain() {
     let world = saved(tenanted(&["a"]), "");
-    let (good, store) = (archives(&world, "Doc").remove(0), world.store());
+    let good = archives(&world, "Doc").remove(0);
+    let store = world.store();
     store.fill("Doc", 100, 4, 2);
     store.add_tenant("Doc", "b", Activity::Hot);
     store.fill("Doc", 20, 4, 3);

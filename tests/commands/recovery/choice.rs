@@ -156,7 +156,8 @@ fn without_a_run_a_time_chooses_among_single_archives() {
 fn wrong_flags_are_refused() {
     let world = plain(&["A", "B"]);
     world.run("col backup --all -o out --format jsonl").with(0);
-    let (new, of_b) = (new_machine(&world), newest(&world, "B"));
+    let new = new_machine(&world);
+    let of_b = newest(&world, "B");
     for (flags, code) in [
         ("--run latest", 10),
         ("--from out --run latest --latest", 2),

@@ -78,10 +78,8 @@ fn the_smallest_collection_comes_back_first() {
     let world = plain(&["Large"]);
     world.store().fill("Small", 1, 4, 1);
     world.run(NIGHT).with(0);
-    let (new, restore) = (
-        new_machine(&world).over_rest(),
-        "col restore --all --from out --workers 1 --resume",
-    );
+    let new = new_machine(&world).over_rest();
+    let restore = "col restore --all --from out --workers 1 --resume";
     new.run_killed(restore, 1, ("POST", "/v1/batch/objects"), Moment::After);
     assert_eq!(counts(&new), "Large=0 Small=1");
     new.run(restore).with(0);

@@ -47,10 +47,8 @@ fn the_same_command_with_resume_takes_the_older_archive_too() {
     let world = after_two_nights(shop());
     damage(&world, "Order");
     for point in ["--latest", "--run latest"] {
-        let (new, words) = (
-            new_machine(&world),
-            format!("col restore --from out {point}"),
-        );
+        let new = new_machine(&world);
+        let words = format!("col restore --from out {point}");
         new.run(&words).with(13);
         assert_eq!(
             new.store().tenants("Customer"),

@@ -69,10 +69,8 @@ fn a_tenant_that_the_backup_has_left_active_is_due_although_it_sleeps_at_the_end
     let world = site(&["a", "b", "x"], EVERY_WEEK);
     world.store().set_activity("Doc", "x", Cold);
     let backup = world.start_held("col backup", 1, ("PUT", "/v1/schema/Doc/tenants"));
-    let (store, model) = (
-        world.store().clone(),
-        world.store().dump("Doc").pop().unwrap(),
-    );
+    let store = world.store().clone();
+    let model = world.store().dump("Doc").pop().unwrap();
     let object = (*store.object("Doc", "x", model.id).unwrap()).clone();
     let mut changed = object.clone();
     changed.updated = jiff::Timestamp::now().as_millisecond() + 1_000;
@@ -98,7 +96,8 @@ fn a_tenant_that_changes_before_its_verification_is_due() {
         if is_encrypted {
             backup += &format!(" --encrypt-to {}", world.run("key new k").with(0).stdout);
         }
-        let (store, out) = (world.store().clone(), world.at("out"));
+        let store = world.store().clone();
+        let out = world.at("out");
         let deleted = store.dump("Doc").pop().unwrap().id;
         let sleep = || {
             ["x", "y"]
@@ -109,15 +108,18 @@ fn a_tenant_that_changes_before_its_verification_is_due() {
         // The first request for the schema after the archive has appeared begins the verification.
         let is_done = Arc::new(AtomicBool::new(false));
         for number in 1..100 {
-            let (store, out, is_done) = (store.clone(), out.clone(), is_done.clone());
+            let store = store.clone();
+            let out = out.clone();
+            let is_done = is_done.clone();
             world.at_request(number, ("GET", "/v1/schema/Doc"), move || {
                 let mut names = std::fs::read_dir(&out).into_iter().flatten().flatten();
                 if names.any(|it| it.file_name().to_string_lossy().starts_with("Doc_"))
                     && !is_done.swap(true, Ordering::SeqCst)
                 {
-                    match stays_active {
-                        true => store.set_activity("Doc", "y", Hot),
-                        false => store.put("Doc", "y", deleted, None),
+                    if stays_active {
+                        store.set_activity("Doc", "y", Hot)
+                    } else {
+                        store.put("Doc", "y", deleted, None)
                     }
                 }
             });
@@ -259,7 +261,8 @@ fn the_summary_file_of_a_large_archive_hides_no_damage() {
     night(&world, "a");
     assert_eq!(hidden_with_suffix(&world, ".summary.json"), 1);
     let listing = || world.run("backups ls").stdout;
-    let (intact, archive) = (listing(), newest(&world, "Doc"));
+    let intact = listing();
+    let archive = newest(&world, "Doc");
     let name = archive.file_name().unwrap().to_str().unwrap();
     let summary = Path::new(&world.at("out")).join(format!(".{name}.summary.json"));
     let stored = std::fs::read(&summary).unwrap();
@@ -279,7 +282,8 @@ fn created_again() -> (World, usize) {
     let world = site(&["a", "b", "c", "d", "e", "f"], EVERY_WEEK);
     (0..2).for_each(|_| night(&world, "ab"));
     let store = world.store();
-    let (before, model) = (store.count("Doc"), store.dump("Doc").pop().unwrap());
+    let before = store.count("Doc");
+    let model = store.dump("Doc").pop().unwrap();
     let object = store.object("Doc", &model.tenant, model.id).unwrap();
     let mut definition = sample_definition("Doc");
     definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
@@ -340,7 +344,8 @@ fn a_recovery_that_is_given_up_leaves_all_its_tenants_awaited() {
     (0..2).for_each(|_| night(&world, "ab"));
     let before = world.store().dump("Doc");
     world.run("col rm Doc --force").with(0);
-    let (slow, writes) = ("--batch-size 4 --workers 1", ("POST", "/v1/batch/objects"));
+    let slow = "--batch-size 4 --workers 1";
+    let writes = ("POST", "/v1/batch/objects");
     world.run_killed(&format!("{ALL} {slow}"), 2, writes, Moment::After);
     std::fs::remove_dir_all(world.state_dir()).unwrap();
     fix(&world, "--force");
@@ -353,7 +358,8 @@ fn a_lost_collection_returns_together_with_the_shrunk_one_that_it_refers_to() {
     for asks_status in [true, false] {
         let world = saved(shop(), EVERY_WEEK);
         let store = world.store();
-        let (before, customer) = (store.dump("Order"), store.dump("Customer").remove(0));
+        let before = store.dump("Order");
+        let customer = store.dump("Customer").remove(0);
         let object = store.object("Customer", &customer.tenant, customer.id);
         world.run("col rm Order --force").with(0);
         for tenant in ["east", "west"] {
@@ -376,7 +382,8 @@ fn a_lost_collection_returns_together_with_the_shrunk_one_that_it_refers_to() {
 #[ignore = "thorough"]
 fn backups_of_single_collections_after_a_restore_are_not_given_up_for_the_run_before() {
     let world = saved(shop(), EVERY_WEEK);
-    let (good, before) = (newest(&world, "Customer"), world.store().dump("Customer"));
+    let good = newest(&world, "Customer");
+    let before = world.store().dump("Customer");
     let spoiled = (*world
         .store()
         .object("Customer", &before[0].tenant, before[0].id)

@@ -247,7 +247,8 @@ fn an_archive_of_a_half_filled_collection_replaces_no_whole_one() {
 #[test]
 #[ignore = "thorough"]
 fn two_profiles_share_a_destination_and_keep_to_their_own_archives() {
-    let (production, staging) = (plain(&["Leaf"]), World::new(Settings::default()));
+    let production = plain(&["Leaf"]);
+    let staging = World::new(Settings::default());
     staging.store().fill("Leaf", 7, 4, 2);
     write_profiles(
         &production,

@@ -85,7 +85,8 @@ fn of_many_losses_the_first_the_largest_and_the_last_are_held() {
 
 /// A server whose collection `A` has this number of objects.
 fn cluster(objects: usize, has_tenants: bool) -> Snapshot {
-    let (store, mut definition) = (Store::new(), sample_definition("A"));
+    let store = Store::new();
+    let mut definition = sample_definition("A");
     definition["multiTenancyConfig"] = json!({"enabled": has_tenants});
     store.create(&definition).unwrap();
     if has_tenants {
@@ -96,7 +97,8 @@ fn cluster(objects: usize, has_tenants: bool) -> Snapshot {
 }
 
 fn two_clusters_keep_their_archives(has_tenants: bool) {
-    let (world, clusters) = (plain(&[]), [10, 11].map(|it| cluster(it, has_tenants)));
+    let world = plain(&[]);
+    let clusters = [10, 11].map(|it| cluster(it, has_tenants));
     let night_of = |at: usize| {
         world.store().restore(&clusters[at]);
         night(&world, &format!("--state-dir machine-{at}"))

@@ -59,7 +59,8 @@ fn grown() -> World {
 
 #[test]
 fn a_repeated_replace_takes_the_archive_before_a_damaged_one_only_if_it_is_chosen() {
-    let (world, replace) = (grown(), "col restore --latest A --replace --force --resume");
+    let world = grown();
+    let replace = "col restore --latest A --replace --force --resume";
     damage(&world, "A");
     world
         .run(replace)
@@ -104,7 +105,8 @@ fn no_form_of_replace_passes_over_a_lost_archive() {
 #[ignore = "thorough"]
 fn a_replace_misses_only_the_archives_of_its_own_server_in_a_shared_folder() {
     for (saved_by_other, is_own_lost) in [("B", true), ("A", true), ("A", false)] {
-        let (world, backup) = (plain(&["A"]), "col backup A -o out --cluster-label own");
+        let world = plain(&["A"]);
+        let backup = "col backup A -o out --cluster-label own";
         world.run(backup).with(0);
         let other = new_machine(&world);
         other.store().fill(saved_by_other, 10, 4, 1);

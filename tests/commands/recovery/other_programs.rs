@@ -6,10 +6,8 @@ use super::shop::{follow_hint, plain};
 
 #[test]
 fn the_catalogue_of_another_program_stays_as_it_is() {
-    let (world, text) = (
-        plain(&["A"]),
-        r#"[{"collection": "A", "file": "A_2024.json"}]"#,
-    );
+    let world = plain(&["A"]);
+    let text = r#"[{"collection": "A", "file": "A_2024.json"}]"#;
     let file = world.at("out/.backup_catalog.json");
     std::fs::create_dir(world.at("out")).unwrap();
     std::fs::write(&file, text).unwrap();

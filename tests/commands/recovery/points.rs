@@ -137,7 +137,8 @@ fn every_way_to_select_an_archive_means_its_restore_point() {
 fn an_archive_that_is_named_by_its_path_is_restored_alone_and_its_tenants_are_awaited() {
     budget::raise_to(16);
     let world = three_nights("keep_last = 1");
-    let (before, path) = (contents(&world), newest(&world, "Doc"));
+    let before = contents(&world);
+    let path = newest(&world, "Doc");
     world.run("col rm Doc --force").with(0);
     let restored = world
         .run(&format!("col restore {}", path.display()))
@@ -183,7 +184,8 @@ fn the_good_copy_of_a_tenant_stays_with_the_night_before_its_bad_import() {
     ["ab", "ac", "ac", "ac"]
         .iter()
         .for_each(|it| night(&world, it));
-    let (before, yesterday) = (world.store().dump("Doc"), newest(&world, "Doc"));
+    let before = world.store().dump("Doc");
+    let yesterday = newest(&world, "Doc");
     (1..5).for_each(|id| write(&world, "b", id));
     night(&world, "abc");
     night(&world, "ab");
@@ -379,7 +381,8 @@ fn the_shares_of_a_partitioned_restore_cover_the_whole_point() {
 fn a_deleted_tenant_that_was_restored_keeps_its_holder() {
     let world = site(&["a", "b", "c", "d"], "keep_last = 2");
     ["a", "ab", "a"].iter().for_each(|it| night(&world, it));
-    let (before, yesterday) = (world.store().dump("Doc"), newest(&world, "Doc"));
+    let before = world.store().dump("Doc");
+    let yesterday = newest(&world, "Doc");
     world.store().remove_tenant("Doc", "b");
     night(&world, "acd");
     let undo = format!("--use-archive {} --tenant b", yesterday.display());

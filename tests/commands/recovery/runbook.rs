@@ -93,7 +93,8 @@ impl Site {
         assert_eq!(contents(new), contents(&self.server));
         let keys = std::fs::read_to_string(new.at("keys.json")).unwrap();
         assert!(keys.contains(&new.store().key_of("app").unwrap()));
-        let (url, grpc) = (new.sandbox.url(), new.sandbox.grpc_url());
+        let url = new.sandbox.url();
+        let grpc = new.sandbox.grpc_url();
         let diff =
             format!("col diff Note Note --with-access --target-url {url} --target-grpc-url {grpc}");
         self.server.run(&diff).with(0);
@@ -113,7 +114,8 @@ fn the_server_and_the_state_folder_are_gone() {
 #[ignore = "thorough"]
 fn one_collection_was_emptied_last_tuesday() {
     let site = Site::after_a_night();
-    let (server, tuesday) = (&site.server, Timestamp::now());
+    let server = &site.server;
+    let tuesday = Timestamp::now();
     // The time of an archive has whole seconds.
     while Timestamp::now().as_second() == tuesday.as_second() {
         std::thread::sleep(std::time::Duration::from_millis(10));

@@ -59,7 +59,8 @@ pub fn new_machine(old: &World) -> World {
 pub fn contents(world: &World) -> String {
     let store = world.store();
     let describe = |name: &String| {
-        let (definition, tenants) = (store.definition(name), store.tenants(name));
+        let definition = store.definition(name);
+        let tenants = store.tenants(name);
         format!("{definition:?}\n{tenants:?}\n{:?}\n", store.dump(name))
     };
     let all: String = store.collections().iter().map(describe).collect();
@@ -107,10 +108,8 @@ pub fn damage(world: &World, name: &str) {
 /// The lines of this type that a command prints with `--json`.
 #[track_caller]
 pub fn lines(world: &World, words: &str, kind: &str, code: i32) -> Vec<Value> {
-    let (mut lines, schema) = (
-        world.run(&format!("{words} --json")).with(code).json(),
-        schema(),
-    );
+    let mut lines = world.run(&format!("{words} --json")).with(code).json();
+    let schema = schema();
     lines.iter().for_each(|line| check_line(&schema, line));
     lines.retain(|line| line["type"] == kind);
     lines
@@ -161,7 +160,8 @@ pub fn follow(world: &World, text: &str, number: usize, flags: &str) -> Ended {
 /// Writes the profiles, each with its server and the keys of its backups, which go to `out`.
 pub fn write_profiles(world: &World, profiles: &[(&str, &World, &str)]) {
     let table = |(name, server, keys): &(&str, &World, &str)| {
-        let (url, out) = (server.sandbox.url(), world.at("out"));
+        let url = server.sandbox.url();
+        let out = world.at("out");
         format!(
             "[profile.{name}]\nurl = '{url}'\n[profile.{name}.backup]\noutput = '{out}'\nverify = true\nresume = true\n{keys}\n"
         )
@@ -199,7 +199,8 @@ pub fn saved(world: World, keys: &str) -> World {
 
 /// A server with the collection `Doc`, which has ten objects in each of these tenants.
 pub fn tenanted(tenants: &[&str]) -> World {
-    let (world, mut definition) = (plain(&[]), sample_definition("Doc"));
+    let world = plain(&[]);
+    let mut definition = sample_definition("Doc");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();
     for tenant in tenants {
@@ -212,7 +213,8 @@ pub fn tenanted(tenants: &[&str]) -> World {
 /// Requires that `status` has no problem, and runs its only command for a disaster on a new machine.
 #[track_caller]
 pub fn recover_by_status(world: &World) -> World {
-    let (printed, new) = (world.run("status").with(0).stdout, new_machine(world));
+    let printed = world.run("status").with(0).stdout;
+    let new = new_machine(world);
     write_profiles(&new, &[("default", &new, "")]);
     assert_eq!(printed.matches("`elysiactl ").count(), 1, "{printed}");
     follow(&new, &printed, 0, "").with(0);

@@ -43,7 +43,8 @@ fn spoilt() -> World {
 #[track_caller]
 fn assert_recovers(world: &World) {
     // The archive with the import is larger than the next one, which `--all` would report as a loss.
-    let (new, names) = (new_machine(world), world.store().collections().join(" "));
+    let new = new_machine(world);
+    let names = world.store().collections().join(" ");
     new.run(&format!("col restore --from out --latest {names}"))
         .with(0);
     assert_eq!(contents(&new), contents(world));
@@ -83,7 +84,8 @@ fn an_import_during_a_backup_needs_no_second_one_and_lets_it_prune() {
         ),
     ] {
         let world = saved(world, "keep_last = 1");
-        let (before, count) = (archives(&world, name), world.store().count(name));
+        let before = archives(&world, name);
+        let count = world.store().count(name);
         let mut line = json!({"id": "00000000-0000-4000-8000-000000000001", "properties": {}});
         if !tenant.is_empty() {
             line["tenant"] = tenant.into();
@@ -93,7 +95,8 @@ fn an_import_during_a_backup_needs_no_second_one_and_lets_it_prune() {
         let import = format!("col restore feed.jsonl --name {name} --merge --force {flags}");
         world.run(&import).with(0);
         world.sandbox.faults().clear();
-        let (ended, after) = (running.wait().with(0), archives(&world, name));
+        let ended = running.wait().with(0);
+        let after = archives(&world, name);
         assert_eq!(world.store().count(name), count + 1);
         assert!(!ended.stderr.contains("before a restore"), "{ended:#?}");
         assert!(after.len() == 1 && after != before, "{after:?}");
@@ -122,10 +125,8 @@ fn the_library_also_saves_a_restored_collection_again() {
     let world = spoilt();
     let job = elysiactl::job::JobId::parse(&stop(&world, "col backup A", "A")).unwrap();
     world.run(GO_BACK).with(0);
-    let (session, server) = (
-        support::session(&world.state_dir()),
-        world.sandbox.connection(),
-    );
+    let session = support::session(&world.state_dir());
+    let server = world.sandbox.connection();
     let resume = elysiactl::commands::resume_job(&session, &job, &server);
     let outcome = tokio::runtime::Runtime::new().unwrap().block_on(resume);
     assert_eq!(outcome.unwrap().exit_code, 0);

@@ -24,7 +24,8 @@ fn as_root_new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
         return support::report_skipped("root");
     }
     let world = plain(&["A"]);
-    let (me, owner) = (0, 54_321);
+    let me = 0;
+    let owner = 54_321;
     let not_of = |user: u32, places: &str| {
         shell(&world, &format!("find {places} -mindepth 1 ! -user {user}"))
             .with(0)
@@ -124,15 +125,13 @@ fn a_restore_may_have_more_collections_than_the_soft_limit_on_files() {
 fn a_variable_can_turn_the_activation_of_a_profile_off_but_not_on() {
     let world = shop();
     write_profiles(&world, &[("default", &world, "activate_tenants = true")]);
-    let (backup, writes) = (
-        |value| {
-            shell(
-                &world,
-                &format!("ELYSIACTL_ACTIVATE_TENANTS={value} \"$0\" col backup --skip-inactive"),
-            )
-        },
-        world.writes(),
-    );
+    let backup = |value| {
+        shell(
+            &world,
+            &format!("ELYSIACTL_ACTIVATE_TENANTS={value} \"$0\" col backup --skip-inactive"),
+        )
+    };
+    let writes = world.writes();
     backup(1).with(2);
     backup(0).with(0);
     assert_eq!(world.writes(), writes);

@@ -104,7 +104,8 @@ fn verify_by(way: WayIn, command: &str, activity: Activity, has_fault: bool) -> 
     if matches!(way, WayIn::RepeatedVerified) {
         world.run(&last).with(0);
     }
-    let (store, is_due) = (world.store().clone(), AtomicBool::new(has_fault));
+    let store = world.store().clone();
+    let is_due = AtomicBool::new(has_fault);
     world.sandbox.on_request(move |_| {
         if is_due.load(Relaxed) && alter(&store, "Copy", "a") {
             is_due.store(false, Relaxed);

@@ -32,7 +32,9 @@ fn commands_of(row: &str) -> Vec<(String, &'static str)> {
 /// Runs the command, and says in the words of the table what it has done.
 fn observe(world: &World, command: &str) -> String {
     let ids = || Vec::from_iter(world.jobs().into_iter().map(|it| it.job));
-    let (before, unfinished, writes) = (ids(), world.unfinished(), world.writes());
+    let before = ids();
+    let unfinished = world.unfinished();
+    let writes = world.writes();
     let ended = world.run(command);
     let has_new_job = ids().iter().any(|it| !before.contains(it));
     let is_overwriting_restore = has_new_job && command.starts_with("col restore");

@@ -14,10 +14,8 @@ fn cancel(world: &World) -> Ended {
 #[test]
 fn the_interrupted_batch_of_a_replace_is_indexed() {
     let world = World::with(10);
-    let (expected, restore) = (
-        world.store().dump("Article"),
-        back_up(&world, "--workers 1"),
-    );
+    let expected = world.store().dump("Article");
+    let restore = back_up(&world, "--workers 1");
     import(&world, "", &[0, 1, 2], &json!({"title": "spoilt"}));
     world.run_killed(
         &format!("{restore} --replace --force --workers 1"),
@@ -33,10 +31,8 @@ fn the_interrupted_batch_of_a_replace_is_indexed() {
 
 #[test]
 fn objects_without_their_references_are_announced() {
-    let (world, mut definition) = (
-        World::new(Settings::default()),
-        sample_definition("Article"),
-    );
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
     definition["properties"] =
         json!([{"name": "next", "dataType": ["Article"]}, {"name": "title", "dataType": ["text"]}]);
     world.store().create(&definition).unwrap();
@@ -98,7 +94,8 @@ fn a_cancelled_restore_of_everything_has_one_hint_and_a_check_that_reaches_its_s
     let ended = cancel(&world);
     ended.assert_has_words("partly restored: Article, Author; to add");
     assert_eq!(ended.stderr.matches("--merge").count(), 1, "{ended:#?}");
-    let (url, grpc) = (world.sandbox.url(), world.sandbox.grpc_url());
+    let url = world.sandbox.url();
+    let grpc = world.sandbox.grpc_url();
     ended.assert_has_words(&format!(
         "col check Article Author --url {url} --grpc-url {grpc}"
     ));

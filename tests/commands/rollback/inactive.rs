@@ -28,15 +28,14 @@ fn spoil(world: &World, tenants: &[&str]) -> (String, Vec<Dumped>) {
 #[test]
 #[ignore = "thorough"]
 fn inactive_tenants_are_counted_saved_and_put_back() {
-    let (world, tenants) = (
-        with_tenants(),
-        Vec::from_iter("a b c d e f g h i j".split(' ')),
-    );
+    let world = with_tenants();
+    let tenants = Vec::from_iter("a b c d e f g h i j".split(' '));
     for tenant in &tenants[3..] {
         world.store().add_tenant("Article", tenant, Activity::Hot);
     }
     let (restore, expected) = spoil(&world, &tenants);
-    let (states, writes) = (world.store().tenants("Article"), world.writes());
+    let states = world.store().tenants("Article");
+    let writes = world.writes();
     world
         .run(&format!("{restore} --dry-run"))
         .with(0)
@@ -65,10 +64,8 @@ fn after_a_kill_every_way_on_deactivates_the_tenant() {
         for way in ways {
             let world = with_tenants();
             let (restore, expected) = spoil(&world, &["a"]);
-            let (restore, states) = (
-                restore + " --tenant a --force",
-                world.store().tenants("Article"),
-            );
+            let restore = restore + " --tenant a --force";
+            let states = world.store().tenants("Article");
             world.run_killed(&restore, 1, request, Moment::After);
             assert_ne!(world.store().tenants("Article"), states);
             let line = way.replace("ID", &world.unfinished().unwrap());

@@ -31,7 +31,8 @@ fn spoil(world: &World, numbers: std::ops::Range<usize>) {
 fn a_replace_makes_room_with_the_objects_that_its_plan_has_counted() {
     for transport in ["rest", "grpc"] {
         let world = limited(25);
-        let (expected, restore) = (world.store().dump("Article"), back_up(&world, ""));
+        let expected = world.store().dump("Article");
+        let restore = back_up(&world, "");
         spoil(&world, 8..25);
         let ended = world.run(&format!(
             "{restore} --replace --force --transport {transport}"

@@ -23,10 +23,8 @@ const WRITE: (&str, &str) = ("POST", "/v1/batch/objects");
 
 /// `Article` with ten objects in each of the tenants `a`, `b` and `c`. Object 0 is in `a`.
 fn with_tenants() -> World {
-    let (world, mut definition) = (
-        World::new(Settings::default()),
-        sample_definition("Article"),
-    );
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();
     for tenant in ["a", "b", "c"] {

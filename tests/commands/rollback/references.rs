@@ -12,10 +12,8 @@ fn referring_to(at: usize) -> Value {
 
 /// `Article`, whose objects have a title and may refer to each other.
 fn linked() -> World {
-    let (world, mut definition) = (
-        World::new(Settings::default()),
-        sample_definition("Article"),
-    );
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
     definition["properties"] =
         json!([{"name": "next", "dataType": ["Article"]}, {"name": "title", "dataType": ["text"]}]);
     world.store().create(&definition).unwrap();
@@ -57,13 +55,12 @@ const OVERWRITES: [(&str, &str); 3] = [
 
 #[test]
 fn references_are_put_back_for_several_objects_at_a_time() {
-    let (world, all) = (linked(), Vec::from_iter(1..40));
+    let world = linked();
+    let all = Vec::from_iter(1..40);
     import(&world, "", &[0], &json!({}));
     import(&world, "", &all, &referring_to(0));
-    let (expected, restore) = (
-        world.store().dump("Article"),
-        back_up(&world, "--workers 1"),
-    );
+    let expected = world.store().dump("Article");
+    let restore = back_up(&world, "--workers 1");
     import(&world, "", &all, &json!({}));
 
     // The fifth request arrives while the fourth has no answer.
@@ -92,14 +89,17 @@ fn references_are_put_back_for_several_objects_at_a_time() {
 fn an_existing_object_has_references_at_every_request_and_needs_none_of_its_own() {
     let over_rest = ("archive", "--replace --transport rest");
     for (source, flags) in OVERWRITES.into_iter().chain([over_rest]) {
-        let (world, all) = (linked(), Vec::from_iter(1..40));
+        let world = linked();
+        let all = Vec::from_iter(1..40);
         import(&world, "", &[0], &json!({}));
         import(&world, "", &all, &referring_to(0));
-        let (expected, restore) = (world.store().dump("Article"), kept_in(source, &world));
+        let expected = world.store().dump("Article");
+        let restore = kept_in(source, &world);
         import(&world, "", &all, &referring_to(1));
         delete(&world, &[0]);
         let before = world.writes().len();
-        let (store, (lacks, lacked)) = (world.store().clone(), std::sync::mpsc::channel());
+        let store = world.store().clone();
+        let (lacks, lacked) = std::sync::mpsc::channel();
         world.sandbox.on_request(move |_| {
             let objects = store.dump("Article").into_iter();
             _ = lacks.send(
@@ -197,7 +197,8 @@ fn an_object_that_refers_to_an_inactive_tenant_stays_as_it_is() {
     let by =
         json!([{"beacon": format!("weaviate://localhost/Author/{}", sample_id("Author", 1, 0))}]);
     import(&world, "a", &[0], &json!({"by": by}));
-    let (expected, restore) = (world.store().dump("Article"), back_up(&world, ""));
+    let expected = world.store().dump("Article");
+    let restore = back_up(&world, "");
     import(&world, "a", &[0], &json!({"by": by, "title": "spoilt"}));
     let spoilt = world.store().dump("Article");
     // The job has looked for inactive tenants by then.
@@ -219,10 +220,8 @@ fn an_object_that_refers_to_an_inactive_tenant_stays_as_it_is() {
 
 #[test]
 fn an_object_that_is_changed_after_an_interrupted_write_is_reported_without_its_references() {
-    let (world, mut definition) = (
-        World::new(Settings::default()),
-        sample_definition("Article"),
-    );
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
     definition["properties"] =
         json!([{"name": "next", "dataType": ["Article"]}, {"name": "title", "dataType": ["text"]}]);
     world.store().create(&definition).unwrap();
@@ -290,7 +289,8 @@ fn a_centroid_is_computed_after_the_objects_that_it_refers_to_are_overwritten() 
     world.run("col backup Plant Bed -o out").with(0);
     plant_all(2);
 
-    let (store, (counts, counted)) = (world.store().clone(), std::sync::mpsc::channel());
+    let store = world.store().clone();
+    let (counts, counted) = std::sync::mpsc::channel();
     world.sandbox.on_request(move |_| {
         let plants = store.dump("Plant").into_iter();
         _ = counts.send(plants.filter(|it| it.properties.contains("beacon")).count());

@@ -45,7 +45,8 @@ fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
             .object("Article", &it.tenant, it.id)
             .map(|it| it.updated)
     };
-    let (spoilt, times) = (dump(&world), Vec::from_iter(expected.iter().map(updated)));
+    let spoilt = dump(&world);
+    let times = Vec::from_iter(expected.iter().map(updated));
 
     let question = world.run(&restore).with(15);
     question.assert_has_words("objects to write 3 (2 changed, 1 missing) objects to delete 4");
@@ -79,7 +80,8 @@ fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
 fn what_is_written_after_the_question_is_not_deleted() {
     for place in ["", "--checkpoint shared"] {
         let world = World::with(10);
-        let (expected, restore) = (dump(&world), back_up(&world, ""));
+        let expected = dump(&world);
+        let restore = back_up(&world, "");
         let restore = format!("{restore} --replace --force --resume {place}");
         spoil(&world, "");
         world.run_killed(&restore, 1, DELETE, Moment::Before);
@@ -135,7 +137,8 @@ fn the_backup_before_it_undoes_it() {
     let world = with_tenants();
     let restore = back_up(&world, "");
     spoil(&world, "a");
-    let (spoilt, flags) = (dump(&world), "--replace --force --tenant a");
+    let spoilt = dump(&world);
+    let flags = "--replace --force --tenant a";
     world
         .run(&format!(
             "col restore --from out --latest {flags} --backup-to ./out"
@@ -292,7 +295,8 @@ fn a_partial_or_damaged_archive_changes_nothing() {
 #[ignore = "thorough"]
 fn requests_grow_with_pages() {
     let world = World::with(1_000);
-    let (expected, restore) = (dump(&world), back_up(&world, "--batch-size 250"));
+    let expected = dump(&world);
+    let restore = back_up(&world, "--batch-size 250");
     world.store().fill("Article", 2_500, 4, 2);
     let before = world.sandbox.requests().len();
     world
@@ -408,8 +412,8 @@ fn a_resumed_merge_counts_the_writes_of_its_interrupted_batch() {
 
 fn assert_interrupted_batch_counts(mode: &str) {
     for has_references in [false, true] {
-        let (world, mut definition) =
-            (World::new(Default::default()), sample_definition("Article"));
+        let world = World::new(Default::default());
+        let mut definition = sample_definition("Article");
         let properties = definition["properties"].as_array_mut().unwrap();
         properties.extend(has_references.then(|| json!({"name": "next", "dataType": ["Article"]})));
         world.store().create(&definition).unwrap();

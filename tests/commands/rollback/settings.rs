@@ -10,10 +10,8 @@ const UPDATE: &str = "PUT /v1/schema/Article";
 
 /// `Article` with the tenants `a` and `b`, which are created and activated automatically.
 fn automatic(has_quantizer: bool) -> World {
-    let (world, mut definition) = (
-        World::new(Settings::default()),
-        sample_definition("Article"),
-    );
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
     definition["multiTenancyConfig"] =
         json!({"enabled": true, "autoTenantCreation": true, "autoTenantActivation": true});
     definition["vectorIndexConfig"] = json!({"sq": {"enabled": has_quantizer}});
@@ -76,7 +74,8 @@ fn a_tenant_that_is_created_during_a_block_is_reported() {
     let world = automatic(true);
     let store = world.store().clone();
     let sign_up = move || store.add_tenant("Article", "new", Activity::Hot);
-    let (once, store) = (std::sync::Mutex::new(Some(sign_up)), world.store().clone());
+    let once = std::sync::Mutex::new(Some(sign_up));
+    let store = world.store().clone();
     world.sandbox.on_request(move |request| {
         if request.path.starts_with("/v1/objects")
             && store.read_only_shards("Article").len() == 2
@@ -111,7 +110,8 @@ fn a_tenant_that_is_deleted_while_its_batch_waits_is_not_created_again() {
         let world = automatic(false);
         let restore = back_up(&world, "");
         import(&world, "a", &[0], &json!({"title": "spoilt"}));
-        let (store, refusal) = (world.store().clone(), Fault::ResetBefore);
+        let store = world.store().clone();
+        let refusal = Fault::ResetBefore;
         world.at_request(1, WRITE, move || store.remove_tenant("Article", "a"));
         world
             .sandbox

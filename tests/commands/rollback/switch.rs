@@ -19,7 +19,8 @@ fn aliased(world: &World) -> String {
 fn the_alias_moves_after_a_question_and_the_printed_request_returns() {
     let world = with_tenants();
     world.store().set_activity("Article", "b", Activity::Cold);
-    let (expected, restore) = (world.store().dump("Article"), switch(&world));
+    let expected = world.store().dump("Article");
+    let restore = switch(&world);
     world.store().set_activity("Article", "b", Activity::Hot);
     world.store().fill("Article", 5, 4, 2);
     world
@@ -71,7 +72,8 @@ fn no_alias_moves_if_one_collection_is_incomplete() {
 #[test]
 fn an_alias_that_somebody_has_moved_is_left_alone() {
     let world = World::with(10);
-    let (restore, store) = (switch(&world), world.store().clone());
+    let restore = switch(&world);
+    let store = world.store().clone();
     store.fill("Third", 1, 4, 1);
     world.at_request(1, WRITE, move || store.add_alias("Live", "Third"));
     world.run(&format!("{restore} --force")).with(8);
@@ -97,7 +99,8 @@ fn a_collection_that_somebody_has_put_behind_the_alias_is_neither_overwritten_no
     let restore = switch(&world) + " --force --batch-size 10";
     world.run_killed(&restore, 2, WRITE, Moment::After);
     world.store().add_alias("Live", "Back");
-    let (before, writes) = (world.store().dump("Back"), world.writes());
+    let before = world.store().dump("Back");
+    let writes = world.writes();
     for flags in ["--resume", "--resume --dry-run"] {
         let ended = world.run(&format!("{restore} {flags}")).with(8);
         ended.assert_has_words("point the alias back to `Article`");

@@ -33,7 +33,8 @@ fn update(store: &Store, at: usize) {
 /// An archive of `count` objects, of which the collection has older versions that differ. It lacks the objects 8 and 9.
 fn behind_its_archive(count: usize) -> (World, String) {
     let world = World::with(count);
-    let (all, store) = (Vec::from_iter(0..count), world.store());
+    let all = Vec::from_iter(0..count);
+    let store = world.store();
     let before = store.snapshot();
     import(&world, "", &all, &json!({"title": "archived"}));
     let restore = back_up(&world, "--workers 1 --batch-size 400");
@@ -103,7 +104,8 @@ fn an_update_between_the_two_requests_of_a_repetition_is_kept() {
     import(&world, "", &[0, 1], &json!({"title": "spoilt"}));
     during_a_failed_write(&world, bad_gateway(), |_| {});
     // The second request carries the nudges.
-    let (store, served) = (world.store().clone(), AtomicUsize::new(0));
+    let store = world.store().clone();
+    let served = AtomicUsize::new(0);
     world.sandbox.on_request(move |request| {
         if request.path.starts_with(WRITE.1)
             && request.status == Some(200)
@@ -145,7 +147,8 @@ fn its_own_writes_with_unknown_outcomes_are_no_conflict() {
     // The second request carries the nudges.
     for lost in [1..=1, 1..=2] {
         let world = World::with(10);
-        let (expected, restore) = (world.store().dump("Article"), back_up(&world, ""));
+        let expected = world.store().dump("Article");
+        let restore = back_up(&world, "");
         import(&world, "", &[0, 1], &json!({"title": "spoilt"}));
         delete(world.store(), 2);
         let rule = Rule::new(WRITE.0, WRITE.1, When::Nth(lost), Fault::ResetAfter);
@@ -202,7 +205,8 @@ fn requests_are_small_once_another_writer_has_been_seen() {
             .filter(|it| it.starts_with("POST /v1/batch/objects"))
             .count()
     };
-    let (alone, contended) = (writes(|_| {}), writes(|store| update(store, 0)));
+    let alone = writes(|_| {});
+    let contended = writes(|store| update(store, 0));
     assert!(alone <= 4 && contended > 8, "{alone} {contended}");
 }
 
@@ -242,10 +246,8 @@ fn vanishes_during_a_restore(flags: &str) {
 #[ignore = "thorough"]
 fn an_object_that_is_deleted_from_the_target_of_a_merging_copy_stays_deleted() {
     for nodes in [1, 3] {
-        let (store, mut definition) = (
-            Store::cluster(nodes),
-            elysiactl::sandbox::sample_definition("Article"),
-        );
+        let store = Store::cluster(nodes);
+        let mut definition = elysiactl::sandbox::sample_definition("Article");
         definition["replicationConfig"] = json!({"factor": nodes});
         store.create(&definition).unwrap();
         store.fill("Article", 20, 4, 1);
@@ -268,7 +270,8 @@ fn an_object_that_a_failed_look_has_shown_stays_deleted() {
     let (world, restore) = behind_its_archive(10);
     let id = sample_id("Article", 1, 0);
     // A look lists the ids, and then reads the eight objects with their vectors, in a page with room for 64 more.
-    let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
+    let store = world.store().clone();
+    let faults = world.sandbox.faults().clone();
     let listings = AtomicUsize::new(0);
     world.sandbox.on_request(move |request| {
         let is_page = request.status.is_none() && request.path.contains("limit=72");

@@ -60,10 +60,8 @@ fn an_edited_text_does_not_keep_its_vector_in_silence() {
     )
     .unwrap();
     world.run("col verify e.json --reseal").with(0);
-    let (merge, old) = (
-        "col restore e.json --merge --force",
-        world.store().dump("Bird"),
-    );
+    let merge = "col restore e.json --merge --force";
+    let old = world.store().dump("Bird");
     world
         .run(&format!("{merge} --dry-run"))
         .with(0)

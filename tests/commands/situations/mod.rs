@@ -302,10 +302,8 @@ fn a_job_resumes_in_empty_tenants(scene: &Scene) {
 
 fn a_refused_reference_costs_no_other(scene: &Scene) {
     for name in ["Kept", "Doc"] {
-        let (path, property) = (
-            format!("/v1/schema/{name}/properties"),
-            r#"{"name": "for", "dataType": ["User"]}"#,
-        );
+        let path = format!("/v1/schema/{name}/properties");
+        let property = r#"{"name": "for", "dataType": ["User"]}"#;
         support::post(scene.world.sandbox.addr(), &path, property);
     }
     let [kept, deleted] =

@@ -29,7 +29,8 @@ fn another_tokenization_is_the_decision_of_the_operator() {
 
 #[test]
 fn a_missing_training_is_named() {
-    let (world, mut definition) = (World::new(Default::default()), sample_definition("Article"));
+    let world = World::new(Default::default());
+    let mut definition = sample_definition("Article");
     definition["vectorIndexConfig"] = json!({"sq": {"enabled": true, "trainingLimit": 5}});
     world.store().create(&definition).unwrap();
     world.store().fill("Article", 10, 4, 1);
@@ -246,7 +247,8 @@ fn a_collection_with_only_inactive_tenants_is_recognised_at_a_checkpoint() {
 
 fn assert_inactive_collection_is_recognised(flags: &str) {
     let runbook = &format!("{RUNBOOK} {flags}");
-    let (world, mut definition) = (World::new(Default::default()), sample_definition("Doc"));
+    let world = World::new(Default::default());
+    let mut definition = sample_definition("Doc");
     let store = world.store();
     definition["multiTenancyConfig"] = json!({"enabled": true});
     let create = |objects| {

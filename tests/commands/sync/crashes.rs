@@ -31,11 +31,10 @@ fn copy_folder(from: &Path, to: &Path) {
 }
 
 fn kill_at_every_request(sites: &Sites, what: &str) {
-    let (source, standby) = (sites.source.store(), sites.standby.store());
-    let (state, saved) = (
-        sites.standby.state_dir(),
-        sites.standby.path().join("saved"),
-    );
+    let source = sites.source.store();
+    let standby = sites.standby.store();
+    let state = sites.standby.state_dir();
+    let saved = sites.standby.path().join("saved");
     let servers = [source.snapshot(), standby.snapshot()];
     copy_folder(&state, &saved);
     let before = sites.standby.sandbox.requests().len();

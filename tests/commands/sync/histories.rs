@@ -41,8 +41,10 @@ impl History {
 
     fn change_source(&mut self) {
         self.changes += 1;
-        let (world, number) = (&self.sites.source, self.changes);
-        let (store, random) = (world.store(), &mut self.random);
+        let world = &self.sites.source;
+        let number = self.changes;
+        let store = world.store();
+        let random = &mut self.random;
         let mut objects = store.dump("Article");
         objects.retain(|_| random.u8(..4) == 0);
         let tenant = TENANTS[random.usize(..TENANTS.len())];
@@ -93,7 +95,8 @@ impl History {
         for round in 0..8 {
             (0..3).for_each(|_| history.change_source());
             history.pass_time();
-            let (sites, random) = (&history.sites, &mut history.random);
+            let sites = &history.sites;
+            let random = &mut history.random;
             let moment = format!("seed {seed}, round {round}");
             if random.u8(..3) == 0 {
                 // The source stays as the user has left it only if no tenant is activated there.

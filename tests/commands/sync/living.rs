@@ -22,10 +22,8 @@ fn tenants_come_sleep_and_go_during_a_copy_and_a_first_sync() {
     for flags in ["--verify", "--sync --max-deletes 4"] {
         let sites = Sites::with(32, &TENANTS);
         let words = format!("{} {flags}", copy(&sites, "Article", SLOWLY));
-        let (running, source) = (
-            sites.standby.start_held(&words, 1, BATCH),
-            sites.source.store(),
-        );
+        let running = sites.standby.start_held(&words, 1, BATCH);
+        let source = sites.source.store();
         source.remove_tenant("Article", "h");
         source.set_activity("Article", "g", Activity::Cold);
         source.add_tenant("Article", "new", Activity::Hot);
@@ -95,7 +93,8 @@ fn a_tenant_that_the_key_no_longer_sees_stays() {
 fn a_matched_collection_that_is_deleted_does_not_stop_the_others() {
     for (is_standby, code) in [(true, 0), (false, 3)] {
         let sites = Sites::with(4, &[]);
-        let (source, words) = (sites.source.store(), sites.words("A*", SLOWLY));
+        let source = sites.source.store();
+        let words = sites.words("A*", SLOWLY);
         source.fill("Author", 4, 4, 1);
         if is_standby {
             sites.standby.run(&words).with(0);
@@ -119,7 +118,8 @@ fn a_matched_collection_that_is_deleted_does_not_stop_the_others() {
 #[ignore = "thorough"]
 fn a_few_deletions_in_a_small_collection_pass_the_default_limit() {
     let sites = Sites::synced(8, &[]);
-    let (source, objects) = (sites.source.store(), sites.source.store().dump("Article"));
+    let source = sites.source.store();
+    let objects = sites.source.store().dump("Article");
     delete(source, &objects[0]);
     sites.sync("--max-deletes 10%").with(15);
     sites.sync("").with(0);
@@ -138,7 +138,8 @@ fn expired_objects_do_not_count_as_deletions() {
             })
         });
         let sites = Sites { source, standby };
-        let (source, mut definition) = (sites.source.store(), sample_definition("Article"));
+        let source = sites.source.store();
+        let mut definition = sample_definition("Article");
         definition["properties"]
             .as_array_mut()
             .unwrap()
@@ -183,11 +184,9 @@ fn a_sample_finds_changes_without_new_times() {
 #[ignore = "thorough"]
 fn an_alias_moves_between_standbys_and_is_not_taken_from_others() {
     let sites = Sites::with(2, &[]);
-    let (source, standby, words) = (
-        sites.source.store(),
-        sites.standby.store(),
-        sites.words("A*", ""),
-    );
+    let source = sites.source.store();
+    let standby = sites.standby.store();
+    let words = sites.words("A*", "");
     source.add_alias("Live", "Article");
     sites.standby.run(&words).with(0);
     source.fill("ArticleNext", 2, 4, 1);
@@ -204,7 +203,8 @@ fn an_alias_moves_between_standbys_and_is_not_taken_from_others() {
 #[ignore = "thorough"]
 fn a_reference_to_a_deleted_object_fails_no_sync_and_no_drill() {
     let sites = Sites::with(3, &["a"]);
-    let (source, id) = (sites.source.store(), |at| sample_id("Article", 1, at));
+    let source = sites.source.store();
+    let id = |at| sample_id("Article", 1, at);
     let about = json!({"name": "about", "dataType": ["Article"]});
     source.create(&json!({"class": "Annotation", "properties": [about], "multiTenancyConfig": {"enabled": true}})).unwrap();
     source.add_tenant("Annotation", "a", Activity::Hot);
@@ -221,10 +221,8 @@ fn a_reference_to_a_deleted_object_fails_no_sync_and_no_drill() {
     sites.pass_time();
 
     sites.source.run("col backup --all -o out").with(0);
-    let (sync, drill) = (
-        sites.words("A*", ""),
-        format!("backups drill --from {}", sites.source.at("out")),
-    );
+    let sync = sites.words("A*", "");
+    let drill = format!("backups drill --from {}", sites.source.at("out"));
     for words in [&drill, &sync, &sync] {
         sites
             .standby
@@ -286,7 +284,8 @@ fn an_alias_stays_with_the_old_standby_while_the_new_one_lacks_objects_or_one_of
         ("c", false, None),
     ] {
         let sites = Sites::with(2, &["a", "b"]);
-        let (source, words) = (sites.source.store(), sites.words("A*", "--skip-inactive"));
+        let source = sites.source.store();
+        let words = sites.words("A*", "--skip-inactive");
         source.add_alias("Live", "Article");
         sites.standby.run(&words).with(0);
         let mut definition = sample_definition("ArticleNext");

@@ -50,7 +50,8 @@ impl Sites {
 
     /// The words of a sync of these collections.
     pub fn words(&self, collections: &str, flags: &str) -> String {
-        let (source, standby) = (&self.source.sandbox, &self.standby.sandbox);
+        let source = &self.source.sandbox;
+        let standby = &self.standby.sandbox;
         format!(
             "col copy {collections} --sync --url {} --grpc-url {} --to {} --target-grpc-url {} {flags}",
             source.url(),
@@ -77,11 +78,13 @@ impl Sites {
     /// Requires equal objects, properties, tenants and states.
     #[track_caller]
     pub fn assert_equal(&self, name: &str, moment: &str) {
-        let (source, standby) = (self.source.store(), self.standby.store());
+        let source = self.source.store();
+        let standby = self.standby.store();
         assert_eq!(source.tenants(name), standby.tenants(name), "{moment}");
         let properties = |store: &Store| store.definition(name).unwrap()["properties"].clone();
         assert_eq!(properties(source), properties(standby), "{moment}");
-        let (ours, theirs) = (source.dump(name), standby.dump(name));
+        let ours = source.dump(name);
+        let theirs = standby.dump(name);
         let counts = (ours.len(), theirs.len());
         assert!(ours == theirs, "{moment}: the objects differ: {counts:?}");
         support::assert_findable(standby, name, moment);

@@ -16,7 +16,8 @@ fn a_later_sync_writes_only_what_has_changed() {
     for transport in ["rest", "grpc"] {
         let sites = Sites::synced(100, &[]);
         sites.sync_without_writes("", 0, "0 objects copied, 0 deleted");
-        let (source, objects) = (sites.source.store(), sites.source.store().dump("Article"));
+        let source = sites.source.store();
+        let objects = sites.source.store().dump("Article");
         add_property(&sites.source, "rank");
         update(source, &objects[0], &json!({"rank": 1}), 1);
         // The clock went back.
@@ -116,7 +117,8 @@ fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
 #[ignore = "thorough"]
 fn a_write_to_the_standby_during_a_sync_is_kept() {
     let sites = Sites::synced(30, &[]);
-    let (source, standby) = (sites.source.store(), sites.standby.store().clone());
+    let source = sites.source.store();
+    let standby = sites.standby.store().clone();
     let objects = source.dump("Article");
     objects
         .iter()
@@ -267,10 +269,8 @@ fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
         assert!(line.contains("collection=\"Article\""), "{line}");
         line.rsplit(' ').next()?.parse::<i64>().ok()
     };
-    let (synced, lag) = (
-        "elysiactl_standby_synced_timestamp_seconds",
-        "elysiactl_standby_lag_seconds",
-    );
+    let synced = "elysiactl_standby_synced_timestamp_seconds";
+    let lag = "elysiactl_standby_lag_seconds";
     let flags = "--metrics-file sync.prom";
     let refuse = |id| {
         sites
@@ -286,7 +286,8 @@ fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
     sites.sync(flags).with(0).assert_has("1 object copied");
     assert!(metric(lag).unwrap() < 200);
 
-    let (time, path) = (metric(synced).unwrap(), sites.standby.at("sync.prom"));
+    let time = metric(synced).unwrap();
+    let path = sites.standby.at("sync.prom");
     let text = std::fs::read_to_string(&path).unwrap();
     std::fs::write(
         &path,
@@ -343,7 +344,8 @@ fn add_note(sites: &Sites, tenant: &str, number: u64) {
 #[ignore = "thorough"]
 fn a_group_keeps_its_references_and_may_grow() {
     let sites = Sites::synced(4, &["a"]);
-    let (source, words) = (sites.source.store(), sites.words("A*", ""));
+    let source = sites.source.store();
+    let words = sites.words("A*", "");
     let about = json!({"name": "about", "dataType": ["Article"]});
     let notes = json!({"class": "Annotation", "properties": [about], "multiTenancyConfig": {"enabled": true}});
     source.create(&notes).unwrap();
@@ -390,7 +392,8 @@ fn a_stale_replica_neither_deletes_from_the_standby_nor_looks_like_a_promotion()
         let nodes = [1, 2, 3].map(|it| World::over(Settings::default(), cluster.node(it)));
         (nodes.each_ref().map(|it| it.sandbox.url()).join(","), nodes)
     };
-    let ((of_source, _nodes), (of_standby, _others)) = (urls(&source), urls(&standby));
+    let (of_source, _nodes) = urls(&source);
+    let (of_standby, _others) = urls(&standby);
     let flags = format!("--node-url {of_source} --max-deletes 0");
     standby.set_down(3, true);
     sites.sync(&format!("{flags} --allow-degraded")).with(3);

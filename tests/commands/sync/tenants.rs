@@ -40,7 +40,8 @@ fn the_rollback_of_one_tenant_counts_as_a_loss_and_its_import_does_not() {
 /// An annotation refers to two articles, of which the first was deleted.
 fn annotated(activity: Activity) -> Sites {
     let sites = Sites::with(3, &["a"]);
-    let (source, id) = (sites.source.store(), |at| sample_id("Article", 1, at));
+    let source = sites.source.store();
+    let id = |at| sample_id("Article", 1, at);
     let about = json!({"name": "about", "dataType": ["Article"]});
     source.create(&json!({"class": "Annotation", "properties": [about], "multiTenancyConfig": {"enabled": true}})).unwrap();
     source.add_tenant("Annotation", "a", Activity::Hot);

@@ -87,9 +87,10 @@ impl Case {
 fn files_under(folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for path in entries(folder) {
-        match path.is_dir() {
-            true => files.extend(files_under(&path)),
-            false => files.push(path),
+        if path.is_dir() {
+            files.extend(files_under(&path))
+        } else {
+            files.push(path)
         }
     }
     files
@@ -193,7 +194,8 @@ async fn a_journal_older_than_the_archive_loses_or_duplicates_no_object() {
             let is_so = move |it: &&Picture| it.told.committed.len() == count;
             pictures.iter().find(is_so).unwrap()
         };
-        let (older, newer) = (committed(3), committed(6));
+        let older = committed(3);
+        let newer = committed(6);
         let sandbox = scene.put_back(newer).await;
         let journal = scene.job_folder().join("journal");
         std::fs::remove_dir_all(&journal).unwrap();
@@ -279,16 +281,13 @@ async fn data_after_the_last_commit_is_removed() {
         let case = backup_case(format, StoreKind::Sled).await;
         let longer = |scene: &Scene| {
             let hidden = scene.unfinished_archive();
-            match hidden.is_dir() {
-                true => {
-                    let part = hidden.join("objects/part-00000-00000099.jsonl.zst");
-                    std::fs::write(part, "half of a part").unwrap();
-                }
-                false => {
-                    let mut bytes = std::fs::read(&hidden).unwrap();
-                    bytes.extend_from_slice(&[0x5a; 5_000]);
-                    std::fs::write(hidden, bytes).unwrap();
-                }
+            if hidden.is_dir() {
+                let part = hidden.join("objects/part-00000-00000099.jsonl.zst");
+                std::fs::write(part, "half of a part").unwrap();
+            } else {
+                let mut bytes = std::fs::read(&hidden).unwrap();
+                bytes.extend_from_slice(&[0x5a; 5_000]);
+                std::fs::write(hidden, bytes).unwrap();
             }
         };
         assert_eq!(case.resumed_after(longer).await, None);

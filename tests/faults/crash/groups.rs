@@ -131,7 +131,8 @@ async fn archives(sandbox: &Sandbox, folder: &std::path::Path) -> Vec<PathBuf> {
     for name in COLLECTIONS {
         let session = support::session(&folder.join("state"));
         let mut request = support::backup_request(&sandbox.connection(), name, folder);
-        (request.format, request.codec) = (Format::Json, Codec::Zstd);
+        request.format = Format::Json;
+        request.codec = Codec::Zstd;
         let outcome = backup(&session, &request).await.unwrap();
         assert_eq!(outcome.exit_code, 0, "{outcome:?}");
         archives.push(outcome.archive.unwrap());
@@ -234,7 +235,8 @@ async fn a_group_that_moves_has_the_same_result_from_every_moment() {
     let numbers = support::sample::one_in(60, 0..pictures.len());
     let chosen = Vec::from_iter(numbers.map(|it| &pictures[it]));
     for picture in &chosen {
-        let (sandbox, moment) = (scene.put_back(picture).await, &picture.moment);
+        let sandbox = scene.put_back(picture).await;
+        let moment = &picture.moment;
         let outcome = scene.run_silently(&sandbox.connection()).await;
         let outcome = outcome.unwrap_or_else(|error| panic!("{moment}: {error}"));
         assert_eq!(outcome.exit_code, 0, "{moment}: {outcome:?}");
@@ -243,7 +245,8 @@ async fn a_group_that_moves_has_the_same_result_from_every_moment() {
                 let text = &mut objects[object].properties;
                 *text = text.replace(&format!("/{to}/"), &format!("/{to}Copy/"));
             }
-            let (store, copy) = (sandbox.store(), format!("{name}Copy"));
+            let store = sandbox.store();
+            let copy = format!("{name}Copy");
             assert!(store.dump(&copy) == objects, "{moment}: {copy} differs");
             support::assert_findable(store, &copy, moment);
             assert_eq!(store.aliases()[&format!("{name}Current")], copy);

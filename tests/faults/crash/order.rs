@@ -56,7 +56,8 @@ fn watching(
     watch: impl Fn(&[Entry]) + Send + Sync + 'static,
 ) -> (elysiactl::commands::Session, Arc<AtomicBool>) {
     let mut session = scene.session(reporter);
-    let (is_closed, watch): (_, Arc<Watch>) = (Arc::new(AtomicBool::new(false)), Arc::new(watch));
+    let is_closed = Arc::new(AtomicBool::new(false));
+    let watch: Arc<Watch> = Arc::new(watch);
     let closed = is_closed.clone();
     session.state = session.state.wrapping(move |inner| {
         Box::new(Watched {
@@ -123,7 +124,8 @@ async fn each_batch_is_sent_between_intent_and_commit(transport: Transport) {
     let (_folder, archive, _) = archive_of(200, Format::Json, 25).await;
     let scene = Scene::new(Deed::Restore(archive), StoreKind::Sled, 1).over(transport);
     let sandbox = empty_server().await;
-    let (store, seen) = (sandbox.store().clone(), Arc::new(Mutex::new((0, 0, 0))));
+    let store = sandbox.store().clone();
+    let seen = Arc::new(Mutex::new((0, 0, 0)));
     let steps = seen.clone();
     let (session, _) = watching(&scene, Arc::new(Silent), move |entries| {
         let (intended, committed, batches) = &mut *steps.lock().unwrap();
@@ -269,16 +271,18 @@ async fn a_full_state_directory_stops_the_run_before_the_next_commit_and_a_resum
     for store in [StoreKind::Sled, StoreKind::File] {
         for answers in [4, 6, 8] {
             let scene = Scene::backup(store);
-            let (asked, commits) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+            let asked = Arc::new(AtomicUsize::new(0));
+            let commits = Arc::new(AtomicUsize::new(0));
             let counted = commits.clone();
             let (mut session, is_closed) = watching(&scene, Arc::new(Silent), move |_| {
                 counted.fetch_add(1, Ordering::SeqCst);
             });
             let asking = asked.clone();
             session.state = session.state.measuring(move || {
-                match asking.fetch_add(1, Ordering::SeqCst) < answers {
-                    true => 1 << 40,
-                    false => (64 << 20) - 1,
+                if asking.fetch_add(1, Ordering::SeqCst) < answers {
+                    1 << 40
+                } else {
+                    (64 << 20) - 1
                 }
             });
             let request = scene.backup_request(&sandbox.connection());

@@ -53,10 +53,8 @@ async fn backups_have_the_same_result(
     // The digest of the clean run's archive represents its content. A restore of that archive equals the original.
     let digest = verify(&outcome.archive.unwrap()).unwrap().digest;
     let elsewhere = empty_server().await;
-    let (another, request) = (
-        session(&scene.live().join("restored")),
-        scene.restore_request(&elsewhere.connection()),
-    );
+    let another = session(&scene.live().join("restored"));
+    let request = scene.restore_request(&elsewhere.connection());
     let restored = restore(&another, &request).await;
     assert_eq!(restored.unwrap().exit_code, 0);
     let objects = sandbox.store().dump(COLLECTION);

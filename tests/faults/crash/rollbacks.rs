@@ -28,8 +28,10 @@ fn spoil(store: &Store) {
 }
 
 async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) -> RestoreOptions) {
-    let (sandbox, mut definition) = (empty_server().await, sample_definition(COLLECTION));
-    let (store, has_tenants) = (sandbox.store(), tenants.is_some());
+    let sandbox = empty_server().await;
+    let mut definition = sample_definition(COLLECTION);
+    let store = sandbox.store();
+    let has_tenants = tenants.is_some();
     definition["multiTenancyConfig"] =
         json!({"enabled": has_tenants, "autoTenantCreation": has_tenants});
     store.create(&definition).unwrap();
@@ -38,7 +40,8 @@ async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) ->
     }
     store.fill(COLLECTION, 40, 4, 1);
     store.add_alias(ALIAS, COLLECTION);
-    let (night, expected) = (Scene::backup(StoreKind::File), store.dump(COLLECTION));
+    let night = Scene::backup(StoreKind::File);
+    let expected = store.dump(COLLECTION);
     let archive = night
         .run_silently(&sandbox.connection())
         .await
@@ -52,7 +55,8 @@ async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) ->
         }
     }
     let states = store.tenants(COLLECTION);
-    let (spoilt, options) = (store.dump(COLLECTION), wanted(RestoreOptions::new(archive)));
+    let spoilt = store.dump(COLLECTION);
+    let options = wanted(RestoreOptions::new(archive));
     let keeps_old = !options.replace;
     let check = |store: &Store, moment: &str| {
         let name = &store.aliases()[ALIAS];

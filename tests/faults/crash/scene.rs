@@ -110,7 +110,8 @@ impl Scene {
     pub fn backup_request(&self, server: &Connection) -> BackupRequest {
         let mut request = support::backup_request(&self.reach(server), COLLECTION, &self.backups());
         if let Deed::Backup(format, codec) = &self.deed {
-            (request.format, request.codec) = (*format, *codec);
+            request.format = *format;
+            request.codec = *codec;
         }
         // An archive begins with the address of the cluster or with its label, and the address of the next server differs.
         request.labels.cluster = "cluster".to_owned();

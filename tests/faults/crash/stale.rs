@@ -229,7 +229,8 @@ async fn nothing_is_taken_away(transport: Transport) {
     let connection = sandbox.connection();
     let sandbox = Arc::new(sandbox);
     let watched = Arc::downgrade(&sandbox);
-    let (count, lost) = (before.len(), Arc::new(Mutex::new(0)));
+    let count = before.len();
+    let lost = Arc::new(Mutex::new(0));
     let seen = lost.clone();
     sandbox.on_request(move |_| {
         let now = watched
@@ -328,7 +329,8 @@ async fn a_destination_is_recognised_in_any_form() {
     let scene = Scene::new(document(), StoreKind::File, 1);
     let sandbox = sandbox_with(COLLECTION, OBJECTS).await;
     let mut session = scene.session(Arc::new(Silent));
-    let (real, link) = (scene.live().join("real"), scene.live().join("link"));
+    let real = scene.live().join("real");
+    let link = scene.live().join("link");
     std::fs::create_dir(&real).unwrap();
     std::os::unix::fs::symlink(&real, &link).unwrap();
     let mut request = scene.backup_request(&sandbox.connection());
@@ -373,9 +375,11 @@ impl Reporter for Pausing {
 async fn a_second_run_at_the_same_time_is_refused_without_side_effects() {
     let scene = Arc::new(Scene::new(document(), StoreKind::Sled, 1));
     let sandbox = sandbox_with(COLLECTION, OBJECTS).await;
-    let ((reached, wait), (go, go_on)) = (channel(), channel());
+    let (reached, wait) = channel();
+    let (go, go_on) = channel();
     let pausing = Arc::new(Pausing(Mutex::new(Some((reached, go_on)))));
-    let (first, connection) = (scene.clone(), sandbox.connection());
+    let first = scene.clone();
+    let connection = sandbox.connection();
     let first = tokio::spawn(async move { first.run(&connection, pausing).await });
     tokio::task::block_in_place(|| wait.recv().unwrap());
     assert!(scene.jobs()[0].is_running);

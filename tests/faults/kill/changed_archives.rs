@@ -81,7 +81,8 @@ fn check_safety_archive(world: &World, words: &str, at: (&str, &str), left: usiz
     let words = &format!("{words} {SMALL}");
     // The deletion of a replace needs only one request.
     kill(world, words, 1 + u64::from(left == 0 || at == WRITE), at);
-    let (archive, aside) = (last_archive(world, "saved", ""), world.path().join("aside"));
+    let archive = last_archive(world, "saved", "");
+    let aside = world.path().join("aside");
     if is_gone {
         std::fs::rename(&archive, &aside).unwrap();
     } else {
@@ -133,7 +134,8 @@ fn a_replace_destroys_nothing_more_without_its_safety_archive() {
 #[test]
 #[ignore = "thorough"]
 fn another_archive_at_the_path_of_the_safety_archive_does_not_count() {
-    let (world, words) = (World::with(130), format!("{CLEAR} {SMALL}"));
+    let world = World::with(130);
+    let words = format!("{CLEAR} {SMALL}");
     kill(&world, &words, 2, DELETION);
     let other = world.run("col backup Article -o out").with(0).path();
     std::fs::rename(world.path().join(other), last_archive(&world, "saved", "")).unwrap();
@@ -161,7 +163,8 @@ fn a_clear_that_recreates_marks_a_damaged_safety_archive_and_allows_writes_again
 #[test]
 #[ignore = "thorough"]
 fn a_deleted_collection_is_recreated_without_the_safety_archive() {
-    let (world, words) = (World::with(130), CLEAR.replace("by-id", "recreate"));
+    let world = World::with(130);
+    let words = CLEAR.replace("by-id", "recreate");
     kill(&world, &words, 2, CREATION);
     assert_eq!(world.store().definition("Article"), None);
     std::fs::remove_file(last_archive(&world, "saved", "")).unwrap();
@@ -232,7 +235,8 @@ fn a_replace_of_an_earlier_release_finds_its_safety_archive_or_refuses() {
         if removed == "archive" {
             std::fs::remove_file(last_archive(&world, "saved", "")).unwrap();
         }
-        let (before, ended) = (world.store().dump("Article"), world.run(REPLACE).with(code));
+        let before = world.store().dump("Article");
+        let ended = world.run(REPLACE).with(code);
         if code != 0 {
             assert!(world.store().dump("Article") == before, "{removed}");
             world.run(&printed(&ended, "jobs cancel")).with(0);
@@ -270,11 +274,13 @@ fn an_encrypted_archive_that_is_damaged_during_its_verification_replaces_no_othe
 #[test]
 #[ignore = "thorough"]
 fn a_backup_does_not_lift_a_mark_that_was_set_after_it_read_the_archive() {
-    let (world, words) = (World::with(30), "col backup Article -o out --verify");
+    let world = World::with(30);
+    let words = "col backup Article -o out --verify";
     let undisturbed = World::with(30);
     undisturbed.run(words).with(0);
     let last = undisturbed.sandbox.count("", "") as u64;
-    let (out, mut verify) = (world.path().join("out"), world.command("col verify"));
+    let out = world.path().join("out");
+    let mut verify = world.command("col verify");
     world.at_request(last, ("", ""), move || {
         let files = std::fs::read_dir(out).unwrap().map(|it| it.unwrap().path());
         let archive = files.max().unwrap();
@@ -350,7 +356,8 @@ fn damage_that_a_comparison_finds_is_marked() {
 #[test]
 #[ignore = "thorough"]
 fn damage_that_a_resumed_restore_finds_in_a_holder_is_marked() {
-    let (world, mut definition) = (World::with(0), sample_definition("Shop"));
+    let world = World::with(0);
+    let mut definition = sample_definition("Shop");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();
     for tenant in ["a", "b"] {
@@ -377,7 +384,8 @@ const SECOND_COLLECTION: (&str, &str) = ("GET", "/v1/objects?class=Book");
 
 #[test]
 fn a_resumed_run_prunes_only_for_archives_that_are_still_intact() {
-    let (world, words) = (World::with(130), format!("{NIGHT} -o out"));
+    let world = World::with(130);
+    let words = format!("{NIGHT} -o out");
     world.store().fill("Book", 10, 4, 1);
     world.run(&words).with(0);
     let old = ["Article", "Book"].map(|name| last_archive(&world, "out", name));
@@ -402,7 +410,8 @@ fn a_resumed_run_prunes_only_for_archives_that_are_still_intact() {
 #[test]
 #[ignore = "thorough"]
 fn a_resumed_run_reads_an_archive_only_to_prune_and_skips_the_prune_if_it_cannot() {
-    let (world, bucket) = (World::with(30), ObjectStore::start());
+    let world = World::with(30);
+    let bucket = ObjectStore::start();
     world.store().fill("Book", 10, 4, 1);
     let command = || {
         let mut command = world.command(&format!("{NIGHT} -o s3://backups/b --format jsonl"));
@@ -459,10 +468,8 @@ fn a_job_whose_archive_is_gone_is_named_with_both_ways_on() {
         }
         world.run("col backup --all -o out").with(0);
         world.store().fill("Article", 130, 0, 1);
-        let (archive, aside) = (
-            last_archive(&world, "out", "Article"),
-            world.path().join("aside"),
-        );
+        let archive = last_archive(&world, "out", "Article");
+        let aside = world.path().join("aside");
         let words = words.replace("ARCHIVE", archive.to_str().unwrap());
         let words = words.replace("ID", world.jobs()[0].job.as_str());
         kill(&world, &words, 1, WRITE);

@@ -16,7 +16,8 @@ const ALL_AGAIN: &str = "every written object is indexed again";
 
 /// `Article` with 30 objects on three nodes, and its archive.
 fn cluster(index: &str) -> World {
-    let (store, mut definition) = (Store::cluster(3), sample_definition("Article"));
+    let store = Store::cluster(3);
+    let mut definition = sample_definition("Article");
     definition["replicationConfig"] = json!({"factor": 3});
     definition["vectorIndexType"] = index.into();
     store.create(&definition).unwrap();

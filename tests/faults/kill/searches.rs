@@ -53,7 +53,8 @@ fn lose_vectors(world: &World, node: Option<usize>) {
 }
 
 fn altered(world: &World) -> Vec<Dumped> {
-    let (source, mut copy) = (world.store().dump("Article"), world.store().dump("Copy"));
+    let source = world.store().dump("Article");
+    let mut copy = world.store().dump("Copy");
     copy.retain(|it| !source.contains(it));
     copy
 }
@@ -150,7 +151,8 @@ fn verify_mends_only_the_holes_of_each_type_of_index() {
 fn a_vector_that_an_application_writes_during_the_mending_stays() {
     let (world, restore) = world();
     world.run(&restore).with(0);
-    let (store, id) = (world.store().clone(), first(world.store(), 1)[0]);
+    let store = world.store().clone();
+    let id = first(world.store(), 1)[0];
     store.unindex("Copy", "", &[id], None);
     // It is killed between the nudge and the true value.
     let merge = format!("{restore} --merge --force");
@@ -166,7 +168,8 @@ fn a_vector_that_an_application_writes_during_the_mending_stays() {
 #[ignore = "thorough"]
 fn objects_without_vectors_are_deleted_and_written_again_only_in_a_new_collection() {
     let (world, restore) = world_with(json!({}), 0, Store::new());
-    let (store, ids) = (world.store().clone(), first(world.store(), 2));
+    let store = world.store().clone();
+    let ids = first(world.store(), 2);
     world.at_request(1, FLUSH, move || {
         store.unindex_ids("Copy", "", &first(&store, 2))
     });
@@ -200,7 +203,8 @@ fn objects_that_the_server_has_lost_are_written_again() {
 #[ignore = "thorough"]
 fn an_object_that_a_catch_up_cannot_copy_does_not_count_as_lost() {
     let (world, _) = world();
-    let (store, faults) = (world.store().clone(), world.sandbox.faults());
+    let store = world.store().clone();
+    let faults = world.sandbox.faults();
     faults.fail_object(sample_id("Article", 2, 0), ObjectFault::Refused);
     world.at_request(1, FLUSH, move || store.fill("Article", 2, 4, 2));
     cut(&world, 1, BATCH);
@@ -235,7 +239,8 @@ fn a_job_waits_for_the_queue_unless_it_stalls() {
 #[test]
 fn the_indexes_are_flushed_after_the_queue() {
     let (world, restore) = world();
-    let (store, (tell, told)) = (world.store().clone(), std::sync::mpsc::channel());
+    let store = world.store().clone();
+    let (tell, told) = std::sync::mpsc::channel();
     store.queue_vectors(3);
     world.at_request(2, FLUSH, move || {
         tell.send(store.unfindable("Copy")).unwrap()
@@ -248,7 +253,8 @@ fn the_indexes_are_flushed_after_the_queue() {
 #[ignore = "thorough"]
 fn a_move_waits_for_the_index_before_it_blocks_writes() {
     let (world, _) = world();
-    let (store, (tell, told)) = (world.store().clone(), std::sync::mpsc::channel());
+    let store = world.store().clone();
+    let (tell, told) = std::sync::mpsc::channel();
     store.add_alias("Live", "Article");
     store.queue_vectors(3);
     let block = ("PUT", "/v1/schema/Article/shards/");
@@ -256,7 +262,8 @@ fn a_move_waits_for_the_index_before_it_blocks_writes() {
         tell.send(store.unfindable("Copy")).unwrap();
         store.fill("Article", 20, 4, 2);
     });
-    let (store, (tell, told_later)) = (world.store().clone(), std::sync::mpsc::channel());
+    let store = world.store().clone();
+    let (tell, told_later) = std::sync::mpsc::channel();
     world.at_request(1, ("PUT", "/v1/aliases"), move || {
         tell.send(store.unfindable("Copy")).unwrap()
     });
@@ -294,7 +301,8 @@ fn a_quantizer_is_trained_and_the_indexes_are_flushed_last() {
     world.store().train("Article");
     let archive = world.run("col backup Article -o trained").with(0).path();
     let restore = format!("col restore {} --name Copy {SMALL}", archive.display());
-    let (store, (tell, told)) = (world.store().clone(), std::sync::mpsc::channel());
+    let store = world.store().clone();
+    let (tell, told) = std::sync::mpsc::channel();
     world.at_request(2, FLUSH, move || {
         tell.send(store.compressed_shards("Copy")).unwrap()
     });
@@ -365,7 +373,8 @@ fn a_sync_that_mends_its_standby_does_not_take_that_for_a_promotion() {
 #[ignore = "thorough"]
 fn an_object_that_the_server_refuses_to_store_again_is_not_repaired() {
     let (world, restore) = world_with(json!({}), 0, Store::new());
-    let (store, faults) = (world.store().clone(), world.sandbox.faults().clone());
+    let store = world.store().clone();
+    let faults = world.sandbox.faults().clone();
     let ids = first(&store, 30).split_off(29);
     let finding = format!("cannot write object {} again", ids[0]);
     world.at_request(1, FLUSH, move || {

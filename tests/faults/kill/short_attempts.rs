@@ -49,7 +49,8 @@ enum Data {
 impl Data {
     /// A server with these data, on which `prepare` has run.
     fn world(self, prepare: &[&str]) -> World {
-        let (mut store, mut definition) = (Store::new(), sample_definition("Article"));
+        let mut store = Store::new();
+        let mut definition = sample_definition("Article");
         let tenants = match self {
             Data::InactiveTenants => scaled(TENANTS),
             Data::MoreTenants => scaled(2 * TENANTS),
@@ -115,9 +116,12 @@ fn run_in_attempts(
     let before = requests(&world);
     data.shorten_pages(&world);
     world.run(words).with(0);
-    let (undisturbed, expected) = (requests(&world) - before, verification(&world));
-    let (world, words) = (data.world(prepare), format!("{words} --resume"));
-    let (before, mut said) = (requests(&world), String::new());
+    let undisturbed = requests(&world) - before;
+    let expected = verification(&world);
+    let world = data.world(prepare);
+    let words = format!("{words} --resume");
+    let before = requests(&world);
+    let mut said = String::new();
     for number in 1.. {
         before_attempt(&world, number);
         data.shorten_pages(&world);
@@ -278,7 +282,8 @@ fn a_clear_ends() {
 fn the_listing_after_a_clear_continues() {
     const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Article");
     let words = "col clear Article --force --where views<1000 --workers 1 --resume";
-    let (data, pages) = (Data::FewerObjects, OBJECTS / 2 / SHORT_PAGE);
+    let data = Data::FewerObjects;
+    let pages = OBJECTS / 2 / SHORT_PAGE;
     let left = data.world(&[words]).store().count("Article");
     assert!((1..OBJECTS / 2).contains(&left));
     let world = data.world(&[]);
@@ -301,9 +306,11 @@ fn the_listing_after_a_clear_continues() {
 #[ignore = "thorough"]
 fn the_listing_after_a_low_count_keeps_the_missing_objects() {
     const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Copy");
-    let (data, objects) = (Data::FewerObjects, OBJECTS / 2);
+    let data = Data::FewerObjects;
+    let objects = OBJECTS / 2;
     let world = data.world(&[SAVE]);
-    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    let store = world.store().clone();
+    let is_done = AtomicBool::new(false);
     world.sandbox.on_request(move |_| {
         if store.count("Copy") == objects && !is_done.swap(true, Ordering::SeqCst) {
             let all = store.dump("Copy");

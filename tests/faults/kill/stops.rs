@@ -138,7 +138,8 @@ fn a_refused_clear_does_not_deny_the_deletion_of_an_unfinished_one() {
         .with(8)
         .assert_says("kept: collection `Article` was deleted");
     for flags in ["", "--delete-schema"] {
-        let (world, words) = (World::with(30), format!("{CLEAR} {flags}"));
+        let world = World::with(30);
+        let words = format!("{CLEAR} {flags}");
         world.run_killed(&words, 1, DELETION, Moment::After);
         world
             .run(&words)
@@ -177,7 +178,8 @@ fn a_stopped_cut_over_allows_writes_without_a_drain() {
     ] {
         let world = with_alias();
         let words = format!("col copy Article Copy --block-writes {flags}");
-        let (running, faults) = (world.start_held(&words, 1, BLOCK), world.sandbox.faults());
+        let running = world.start_held(&words, 1, BLOCK);
+        let faults = world.sandbox.faults();
         let late = faults.add(Rule::new(
             "GET",
             path,

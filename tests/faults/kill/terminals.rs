@@ -84,7 +84,8 @@ fn is_blocked(world: &World) -> bool {
 #[test]
 fn a_closed_terminal_and_a_pair_of_signals_are_one_stop() {
     for second in [Signal::HUP, Signal::INT] {
-        let (world, pty) = (World::with(90), Pty::open());
+        let world = World::with(90);
+        let pty = Pty::open();
         let command = backup(&world, "--block-writes --rate 10/s");
         let mut job = Job::start(command, &pty);
         wait_until(|| is_blocked(&world));
@@ -101,7 +102,8 @@ fn a_closed_terminal_and_a_pair_of_signals_are_one_stop() {
 #[test]
 fn a_closed_terminal_does_not_fail_a_backup() {
     for flags in ["--verify", "--json"] {
-        let (world, pty) = (World::with(90), Pty::open());
+        let world = World::with(90);
+        let pty = Pty::open();
         let mut job = start_held(&world, backup(&world, flags), &pty, PAGES);
         drop(pty);
         world.sandbox.faults().clear();
@@ -114,7 +116,8 @@ fn a_closed_terminal_does_not_fail_a_backup() {
 #[test]
 fn a_paused_terminal_holds_up_no_work_and_gets_every_line_in_order() {
     for flags in ["", "--json --log-file /dev/stderr"] {
-        let (world, pty) = (World::with(90), Pty::open());
+        let world = World::with(90);
+        let pty = Pty::open();
         pty.set_paused(true);
         let mut job = Job::start(backup(&world, &format!("--block-writes {flags}")), &pty);
         wait_until(|| has_file(&world, "good"));
@@ -137,7 +140,8 @@ fn a_paused_terminal_holds_up_no_work_and_gets_every_line_in_order() {
 #[test]
 #[ignore = "thorough"]
 fn a_paused_terminal_extends_neither_a_block_nor_the_grace_period() {
-    let (world, pty) = (World::with(400), Pty::open());
+    let world = World::with(400);
+    let pty = Pty::open();
     pty.set_paused(true);
     let flags = "--block-writes --block-writes-at-most 1s --grace 50ms";
     let slow = Fault::Stall(Some(Duration::from_millis(300)));
@@ -156,7 +160,8 @@ fn a_paused_terminal_extends_neither_a_block_nor_the_grace_period() {
 #[test]
 #[ignore = "thorough"]
 fn a_second_signal_does_not_wait_for_a_paused_terminal() {
-    let (world, pty) = (World::with(90), Pty::open());
+    let world = World::with(90);
+    let pty = Pty::open();
     let mut job = start_held(&world, backup(&world, "--grace 10m"), &pty, PAGES);
     pty.set_paused(true);
     wait_until(|| {

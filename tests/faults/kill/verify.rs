@@ -496,7 +496,8 @@ fn a_clear_keeps_the_states_of_tenants_that_its_killed_backup_had_activated() {
     use elysiactl::sandbox::{Activity, Settings, sample_definition};
     for method in ["recreate", "by-id"] {
         let world = World::new(Settings::default());
-        let (store, mut definition) = (world.store(), sample_definition("Article"));
+        let store = world.store();
+        let mut definition = sample_definition("Article");
         definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
         store.create(&definition).unwrap();
         for tenant in ["a", "b"] {

@@ -91,7 +91,8 @@ fn a_restore_with_references_continues_on_any_machine() {
     let archive = source.run("col backup Article -o b --activate-tenants");
     let archive = source.path().join(archive.with(0).path());
     let site = Site::of(World::new(Settings::default()));
-    let (store, empty) = (site.world.store(), site.world.store().snapshot());
+    let store = site.world.store();
+    let empty = site.world.store().snapshot();
     let prepare = || {
         site.empty_bucket();
         store.restore(&empty);
@@ -108,7 +109,8 @@ fn a_restore_with_references_continues_on_any_machine() {
 #[ignore = "thorough"]
 fn a_copy_that_blocks_writes_continues_on_any_machine() {
     let site = Site::of(World::with(30));
-    let (store, before) = (site.world.store(), site.world.store().snapshot());
+    let store = site.world.store();
+    let before = site.world.store().snapshot();
     let prepare = || {
         site.empty_bucket();
         store.restore(&before);
@@ -125,7 +127,8 @@ fn a_copy_that_blocks_writes_continues_on_any_machine() {
 #[ignore = "thorough"]
 fn a_clear_continues_on_any_machine_by_either_method() {
     let site = Site::of(World::with(30));
-    let (store, before) = (site.world.store(), site.world.store().snapshot());
+    let store = site.world.store();
+    let before = site.world.store().snapshot();
     let definition = store.definition(ARTICLE);
     let prepare = || {
         site.empty_bucket();
@@ -207,10 +210,8 @@ fn the_printed_command_continues_where_the_job_has_stopped_and_runs_no_recorded_
     let words = "col backup Article -o b --checkpoint shared --batch-size 5 --api-key-file key";
     let mut command = site.command(words);
     command.args(["--on-success", "touch hook-with-s3cret"]);
-    let (stopped, world) = (
-        site.signal_at(command, 40, Signal::TERM).with(4),
-        &site.world,
-    );
+    let stopped = site.signal_at(command, 40, Signal::TERM).with(4);
+    let world = &site.world;
     let resumed = site.run(&printed(&stopped, "jobs resume")).with(0);
     resumed.assert_says("resumed: ");
     assert!(!resumed.stderr.contains(", 0 of 400"), "{resumed:#?}");
@@ -265,7 +266,8 @@ fn a_run_continues_on_any_machine_and_its_nights_do_not_pile_up() {
 
 /// A slow backup that has blocked writes, and whose checkpoint has just met this fault.
 fn blocking_while_the_store_fails(site: &Site, flags: &str, fault: StoreFault) -> Running {
-    let (store, (tell, told)) = (site.world.store(), channel());
+    let store = site.world.store();
+    let (tell, told) = channel();
     let words = "col backup Article -o b --block-writes --rate 5/s --batch-size 5";
     let running = start(site.command(&format!("{words} {flags} {CHECKPOINT}")));
     while store.read_only_shards(ARTICLE).is_empty() {

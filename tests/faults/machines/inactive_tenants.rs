@@ -35,10 +35,8 @@ fn library(store: Store, factor: usize) -> World {
     }
     for (article, author) in store.dump(ARTICLE).iter().zip(store.dump("Author")) {
         let path = format!("Author/{}", author.id);
-        let (beacon, href) = (
-            format!("weaviate://localhost/{path}"),
-            format!("/v1/objects/{path}"),
-        );
+        let beacon = format!("weaviate://localhost/{path}");
+        let href = format!("/v1/objects/{path}");
         set_property(
             &store,
             article,
@@ -63,7 +61,8 @@ fn active(store: &Store, name: &str) -> usize {
 
 /// Tells the most tenants that were active in one collection from now on.
 fn watch(world: &World) -> impl Fn() -> usize + use<> {
-    let (most, store) = (Arc::new(AtomicUsize::new(0)), world.store().clone());
+    let most = Arc::new(AtomicUsize::new(0));
+    let store = world.store().clone();
     let seen = most.clone();
     world.sandbox.on_request(move |_| {
         for name in store.collections() {
@@ -157,7 +156,8 @@ fn a_tenant_that_is_activated_in_the_source_is_caught_up() {
 #[ignore = "thorough"]
 fn replicas_of_inactive_tenants_get_every_object() {
     let source = library(Store::cluster(3), 3);
-    let (most, archive) = (watch(&source), archive(&source, "Author"));
+    let most = watch(&source);
+    let archive = archive(&source, "Author");
     source.store().set_deaf(3, true);
     let store = source.store().clone();
     source.at_request(3, BATCH, move || store.set_deaf(3, false));
@@ -177,7 +177,8 @@ fn an_interrupted_merge_never_deactivates_a_tenant_of_applications() {
     for way in ["--resume", "--restart", "cancel"] {
         let target = World::new(Settings::default());
         target.run(&format!("{restore} --tenant t03")).with(0);
-        let (store, most) = (target.store(), watch(&target));
+        let store = target.store();
+        let most = watch(&target);
         store.set_activity("Author", "t03", Activity::Hot);
         target.run_killed(&merge, 3, BATCH, Moment::After);
         if way == "cancel" {
@@ -218,7 +219,8 @@ fn shares_deactivate_the_tenants_that_they_have_filled() {
 fn a_group_copy_that_partly_fails_can_still_activate_the_tenants_that_its_references_need() {
     // Few inactive tenants stay active, and many are activated in turn.
     for tenants in ["--tenant t01,t02", ""] {
-        let (source, target) = (library(Store::new(), 1), World::new(Settings::default()));
+        let source = library(Store::new(), 1);
+        let target = World::new(Settings::default());
         let faults = source.sandbox.faults().clone();
         target.at_request(1, ("POST", "/v1/schema"), move || {
             faults.add(Rule::new(
@@ -235,7 +237,8 @@ fn a_group_copy_that_partly_fails_can_still_activate_the_tenants_that_its_refere
         failed.assert_says("1 of 2 collections are complete");
 
         source.sandbox.faults().clear();
-        let (store, needed) = (target.store().clone(), Arc::new(AtomicUsize::new(0)));
+        let store = target.store().clone();
+        let needed = Arc::new(AtomicUsize::new(0));
         let seen = needed.clone();
         target.at_request(1, ("POST", "/v1/batch/references"), move || {
             let is_active = store.tenants("Author")["t01"] == Activity::Hot;
@@ -305,10 +308,8 @@ fn a_restart_has_a_job_wherever_it_is_killed() {
     let copy = "col copy Author Copy --activate-tenants --merge --force";
     world.run_killed(copy, 1, BATCH, Moment::After);
     let old = world.unfinished().unwrap();
-    let (folder, saved) = (
-        world.state_dir().join("jobs").join(&old),
-        world.path().join("saved"),
-    );
+    let folder = world.state_dir().join("jobs").join(&old);
+    let saved = world.path().join("saved");
     let copied = std::process::Command::new("cp")
         .arg("-a")
         .args([&folder, &saved])

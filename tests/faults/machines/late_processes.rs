@@ -12,16 +12,18 @@ use super::*;
 
 /// Calls `case` with the number of each request, until it says that the program has ended before.
 fn sweep(name: &str, step: usize, case: impl Fn(usize) -> bool + Sync) {
-    let (points, is_over) = (Mutex::new(points(step, step / 2)), AtomicBool::new(false));
+    let points = Mutex::new(points(step, step / 2));
+    let is_over = AtomicBool::new(false);
     let done = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         for _ in 0..support::sample::size(4, 12) {
             scope.spawn(|| {
                 while !is_over.load(Ordering::Relaxed) {
                     let request = points.lock().unwrap().next().unwrap();
-                    match case(request) {
-                        true => drop(done.fetch_add(1, Ordering::Relaxed)),
-                        false => is_over.store(true, Ordering::Relaxed),
+                    if case(request) {
+                        drop(done.fetch_add(1, Ordering::Relaxed))
+                    } else {
+                        is_over.store(true, Ordering::Relaxed)
                     }
                 }
             });
@@ -78,7 +80,8 @@ fn a_late_task_of_a_restore_changes_nothing_in_the_collection() {
             return false;
         };
         // The successor verifies, and cannot read a tenant that the first process has deactivated already.
-        let (second, finish) = (site.run(&words), site.run(FINISH));
+        let second = site.run(&words);
+        let finish = site.run(FINISH);
         let is_unsure = |it: &Ended| {
             it.code == Some(3) && it.stderr.contains("not compared: 1 inactive tenant")
         };

@@ -19,7 +19,8 @@ const ARTICLE: &str = "Article";
 
 /// `Article` with three tenants, of which `b` is inactive, and a reference in every fourth object.
 fn shop(objects: usize) -> World {
-    let (store, mut definition) = (Store::new(), sample_definition(ARTICLE));
+    let store = Store::new();
+    let mut definition = sample_definition(ARTICLE);
     definition["multiTenancyConfig"] = json!({"enabled": true});
     let reference = json!({"name": "next", "dataType": [ARTICLE]});
     definition["properties"]

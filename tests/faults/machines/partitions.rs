@@ -69,8 +69,10 @@ fn a_backup_is_one_archive_wherever_a_task_is_killed() {
 #[test]
 #[ignore = "thorough"]
 fn a_restore_is_one_collection_wherever_a_task_is_killed() {
-    let (source, site) = (shop(24), Site::of(World::new(Settings::default())));
-    let (store, empty) = (site.world.store(), site.world.store().snapshot());
+    let source = shop(24);
+    let site = Site::of(World::new(Settings::default()));
+    let store = site.world.store();
+    let empty = site.world.store().snapshot();
     let prepare = || {
         site.empty_bucket();
         store.restore(&empty);
@@ -119,7 +121,8 @@ fn tasks_that_start_together_make_an_encrypted_base_and_its_differential_and_res
         site.digest(differential, "--decrypt-with a.key"),
         site.expected_digest()
     );
-    let (before, tenants) = (store.dump(ARTICLE), store.tenants(ARTICLE));
+    let before = store.dump(ARTICLE);
+    let tenants = store.tenants(ARTICLE);
     site.run("col rm Article --force").with(0);
     all_at_once(
         &site,
@@ -135,7 +138,8 @@ fn shares_that_merge_into_tenants_do_not_take_each_other_for_strangers() {
     let site = Site::of(shop(60));
     let store = site.world.store();
     store.set_activity(ARTICLE, "b", Activity::Hot);
-    let (archive, before) = (archive_of(&site.world), store.dump(ARTICLE));
+    let archive = archive_of(&site.world);
+    let before = store.dump(ARTICLE);
     for old in &before {
         set_property(store, old, "title", "changed".into());
     }
@@ -216,10 +220,8 @@ fn the_command_that_finish_prints_does_the_missing_shares() {
 fn rejected_objects_of_all_shares_make_the_job_incomplete() {
     let site = Site::of(World::with(24));
     let archive = archive_of(&site.world);
-    let (store, words) = (
-        site.world.store(),
-        format!("col restore {archive} --name Other"),
-    );
+    let store = site.world.store();
+    let words = format!("col restore {archive} --name Other");
     for old in store.dump(ARTICLE).iter().skip(3).step_by(6) {
         site.world
             .sandbox
@@ -272,6 +274,7 @@ fn the_requests_to_the_store_grow_with_the_number_of_shares_and_not_faster() {
         }
         site.store.requests().len()
     };
-    let (few, many) = (requests(3), requests(12));
+    let few = requests(3);
+    let many = requests(12);
     assert!(many < 4 * few, "{few} for 3 shares, {many} for 12");
 }

@@ -79,9 +79,13 @@ impl Site {
         number: usize,
         signal: Signal,
     ) -> (Suspended, Arc<OnceLock<()>>) {
-        let (left, victim) = (AtomicUsize::new(number), Arc::<OnceLock<Pid>>::default());
-        let (sent, (arrive, arrived)) = (Arc::<OnceLock<()>>::default(), channel::<()>());
-        let (pid, was_sent, arrived) = (victim.clone(), sent.clone(), Mutex::new(arrived));
+        let left = AtomicUsize::new(number);
+        let victim = Arc::<OnceLock<Pid>>::default();
+        let sent = Arc::<OnceLock<()>>::default();
+        let (arrive, arrived) = channel::<()>();
+        let pid = victim.clone();
+        let was_sent = sent.clone();
+        let arrived = Mutex::new(arrived);
         let count = Arc::new(move || {
             let is_due = left.fetch_sub(1, Ordering::SeqCst) == 1;
             if is_due {

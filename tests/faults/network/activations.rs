@@ -12,7 +12,8 @@ const NO_ROOM: &str = r#"{"error":[{"message":"updating db: TYPE_UPDATE_TENANT: 
 fn world_with(collections: &[&str]) -> World {
     let world = World::with(0);
     for name in collections {
-        let (store, mut definition) = (world.store(), sample_definition(name));
+        let store = world.store();
+        let mut definition = sample_definition(name);
         definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
         store.create(&definition).unwrap();
         store.add_tenant(name, "a", Activity::Hot);

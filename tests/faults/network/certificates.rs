@@ -22,7 +22,8 @@ struct Site {
 
 impl Site {
     fn new(transport: &str) -> Site {
-        let (world, gateway) = (World::with(OBJECTS), Gateway::start());
+        let world = World::with(OBJECTS);
+        let gateway = Gateway::start();
         install(world.path(), "names");
         std::fs::copy(file("authority.pem"), world.at("ca.pem")).unwrap();
         let flags = format!(
@@ -50,7 +51,8 @@ impl Site {
         requests: (&str, &str),
         change: impl FnOnce(&Control, &Path) + Send + 'static,
     ) {
-        let (control, folder) = (self.gateway.control.clone(), self.world.path().to_owned());
+        let control = self.gateway.control.clone();
+        let folder = self.world.path().to_owned();
         self.world
             .at_request(6, requests, move || change(&control, &folder));
     }

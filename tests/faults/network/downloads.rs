@@ -7,7 +7,8 @@ use crate::network::relay::Relay;
 
 #[test]
 fn a_download_continues_at_its_offset() {
-    let (world, store) = (World::with(0), ObjectStore::start());
+    let world = World::with(0);
+    let store = ObjectStore::start();
     world.store().fill("Wide", 100, 512, 1);
     let run = |words: &str, url: &str| {
         let mut command = world.command(words);
@@ -33,7 +34,8 @@ fn a_download_continues_at_its_offset() {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_restore_downloads_each_part_once() {
-    let (world, store) = (World::with(30), ObjectStore::start());
+    let world = World::with(30);
+    let store = ObjectStore::start();
     let run = |words: &str| {
         let mut command = world.command(words);
         command.envs(store.environment());

@@ -90,7 +90,8 @@ async fn a_backup_does_not_read_another_server() {
 async fn a_restore_does_not_create_the_collection_on_another_server() {
     for transport in BOTH {
         let (mut fixture, other) = misled(120, stranger()).await;
-        let (archive, before) = (fixture.archive().await, all_of(&other));
+        let archive = fixture.archive().await;
+        let before = all_of(&other);
         fixture.transport = transport;
         let back = fixture.restore(&archive, "Copy").await;
         match transport {
@@ -121,7 +122,8 @@ async fn a_restore_detects_another_server_with_its_first_object() {
         let (mut fixture, other) = misled(400, empty).await;
         fixture.batch_size = 20;
         let archive = fixture.archive().await;
-        (fixture.transport, fixture.workers) = (transport, workers);
+        fixture.transport = transport;
+        fixture.workers = workers;
         let error = fixture.restore(&archive, "Copy").await.unwrap_err();
         assert_eq!(error.kind(), Kind::TargetRefused, "{}", shown(&error));
         assert!(
@@ -152,11 +154,10 @@ async fn a_merge_detects_a_copied_server_with_the_first_different_object() {
     let other = Sandbox::start_with(Settings::default(), other)
         .await
         .unwrap();
-    (fixture.grpc_url, fixture.transport) = (other.grpc_url(), Transport::Auto);
-    let (before, theirs) = (
-        fixture.sandbox.store().dump("Article"),
-        other.store().dump("Article"),
-    );
+    fixture.grpc_url = other.grpc_url();
+    fixture.transport = Transport::Auto;
+    let before = fixture.sandbox.store().dump("Article");
+    let theirs = other.store().dump("Article");
     let mut request = fixture.restore_request(&archive, "Article");
     request.merge = true;
     let error = restore(&fixture.session("merge"), &request)
@@ -203,7 +204,8 @@ async fn a_clear_deletes_all_objects_on_the_right_server_and_none_on_a_copy() {
         let other = Sandbox::start_with(Settings::default(), other)
             .await
             .unwrap();
-        (fixture.grpc_url, fixture.transport) = (other.grpc_url(), Transport::Grpc);
+        fixture.grpc_url = other.grpc_url();
+        fixture.transport = Transport::Grpc;
         // The copy does not have these objects.
         fixture.sandbox.store().fill("Article", more, 4, 7);
         let before = all_of(&other);
@@ -223,7 +225,8 @@ async fn a_backup_of_an_incomplete_copy_is_not_a_success() {
     let other = Sandbox::start_with(Settings::default(), other)
         .await
         .unwrap();
-    (fixture.grpc_url, fixture.transport) = (other.grpc_url(), Transport::Grpc);
+    fixture.grpc_url = other.grpc_url();
+    fixture.transport = Transport::Grpc;
     fixture.sandbox.store().fill("Article", 30, 4, 7);
     // The server's clock has a resolution of one second, so the objects must be older than the backup.
     fixture
@@ -263,14 +266,13 @@ async fn activated_tenants_are_not_counted_on_another_server() {
     let other = Sandbox::start_with(Settings::default(), copy_of(&fixture));
     let other = other.await.unwrap();
     let one = json!({"class": "Article", "tenant": "blue", "id": Uuid::from_u128(7)});
-    let (address, body) = (
-        fixture.sandbox.addr(),
-        json!({"objects": [one]}).to_string(),
-    );
+    let address = fixture.sandbox.addr();
+    let body = json!({"objects": [one]}).to_string();
     let stored = tokio::task::spawn_blocking(move || post(address, "/v1/batch/objects", &body));
     assert!(stored.await.unwrap().contains("SUCCESS"));
     store.set_activity("Article", "blue", Activity::Cold);
-    (fixture.grpc_url, fixture.transport) = (other.grpc_url(), Transport::Grpc);
+    fixture.grpc_url = other.grpc_url();
+    fixture.transport = Transport::Grpc;
     // The server's clock has a resolution of one second, so the objects must be older than the backup.
     fixture
         .sandbox
@@ -325,7 +327,8 @@ async fn no_object_of_a_collection_that_expires_goes_to_another_server() {
         let other = Sandbox::start_with(settings, Store::new()).await.unwrap();
         definition["class"] = json!("Copy");
         send(other.addr(), "/v1/schema", &definition).await;
-        (fixture.grpc_url, fixture.transport) = (other.grpc_url(), Transport::Auto);
+        fixture.grpc_url = other.grpc_url();
+        fixture.transport = Transport::Auto;
         let back = fixture.restore(&archive, "Copy").await.unwrap();
         assert_eq!((back.exit_code, back.tally.accepted), (0, 40), "{back:?}");
         assert_eq!(fixture.sandbox.store().count("Copy"), 40);

@@ -178,10 +178,8 @@ async fn a_target_that_is_deleted_during_a_restore_is_not_silently_created_again
     for (again, workers) in [(false, 1), (false, 4), (true, 1), (true, 4)] {
         let fixture = Fixture::with_objects(250).workers(workers).start().await;
         let archive = fixture.archive().await;
-        let (store, without) = (
-            fixture.sandbox.store().clone(),
-            fixture.sandbox.store().snapshot(),
-        );
+        let store = fixture.sandbox.store().clone();
+        let without = fixture.sandbox.store().snapshot();
         at_request(&fixture.sandbox, BATCHES, 3, move || {
             store.restore(&without);
             if again {

@@ -54,7 +54,8 @@ fn a_collection_that_exists_or_is_replaced_meanwhile_is_refused() {
     let refused = world.run(&restore);
     assert!(refused.stderr.contains("already exists"), "{refused:#?}");
 
-    let (store, before) = (world.store().clone(), world.store().snapshot());
+    let store = world.store().clone();
+    let before = world.store().snapshot();
     world.at_request(3, ("POST", "/v1/batch/objects"), move || {
         store.restore(&before);
         store.create(&sample_definition("Copy")).unwrap();

@@ -320,7 +320,8 @@ async fn an_invalid_page_never_leads_to_a_complete_archive() {
             .start()
             .await;
         fixture.sandbox.store().fill("Article", 60, 4, 1);
-        (fixture.patience, fixture.batch_size) = (Duration::from_millis(60), 6);
+        fixture.patience = Duration::from_millis(60);
+        fixture.batch_size = 6;
         put_between(&mut fixture, SEARCHES.1, move |number| {
             (number > 2).then(lie)
         })
@@ -358,7 +359,8 @@ async fn an_invalid_reply_to_a_batch_is_not_a_success() {
             .start()
             .await;
         fixture.sandbox.store().fill("Article", 60, 4, 1);
-        (fixture.patience, fixture.batch_size) = (Duration::from_millis(60), 6);
+        fixture.patience = Duration::from_millis(60);
+        fixture.batch_size = 6;
         let archive = fixture.archive().await;
         put_between(&mut fixture, CALLS.1, move |number| (number > 2).then(lie)).await;
         match fixture.restore(&archive, "Copy").await {

@@ -51,7 +51,8 @@ impl Site {
 
     /// Refuses `length` requests, from number `first` on. Returns the count of refusals.
     fn go_away(&self, first: usize, length: usize) -> Arc<AtomicUsize> {
-        let (seen, refused) = (AtomicUsize::new(0), Arc::<AtomicUsize>::default());
+        let seen = AtomicUsize::new(0);
+        let refused = Arc::<AtomicUsize>::default();
         let count = refused.clone();
         self.store.fail(move |_, _| {
             let since = seen.fetch_add(1, Ordering::SeqCst).checked_sub(first);
@@ -79,12 +80,14 @@ struct Job {
 /// `is_stopped`, the store stays away until a signal has ended the command, which is then repeated.
 fn sweep(job: Job, first: usize, step: usize, is_stopped: bool) {
     let site = Site::new();
-    let (world, server) = (&site.world, site.world.store());
+    let world = &site.world;
+    let server = site.world.store();
     for (number, words) in job.setup.iter().enumerate() {
         let printed = site.run(words).with(0).stdout;
         std::fs::write(world.at(&format!("printed{number}")), printed).unwrap();
     }
-    let (snapshot, objects) = (server.snapshot(), server.dump("Article"));
+    let snapshot = server.snapshot();
+    let objects = server.dump("Article");
     for at in (0..first).chain(sample::one_in(step, first..)) {
         server.restore(&snapshot);
         let _ = std::fs::remove_dir_all(world.state_dir());
@@ -282,7 +285,8 @@ fn the_log_has_the_wait_for_a_checkpoint_before_the_job_is_known() {
 
 #[test]
 fn nobody_at_a_terminal_waits_for_the_limit_of_a_job_and_a_refusal_is_final() {
-    let (site, terminal) = (Site::new(), Pty::open());
+    let site = Site::new();
+    let terminal = Pty::open();
     let named = "col restore s3://backups/a/Article_full_20260201_103000 --retry-for 0";
     let latest = "col restore --from s3://backups/a --latest Article --retry-for 0";
     site.go_away(0, usize::MAX);

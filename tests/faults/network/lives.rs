@@ -47,9 +47,10 @@ fn recreate_collection(store: &Store) {
     // Creation times have a resolution of one millisecond.
     store.advance_clock(Duration::from_millis(2));
     store.restore(&Store::new().snapshot());
-    match has_tenants {
-        true => fill_tenants(store),
-        false => store.fill("Article", OBJECTS, 4, 1),
+    if has_tenants {
+        fill_tenants(store)
+    } else {
+        store.fill("Article", OBJECTS, 4, 1)
     }
 }
 

@@ -13,7 +13,8 @@ fn parts_shrink_until_they_pass_between_two_cuts() {
         "--checkpoint s3://backups/jobs",
         "--format parquet --append-only",
     ] {
-        let (world, store) = (World::with(0), ObjectStore::start());
+        let world = World::with(0);
+        let store = ObjectStore::start();
         world.store().fill("Wide", 100, 512, 1);
         let public = world.run("key new key").with(0).stdout;
         std::fs::write(world.at("public"), public).unwrap();

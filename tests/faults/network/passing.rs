@@ -115,9 +115,10 @@ async fn under_each(wire: Wire, is_backup: bool) {
                 fixture.timeout = SHORT;
             }
             let strike = (when.clone(), fault());
-            match is_backup {
-                true => back_up_under(&mut fixture, wire, strike, &what).await,
-                false => restore_under(&mut fixture, wire, strike, &what).await,
+            if is_backup {
+                back_up_under(&mut fixture, wire, strike, &what).await
+            } else {
+                restore_under(&mut fixture, wire, strike, &what).await
             }
             assert_told(&fixture, wire, *why, &what);
             fixture.sandbox.stop().await;

@@ -48,7 +48,8 @@ impl Relay {
 
 fn carry(from: TcpStream, mut to: TcpStream, most: usize, delay: Duration) {
     let _ = to.set_nodelay(true);
-    let (mut limited, mut bytes) = ((&from).take(most as u64), [0; 16 << 10]);
+    let mut limited = (&from).take(most as u64);
+    let mut bytes = [0; 16 << 10];
     while let Ok(count @ 1..) = limited.read(&mut bytes) {
         thread::sleep(delay);
         if to.write_all(&bytes[..count]).is_err() {

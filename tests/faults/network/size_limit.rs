@@ -13,7 +13,8 @@ async fn a_size_that_was_refused_is_not_sent_again() {
             .start()
             .await;
         let archive = fixture.archive().await;
-        let (batches, body) = (wire.kinds()[1], "<html>too large</html>".to_owned());
+        let batches = wire.kinds()[1];
+        let body = "<html>too large</html>".to_owned();
         fixture.fault(
             batches,
             When::Nth(1..=1),

@@ -83,7 +83,8 @@ async fn a_resumed_restore_can_finish_an_intended_batch_that_timed_out() {
         let error = fixture.restore(&archive, "Copy").await.unwrap_err();
         assert_eq!(error.kind(), Kind::Exhausted, "{error:?}");
         // A new batch size has no effect on a batch that was already intended.
-        (fixture.patience, fixture.batch_size) = (patience, 10);
+        fixture.patience = patience;
+        fixture.batch_size = 10;
         let back = fixture.restore(&archive, "Copy").await.unwrap();
         assert_eq!((back.exit_code, back.tally.accepted), (0, 90), "{back:?}");
         fixture.assert_equal("Copy", &[], "resumed");

@@ -33,7 +33,8 @@ fn is_part(path: &str) -> bool {
 fn a_request_that_arrives_too_late_is_sent_again() {
     // The refusal of a HEAD has no body, so it does not tell its reason.
     for read in ["GET", "HEAD"] {
-        let (world, store) = (World::with(3), ObjectStore::start());
+        let world = World::with(3);
+        let store = ObjectStore::start();
         for (words, late) in [(BACKUP, "PUT"), (RESTORE, read)] {
             let seen = Mutex::new(HashSet::new());
             store.fail(move |method, path| {
@@ -55,7 +56,8 @@ fn a_request_that_arrives_too_late_is_sent_again() {
 
 #[test]
 fn a_wrong_clock_is_final_only_at_the_first_contact() {
-    let (world, store) = (World::with(3), ObjectStore::start());
+    let world = World::with(3);
+    let store = ObjectStore::start();
     for (is_wrong_at_once, code) in [(true, 12), (false, 5)] {
         store.fail(move |_, path| (is_wrong_at_once || is_part(path)).then_some(SKEWED));
         let ended = run(&world, &store, &format!("{BACKUP} --retry-for 100ms"), &[]).with(code);
@@ -70,16 +72,19 @@ fn a_wrong_clock_is_final_only_at_the_first_contact() {
 #[ignore = "thorough"]
 fn an_upload_waits_for_a_certificate_that_is_wrong_for_a_while() {
     use crate::network::tls_gateway::{Gateway, file};
-    let (world, store) = (World::with(3), ObjectStore::start());
+    let world = World::with(3);
+    let store = ObjectStore::start();
     let gateway = Gateway::start();
-    let (control, once) = (gateway.control.clone(), std::sync::Once::new());
+    let control = gateway.control.clone();
+    let once = std::sync::Once::new();
     store.fail(move |_, path| {
         if is_part(path) {
             once.call_once(|| control.expire_for(3));
         }
         None
     });
-    let (url, authority) = (gateway.route(&url_of(&store)), file("authority.pem"));
+    let url = gateway.route(&url_of(&store));
+    let authority = file("authority.pem");
     run(
         &world,
         &store,
@@ -94,7 +99,8 @@ fn an_upload_waits_for_a_certificate_that_is_wrong_for_a_while() {
 #[test]
 fn no_proxy_means_the_same_for_a_store_as_for_the_server() {
     // The part is large enough for the client of uploads.
-    let (world, store) = (World::with(0), ObjectStore::start());
+    let world = World::with(0);
+    let store = ObjectStore::start();
     world.store().fill("Article", 20, 512, 1);
     let proxy = ObjectStore::start();
     proxy.fail(|_, _| Some(StoreFault::SlowDown));

@@ -82,7 +82,8 @@ impl Gateway {
                 .block_on(TcpListener::bind("127.0.0.1:0"))
                 .unwrap()
         };
-        let (listener, refusing) = (bind(), bind());
+        let listener = bind();
+        let refusing = bind();
         let url = format!("https://{}", listener.local_addr().unwrap());
         let refuser = refusing.local_addr().unwrap();
         let page = axum::Router::new()
@@ -135,7 +136,8 @@ async fn relay(
 ) -> Option<()> {
     client.set_nodelay(true).ok()?;
     let mut server: Option<TcpStream> = None;
-    let (mut up, mut down) = ([0; 4096], [0; 4096]);
+    let mut up = [0; 4096];
+    let mut down = [0; 4096];
     loop {
         let mut plain = Vec::new();
         let is_connected = server.is_some();

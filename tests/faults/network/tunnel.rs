@@ -43,7 +43,8 @@ impl Tunnel {
 /// Ends when either side closes the connection. A silent connection stays open forever.
 async fn carry(mut near: TcpStream, server: SocketAddr, mut left: usize, count: Arc<AtomicUsize>) {
     let mut far = TcpStream::connect(server).await.unwrap();
-    let (mut up, mut down) = (vec![0; 4096], vec![0; 4096]);
+    let mut up = vec![0; 4096];
+    let mut down = vec![0; 4096];
     while left > 0 {
         let (length, is_done) = tokio::select! {
             read = near.read(&mut up) => {

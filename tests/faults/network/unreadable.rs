@@ -90,7 +90,8 @@ async fn objects_added_while_unreadable_ones_are_skipped_are_counted() {
     let fixture = Fixture::with_objects(120).start().await;
     let id = fixture.ids()[60];
     fixture.sandbox.faults().make_unreadable(id);
-    let (store, once) = (fixture.sandbox.store().clone(), AtomicBool::new(false));
+    let store = fixture.sandbox.store().clone();
+    let once = AtomicBool::new(false);
     fixture.sandbox.on_request(move |request| {
         // Before the position that was already read.
         if request.path.contains("limit=1&after=") && !once.swap(true, Ordering::Relaxed) {

@@ -145,7 +145,8 @@ async fn every_verb_works_with_tenants() {
     for transport in EVERY {
         let fixture = with_tenants(transport).await;
         let store = fixture.sandbox.store();
-        let (what, before) = (format!("{transport:?}"), store.tenants("Article"));
+        let what = format!("{transport:?}");
+        let before = store.tenants("Article");
         let mut request = fixture.backup_request();
         request.inactive = Inactive::Activate;
         let saved = backup(&fixture.session("backup"), &request).await.unwrap();

@@ -141,7 +141,9 @@ fn failures(scenario: Scenario, seed: u64) -> Vec<String> {
     let recording = trial
         .check_end(&ended)
         .unwrap_or_else(|why| panic!("{why}"));
-    let (mut cuts, mut faults, mut failures) = (0, 0, Vec::new());
+    let mut cuts = 0;
+    let mut faults = 0;
+    let mut failures = Vec::new();
 
     let mut moments: Vec<&Moment> = recording.moments.iter().collect();
     random.shuffle(&mut moments);

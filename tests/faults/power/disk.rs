@@ -180,7 +180,8 @@ impl Disk {
         let changes = &self.changes[..calls];
         let mut random = Rng::with_seed(loss.seed);
         let mut survives = |percent: u8| random.u8(..100) >= percent;
-        let (mut names, mut files) = (BTreeMap::new(), BTreeMap::<Inode, File>::new());
+        let mut names = BTreeMap::new();
+        let mut files = BTreeMap::<Inode, File>::new();
         for (change, durable) in changes.iter().zip(durability(changes)) {
             let inode = change.inode;
             match &change.call {
@@ -208,7 +209,8 @@ impl Disk {
                 names.extend(change.new_name.clone().map(|name| (name, inode)));
             }
         }
-        let (mut found, mut folders) = (Files::new(), vec![(0, PathBuf::new())]);
+        let mut found = Files::new();
+        let mut folders = vec![(0, PathBuf::new())];
         while let Some((folder, path)) = folders.pop() {
             for ((_, name), inode) in names.iter().filter(|(name, _)| name.0 == folder) {
                 let content = files.remove(inode).map(|mut file| {
@@ -233,7 +235,8 @@ struct Durable {
 }
 
 fn durability(changes: &[Change]) -> Vec<Durable> {
-    let (mut synced, mut failed) = (BTreeSet::new(), BTreeSet::new());
+    let mut synced = BTreeSet::new();
+    let mut failed = BTreeSet::new();
     let mut all = Vec::new();
     for change in changes.iter().rev() {
         match change.call {
@@ -255,7 +258,8 @@ fn durability(changes: &[Change]) -> Vec<Durable> {
 
 /// The content of a real folder.
 pub fn read(top: &Path) -> Files {
-    let (mut files, mut folders) = (Files::new(), vec![top.to_owned()]);
+    let mut files = Files::new();
+    let mut folders = vec![top.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
@@ -287,7 +291,8 @@ pub fn write(top: &Path, files: &Files) {
 
 #[test]
 fn a_power_cut_keeps_what_is_synced_and_any_part_of_the_rest() {
-    let (file, temporary) = (Path::new("file"), Path::new("temporary"));
+    let file = Path::new("file");
+    let temporary = Path::new("temporary");
     let mut disk = Disk::with(&Files::from([(file.into(), Some(vec![1]))]));
     let contents = |disk: &Disk| {
         let mut random = Rng::with_seed(1);

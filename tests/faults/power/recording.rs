@@ -89,8 +89,10 @@ pub struct Machine {
 
 impl Machine {
     pub fn new(world: World) -> Machine {
-        let (outside, served) = (support::memory_folder(), Arc::<Mutex<Vec<_>>>::default());
-        let (log, store) = (outside.path().join("log"), world.store().clone());
+        let outside = support::memory_folder();
+        let served = Arc::<Mutex<Vec<_>>>::default();
+        let log = outside.path().join("log");
+        let store = world.store().clone();
         let list = served.clone();
         world.sandbox.on_request(move |request| {
             if request.status.is_some() {
@@ -169,7 +171,8 @@ impl Machine {
     pub fn recording(&self) -> Recording {
         let mut served = self.served.lock().unwrap().clone();
         served.dedup_by_key(|(_, server)| format!("{server:?}"));
-        let (mut disk, mut moments) = (Disk::with(&self.start), Vec::new());
+        let mut disk = Disk::with(&self.start);
+        let mut moments = Vec::new();
         let mut now = Moment {
             calls: disk.calls(),
             syncs: 0,
@@ -206,7 +209,8 @@ impl Machine {
 fn read_record(log: &mut &[u8], top: &Path) -> Option<(PathBuf, Call)> {
     let head = log.split_off(..32)?.as_chunks().0;
     let [kind, number, path, data] = [0, 1, 2, 3].map(|at| u64::from_ne_bytes(head[at]) as usize);
-    let (path, data) = (log.split_off(..path)?, log.split_off(..data)?);
+    let path = log.split_off(..path)?;
+    let data = log.split_off(..data)?;
     let relative = |bytes| {
         let path = Path::new(std::str::from_utf8(bytes).unwrap());
         path.strip_prefix(top).unwrap().iter().collect::<PathBuf>()

@@ -50,7 +50,8 @@ fn a_differential_stores_the_changes_and_every_reader_gets_the_whole_state() {
             .run(&format!("{NIGHT} {format} --verify --metrics-file m.prom"))
             .with(0);
         made.assert_says("7 objects stored, 2 deleted, 95 unchanged");
-        let (path, last) = (made.path(), listed(&world).pop().unwrap());
+        let path = made.path();
+        let last = listed(&world).pop().unwrap();
         assert_eq!(
             (&last["objects"], &last["status"]),
             (&json!(102), &json!("verified"))
@@ -135,7 +136,8 @@ fn a_base_that_is_gone_lacks_a_part_or_was_replaced_is_noticed_before_any_write(
     ] {
         let (world, base) = with_base("");
         change(world.store(), 1);
-        let (path, base) = (world.run(NIGHT).with(0).path(), world.path().join(base));
+        let path = world.run(NIGHT).with(0).path();
+        let base = world.path().join(base);
         match fault {
             "part" => std::fs::remove_file(&files_below(&base.join("objects"))[1]).unwrap(),
             _ => std::fs::remove_dir_all(&base).unwrap(),
@@ -179,12 +181,11 @@ fn damage_in_a_base_is_found_and_costs_only_the_objects_in_its_file() {
     world
         .run(&format!("col verify {} --salvage s", path.display()))
         .with(3);
-    let (other, saved) = (
-        World::new(Settings::default()),
-        world.archives("s").remove(0),
-    );
+    let other = World::new(Settings::default());
+    let saved = world.archives("s").remove(0);
     other.run(&format!("col restore {}/{saved}", world.at("s")));
-    let (now, saved) = (world.store().dump(ARTICLE), other.store().dump(ARTICLE));
+    let now = world.store().dump(ARTICLE);
+    let saved = other.store().dump(ARTICLE);
     assert!((86..102).contains(&saved.len()) && saved.iter().all(|it| now.contains(it)));
 }
 
@@ -285,7 +286,8 @@ fn a_base_that_an_interrupted_backup_needs_is_kept_and_a_failed_backup_is_no_bas
 #[test]
 #[ignore = "thorough"]
 fn a_tenant_that_was_not_read_is_left_out_and_an_object_that_no_longer_matches_is_deleted() {
-    let (store, mut definition) = (Store::new(), sample_definition(ARTICLE));
+    let store = Store::new();
+    let mut definition = sample_definition(ARTICLE);
     definition["multiTenancyConfig"] = json!({"enabled": true});
     store.create(&definition).unwrap();
     (0..10).for_each(|it| store.add_tenant(ARTICLE, &format!("t{it}"), Activity::Hot));
@@ -308,7 +310,8 @@ fn a_tenant_that_was_not_read_is_left_out_and_an_object_that_no_longer_matches_i
 #[test]
 #[ignore = "thorough"]
 fn an_object_that_one_replica_lacks_is_not_recorded_as_deleted() {
-    let (store, mut definition) = (Store::cluster(3), sample_definition(ARTICLE));
+    let store = Store::cluster(3);
+    let mut definition = sample_definition(ARTICLE);
     definition["replicationConfig"] = json!({"factor": 3});
     store.create(&definition).unwrap();
     store.fill(ARTICLE, 60, 4, 1);
@@ -337,7 +340,8 @@ fn a_document_and_an_unknown_feature_are_refused() {
         refused.with(2).assert_says("is a folder, not a document");
     }
     let file = world.path().join(&base).join("metadata.json");
-    let (text, before) = (std::fs::read_to_string(&file).unwrap(), world.writes());
+    let text = std::fs::read_to_string(&file).unwrap();
+    let before = world.writes();
     for (old, new) in [
         ("\"series\"", "\"shards\":2,\"series\""),
         ("\"2.0\"", "\"2.1\""),

@@ -11,7 +11,8 @@ use super::*;
 
 /// A collection whose tenants, properties and values contain `SECRET`, and the key pair `a`.
 pub fn secret_world(objects: usize) -> World {
-    let (store, mut definition) = (Store::new(), sample_definition(ARTICLE));
+    let store = Store::new();
+    let mut definition = sample_definition(ARTICLE);
     definition["multiTenancyConfig"] = json!({"enabled": true});
     definition["description"] = "SECRET".into();
     store.create(&definition).unwrap();
@@ -233,10 +234,8 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
     let newest = night("--encrypt-to @b.pub").path();
     assert_eq!(files(), [&tried, &last_of_a, &newest].map(|it| name_of(it)));
 
-    let (rekey, seal) = (
-        "backups rekey --from b --encrypt-to @b.pub",
-        digest(&world, &tried, ""),
-    );
+    let rekey = "backups rekey --from b --encrypt-to @b.pub";
+    let seal = digest(&world, &tried, "");
     world.run(rekey).with(12);
     assert_eq!(
         world
@@ -301,10 +300,8 @@ fn a_passphrase_from_a_profile_encrypts_and_another_one_is_noticed() {
 fn a_clear_deletes_only_after_its_encrypted_backup_was_decrypted() {
     let world = secret_world(20);
     new_key(&world, "wrong");
-    let (clear, before) = (
-        "col clear Article --force --backup-to b --encrypt-to @a.pub",
-        world.store().dump(ARTICLE),
-    );
+    let clear = "col clear Article --force --backup-to b --encrypt-to @a.pub";
+    let before = world.store().dump(ARTICLE);
     world.run(clear).with(2);
     assert_ne!(
         world.run(&format!("{clear} --decrypt-with wrong.key")).code,

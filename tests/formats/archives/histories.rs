@@ -59,7 +59,8 @@ fn pass_day(world: &World, random: &mut Rng, has_tenants: bool) {
 
 /// Returns the number of differentials.
 fn live_through(seed: u64) -> usize {
-    let (mut random, has_tenants) = (Rng::with_seed(seed), !seed.is_multiple_of(3));
+    let mut random = Rng::with_seed(seed);
+    let has_tenants = !seed.is_multiple_of(3);
     let world = World::over(Settings::default(), Store::new());
     create(world.store(), has_tenants, 0);
     new_key(&world, "a");

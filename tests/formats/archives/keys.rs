@@ -124,7 +124,8 @@ fn finished_jobs_of_a_lost_index_key_stop_no_backup_and_no_key_causes_a_warning(
 #[ignore = "thorough"]
 fn a_job_records_no_value_of_an_object_that_differs() {
     let world = secret_world(9);
-    let (store, old) = (world.store().clone(), world.store().dump(ARTICLE).remove(3));
+    let store = world.store().clone();
+    let old = world.store().dump(ARTICLE).remove(3);
     // It differs in every attempt.
     world.sandbox.on_request(move |request| {
         if request.status.is_none() {
@@ -149,7 +150,8 @@ fn a_job_records_no_value_of_an_object_that_differs() {
 #[test]
 #[ignore = "thorough"]
 fn an_append_only_backup_deletes_nothing_of_a_checkpoint_in_its_bucket() {
-    let (world, store) = (World::with(9), ObjectStore::start());
+    let world = World::with(9);
+    let store = ObjectStore::start();
     for flags in ["", "", "--partition 0/1 --run-id night"] {
         let mut command = world.command(&format!(
             "col backup Article -o s3://backups/b --append-only --checkpoint s3://backups/jobs {flags}"

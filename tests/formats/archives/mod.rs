@@ -72,7 +72,8 @@ fn digest(world: &World, archive: &Path, flags: &str) -> Value {
 /// What an empty server holds after a restore of the archive.
 #[track_caller]
 fn restored(world: &World, archive: &Path, flags: &str) -> Vec<Dumped> {
-    let (other, archive) = (World::new(Default::default()), world.path().join(archive));
+    let other = World::new(Default::default());
+    let archive = world.path().join(archive);
     let flags = flags.replace("{}", &world.at(""));
     let ended = other.run(&format!("col restore {} {flags}", archive.display()));
     let lacks_tenants = ended

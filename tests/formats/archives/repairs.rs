@@ -68,7 +68,8 @@ fn a_differential_without_one_of_its_files_keeps_all_other_objects() {
                 world.archives("s")[0]
             ))
             .with(3);
-        let (now, mut saved) = (world.store().dump(ARTICLE), world.store().dump("Saved"));
+        let now = world.store().dump(ARTICLE);
+        let mut saved = world.store().dump("Saved");
         saved.retain(|it| now.contains(it));
         assert_eq!(saved.len(), current);
     }

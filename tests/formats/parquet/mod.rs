@@ -66,7 +66,8 @@ async fn archive_of(folder: &Path, objects: &[Value]) -> (PathBuf, PathBuf) {
     let written = restore(&session, &restore_request(&connection, &document, None)).await;
     assert_eq!(written.unwrap().exit_code, 0);
     let mut request = backup_request(&connection, "All", &folder.join("backups"));
-    (request.format, request.codec) = (Format::Parquet, Codec::Zstd);
+    request.format = Format::Parquet;
+    request.codec = Codec::Zstd;
     let saved = backup(&session, &request).await.unwrap();
     assert_eq!(
         (saved.exit_code, saved.tally.accepted),

@@ -145,7 +145,8 @@ async fn build(sandbox: &Sandbox, world: &World) {
     if objects.is_empty() {
         return;
     }
-    let (address, body) = (sandbox.addr(), json!({"objects": objects}).to_string());
+    let address = sandbox.addr();
+    let body = json!({"objects": objects}).to_string();
     let reply =
         tokio::task::spawn_blocking(move || support::post(address, "/v1/batch/objects", &body))
             .await
@@ -178,7 +179,8 @@ async fn comes_back_equal(world: World, way: Way) {
         ..sandbox.connection()
     };
     let mut request = backup_request(&server, "World", &folder.path().join("out"));
-    (request.format, request.codec) = (way.format, way.codec);
+    request.format = way.format;
+    request.codec = way.codec;
     let saved = run(&way, &folder.path().join("backup"), async |session| {
         backup(session, &request).await
     })
@@ -274,7 +276,8 @@ async fn make(sandbox: &Sandbox, shape: &Shape, class: &str) {
     }
     let objects = shape.posted(class);
     if !objects.is_empty() {
-        let (address, body) = (sandbox.addr(), json!({"objects": objects}).to_string());
+        let address = sandbox.addr();
+        let body = json!({"objects": objects}).to_string();
         let reply =
             tokio::task::spawn_blocking(move || support::post(address, "/v1/batch/objects", &body));
         let reply = reply.await.unwrap();
@@ -297,17 +300,21 @@ async fn make(sandbox: &Sandbox, shape: &Shape, class: &str) {
 
 async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
     let number = bench.cases.fetch_add(1, Ordering::Relaxed);
-    let (class, copy) = (format!("Case{number}"), format!("Copy{number}"));
-    let (sandbox, store) = (&bench.sandbox, bench.sandbox.store());
+    let class = format!("Case{number}");
+    let copy = format!("Copy{number}");
+    let sandbox = &bench.sandbox;
+    let store = bench.sandbox.store();
     make(sandbox, &shape, &class).await;
     let folder = support::memory_folder();
     let mut session = support::session(&folder.path().join("state"));
-    (session.store, session.tuning.batch_size) = (StoreKind::File, Some(7));
+    session.store = StoreKind::File;
+    session.tuning.batch_size = Some(7);
     let mut request = backup_request(&sandbox.connection(), &class, &folder.path().join("out"));
     request.inactive = Inactive::Activate;
-    (request.format, request.codec) = match is_document {
-        true => (Format::Json, Codec::None),
-        false => (Format::Jsonl, Codec::Zstd),
+    (request.format, request.codec) = if is_document {
+        (Format::Json, Codec::None)
+    } else {
+        (Format::Jsonl, Codec::Zstd)
     };
     let saved = backup(&session, &request).await.unwrap();
     assert_eq!(saved.exit_code, 0, "{saved:?}");
@@ -320,10 +327,8 @@ async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
     );
     assert_eq!(store.dump(&copy), store.dump(&class));
     assert_eq!(store.tenants(&copy), store.tenants(&class));
-    let (mut old, new) = (
-        store.definition(&class).unwrap(),
-        store.definition(&copy).unwrap(),
-    );
+    let mut old = store.definition(&class).unwrap();
+    let new = store.definition(&copy).unwrap();
     old["class"] = new["class"].clone();
     assert_eq!(old, new);
     let client = Client::new(&Connection::to(sandbox.url()), Role::Target).unwrap();

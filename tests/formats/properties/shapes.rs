@@ -198,11 +198,10 @@ impl Shape {
 }
 
 fn index(is_multi: bool) -> Value {
-    match is_multi {
-        true => {
-            json!({"vectorizer": {"none": {}}, "vectorIndexType": "hnsw", "vectorIndexConfig": {"multivector": {"enabled": true}}})
-        }
-        false => json!({"vectorizer": {"none": {}}, "vectorIndexType": "flat"}),
+    if is_multi {
+        json!({"vectorizer": {"none": {}}, "vectorIndexType": "hnsw", "vectorIndexConfig": {"multivector": {"enabled": true}}})
+    } else {
+        json!({"vectorizer": {"none": {}}, "vectorIndexType": "flat"})
     }
 }
 
@@ -325,7 +324,9 @@ fn date(random: &mut fastrand::Rng) -> String {
         1 => format!(".{}", random.u32(1..10)),
         _ => format!(".{:09}", random.u32(..1_000_000_000)),
     };
-    let (year, month, day) = (random.u16(1..=9999), random.u8(1..=12), random.u8(1..=28));
+    let year = random.u16(1..=9999);
+    let month = random.u8(1..=12);
+    let day = random.u8(1..=28);
     format!(
         "{year:04}-{month:02}-{day:02}T{:02}:59:07{fraction}{zone}",
         random.u8(..24)

@@ -313,7 +313,8 @@ async fn an_object_is_restored_although_another_collection_in_the_file_has_its_i
     let folder = tempfile::tempdir().unwrap();
     let (schema, mut objects) = parts(&sandbox);
     let mut twin = objects[7].clone();
-    (twin["class"], twin["properties"]["title"]) = (json!("Other"), json!("a stranger"));
+    twin["class"] = json!("Other");
+    twin["properties"]["title"] = json!("a stranger");
     objects.push(twin);
     let path = folder.path().join("two.json");
     let document = json!({"schema": schema, "objects": objects});

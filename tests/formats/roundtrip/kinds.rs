@@ -183,7 +183,8 @@ pub async fn sandbox_of(kind: &Kind) -> Sandbox {
         objects
             .iter_mut()
             .for_each(|object| object["class"] = json!("Kind"));
-        let (address, body) = (sandbox.addr(), json!({"objects": objects}).to_string());
+        let address = sandbox.addr();
+        let body = json!({"objects": objects}).to_string();
         let reply = tokio::task::spawn_blocking(move || post(address, "/v1/batch/objects", &body));
         let reply = reply.await.unwrap();
         assert!(
@@ -215,7 +216,8 @@ async fn comes_back_over(
     );
     let (folder, session) = folder_and_session();
     let mut request = backup_request(&server, "Kind", &folder.path().join("out"));
-    (request.format, request.codec) = (format, codec);
+    request.format = format;
+    request.codec = codec;
     let store = sandbox.store();
     let expected = store.dump("Kind");
     let saved = backup(&session, &request)
@@ -240,10 +242,8 @@ async fn comes_back_over(
     }
     assert_eq!(found.len(), expected.len(), "{what}");
     assert_eq!(store.tenants(&copy), store.tenants("Kind"), "{what}");
-    let (mut old, new) = (
-        store.definition("Kind").unwrap(),
-        store.definition(&copy).unwrap(),
-    );
+    let mut old = store.definition("Kind").unwrap();
+    let new = store.definition(&copy).unwrap();
     old["class"] = new["class"].clone();
     assert_eq!(old, new, "{what}");
 }
@@ -291,7 +291,8 @@ async fn a_legacy_and_a_named_vector_in_one_collection_are_restored_equal() {
             _ => json!({"class": "Kind", "id": id(index.into()), "vector": [1, 2], "vectors": {"a": [3]}}),
         })
         .collect();
-    let (address, body) = (sandbox.addr(), json!({"objects": objects}).to_string());
+    let address = sandbox.addr();
+    let body = json!({"objects": objects}).to_string();
     let reply = tokio::task::spawn_blocking(move || post(address, "/v1/batch/objects", &body))
         .await
         .unwrap();

@@ -60,7 +60,8 @@ impl Scene {
         connection: &elysiactl::weaviate::Connection,
     ) -> Result<Outcome, Error> {
         let mut request = restore_request(connection, &self.document, None);
-        (request.merge, request.force_schema) = (true, self.force);
+        request.merge = true;
+        request.force_schema = self.force;
         restore(&self.session, &request).await
     }
 
@@ -112,9 +113,10 @@ fn values() -> Value {
 async fn missing_properties_are_added_as_the_archive_defines_them() {
     for is_grpc in [true, false] {
         let scene = Scene::of(json!([title()]), archived(), values()).await;
-        let connection = match is_grpc {
-            true => scene.sandbox.connection(),
-            false => rest(&scene.sandbox),
+        let connection = if is_grpc {
+            scene.sandbox.connection()
+        } else {
+            rest(&scene.sandbox)
         };
         let outcome = scene.merge_over(&connection).await.unwrap();
         assert_eq!(
@@ -283,15 +285,14 @@ async fn a_property_that_another_program_adds_is_accepted_only_with_the_same_typ
             }
         });
         let outcome = scene.merge_over(&rest(&scene.sandbox)).await;
-        match is_done {
-            true => assert_eq!(outcome.unwrap().exit_code, 0),
-            false => {
-                let error = outcome.unwrap_err();
-                assert_eq!(error.kind(), Kind::TargetRefused, "{error}");
-                let words = "got property `n` with type number instead of int";
-                assert!(error.message().contains(words), "{error}");
-                assert_eq!(scene.sandbox.store().count("Article"), 0);
-            }
+        if is_done {
+            assert_eq!(outcome.unwrap().exit_code, 0)
+        } else {
+            let error = outcome.unwrap_err();
+            assert_eq!(error.kind(), Kind::TargetRefused, "{error}");
+            let words = "got property `n` with type number instead of int";
+            assert!(error.message().contains(words), "{error}");
+            assert_eq!(scene.sandbox.store().count("Article"), 0);
         }
         scene.sandbox.stop().await;
     }
@@ -335,7 +336,8 @@ async fn waiting_lanes_send_nothing_if_the_first_batch_is_rejected() {
     }
     source.store().create(&definition).unwrap();
     let mut request = restore_request(&rest(&source), &saved.archive.unwrap(), Some("Other"));
-    (request.merge, request.force_schema) = (true, true);
+    request.merge = true;
+    request.force_schema = true;
     let error = restore(&session, &request).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Incompatible, "{error}");
     assert!(error.message().contains("property 'title'"), "{error}");

@@ -58,7 +58,8 @@ async fn a_collection_is_restored_equal_in_every_format_and_compression() {
     ] {
         let (folder, session) = folder_and_session();
         let mut request = backup_request(&connection, "Article", &folder.path().join("backups"));
-        (request.format, request.codec) = (format, codec);
+        request.format = format;
+        request.codec = codec;
         let saved = backup(&session, &request).await.unwrap();
         assert_eq!(
             (saved.exit_code, saved.tally.accepted),
@@ -107,7 +108,8 @@ async fn objects_beyond_the_end_of_a_lane_do_not_count_towards_its_size() {
         });
         let few = source.fetch(&few, &Cursor::Start, budget).await.unwrap();
         assert_eq!((all.keys.len(), few.keys.len()), (300, 10));
-        let (usual, seen) = (all.bytes / 300, few.bytes / 10);
+        let usual = all.bytes / 300;
+        let seen = few.bytes / 10;
         assert!(
             (usual / 2..=usual * 2).contains(&seen),
             "{plan:?}: {usual} {seen}"
@@ -161,7 +163,8 @@ async fn every_kind_of_collection_is_copied_equal() {
             ..Settings::default()
         })
     };
-    let (from, to) = (start().await.unwrap(), start().await.unwrap());
+    let from = start().await.unwrap();
+    let to = start().await.unwrap();
     let ends = (&from.connection(), &to.connection());
     let bad =
         support::matrix::table_across(ends, &support::matrix::COPIES, 2, "Kind", session).await;

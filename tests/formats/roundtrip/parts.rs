@@ -66,7 +66,8 @@ async fn a_merge_overwrites_objects_with_the_same_id_and_keeps_the_others() {
     let store = sandbox.store();
     store.fill("Article", 5, 8, 2);
     let other = json!({"class": "Article", "id": sample_id("Article", 1, 3), "properties": {"title": "other"}});
-    let (address, body) = (sandbox.addr(), json!({"objects": [other]}).to_string());
+    let address = sandbox.addr();
+    let body = json!({"objects": [other]}).to_string();
     let reply =
         tokio::task::spawn_blocking(move || support::post(address, "/v1/batch/objects", &body));
     assert!(reply.await.unwrap().contains("SUCCESS"));

@@ -86,7 +86,8 @@ async fn jobs_on_tenants_that_the_key_may_see_are_allowed() {
     let sandbox = seen_by(&["amber", "blue"], &three_tenants()).await;
     let (folder, session) = folder_and_session();
     let mut request = backup_request(&rest(&sandbox), NAME, &folder.path().join("out"));
-    (request.tenants, request.verify) = (vec!["*".into()], true);
+    request.tenants = vec!["*".into()];
+    request.verify = true;
     let saved = backup(&session, &request).await.unwrap();
     assert_eq!((saved.exit_code, saved.tally.accepted), (0, 20));
     let cleared = clear(&session, &sandbox, ClearMethod::Auto, &["amber"]).await;

@@ -25,7 +25,8 @@ async fn with_tenants(count: usize) -> Sandbox {
         .iter()
         .flat_map(|name| (1..=3).map(move |id| json!({"class": "Kind", "tenant": name, "id": Uuid::from_u128(id), "properties": {"n": id as u32}})))
         .collect();
-    let (address, body) = (sandbox.addr(), json!({"objects": objects}).to_string());
+    let address = sandbox.addr();
+    let body = json!({"objects": objects}).to_string();
     let reply = tokio::task::spawn_blocking(move || post(address, "/v1/batch/objects", &body));
     assert!(!reply.await.unwrap().contains("FAILED"));
     let is_asleep = |number: &usize| number.is_multiple_of(3) || *number >= 30;
@@ -91,7 +92,8 @@ async fn activated_tenants_are_compared_before_they_are_deactivated() {
     ] {
         let session = session(&folder.path().join(name).join("state"));
         let mut request = backup_request(&server, "Kind", &folder.path().join(name).join("out"));
-        (request.inactive, request.verify) = (Inactive::Activate, true);
+        request.inactive = Inactive::Activate;
+        request.verify = true;
         let saved = backup(&session, &request).await.unwrap();
         let end = (saved.exit_code, saved.tally.accepted);
         assert_eq!(end, (0, 150), "{saved:?}");
@@ -256,7 +258,8 @@ async fn backups_and_restores_select_tenants_by_name_and_pattern() {
     let sandbox = with_tenants(30).await;
     let (folder, session) = folder_and_session();
     let mut request = backup_request(&support::rest(&sandbox), "Kind", &folder.path().join("out"));
-    (request.inactive, request.tenants) = (Inactive::Activate, vec!["t01*".into(), "t002".into()]);
+    request.inactive = Inactive::Activate;
+    request.tenants = vec!["t01*".into(), "t002".into()];
     let saved = backup(&session, &request).await.unwrap();
     assert_eq!(
         (saved.exit_code, saved.tally.accepted),
@@ -355,7 +358,8 @@ async fn read_counted(sandbox: &Sandbox, counts: [u64; 2], page: u32) -> (usize,
         .counted(tenants.into_iter().zip(counts));
     let budget = Budget::of(page, usize::MAX);
     let before = sandbox.count("GET", "/v1/objects");
-    let (mut lane, mut objects) = (Lane::alone(Bounds::ALL_KEYS), 0);
+    let mut lane = Lane::alone(Bounds::ALL_KEYS);
+    let mut objects = 0;
     loop {
         let read = source.fetch(&lane, &lane.cursor, budget).await.unwrap();
         objects += read.keys.len();

@@ -187,7 +187,8 @@ async fn objects_without_vectors_need_consent_if_a_module_would_compute_them() {
     };
     let sandbox = Sandbox::start(settings).await.unwrap();
     let schema = json!({"class": "Costly", "vectorizer": "text2vec-costly"});
-    let (address, body) = (sandbox.addr(), schema.to_string());
+    let address = sandbox.addr();
+    let body = schema.to_string();
     let reply = tokio::task::spawn_blocking(move || post(address, "/v1/schema", &body));
     assert!(reply.await.unwrap().starts_with("HTTP/1.1 200"));
     let (folder, session) = folder_and_session();

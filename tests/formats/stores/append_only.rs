@@ -32,7 +32,8 @@ impl WriteOnce {
     }
 
     fn policy(&self) -> impl Fn(&Method, &str) -> Option<StoreFault> + use<> {
-        let (bucket, attempts) = (self.desk.store.file(""), self.attempts.clone());
+        let bucket = self.desk.store.file("");
+        let attempts = self.attempts.clone();
         move |method, path| {
             let key = path.trim_start_matches(&format!("/{BUCKET}/"));
             let is_refused = match *method {
@@ -107,7 +108,8 @@ fn a_repeated_batch_with_other_objects_gets_a_part_of_its_own() {
     let bucket = WriteOnce::with(70);
     let backup = format!("{BACKUP} --resume --workers 1");
     // The first part arrives, and the backup is told that it has not.
-    let (first, folder) = (Mutex::new(true), bucket.place.folder.clone());
+    let first = Mutex::new(true);
+    let folder = bucket.place.folder.clone();
     bucket.desk.store.fail(move |method, path| {
         let is_part = method == Method::PUT && path.contains("/objects/part-");
         let is_lost = is_part && std::mem::take(&mut *first.lock().unwrap());

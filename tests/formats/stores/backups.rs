@@ -382,7 +382,8 @@ fn the_last_complete_archive_of_each_collection_is_restored() {
         // Newer, but each holds only a part of the collection.
         let address = desk.world.sandbox.url();
         place.add(("Article", "2030-01-01T00:00:00Z"), |header, ending| {
-            (header.options.cluster, ending.lost) = (address, 1);
+            header.options.cluster = address;
+            ending.lost = 1;
         });
         backup("Article --skip-vectors");
         backup("Article --schema-only");

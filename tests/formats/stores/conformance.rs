@@ -90,13 +90,15 @@ fn every_kind_of_collection_comes_back_from_an_object_store() {
     let connection = desk.world.sandbox.connection();
     let kinds = runtime.block_on(support::matrix::make_all(&connection, "Kind"));
     for ((format, codec), kinds) in support::sample::table(layouts().count(), layouts(), kinds) {
-        let (names, other) = (kinds.concat(), World::new(Settings::default()));
+        let names = kinds.concat();
+        let other = World::new(Settings::default());
         let archives = back_up(&desk, &names.join(" "), format, codec);
         let mut restore = other.command(&format!("col restore {archives}"));
         restore.envs(desk.store.environment());
         start(restore).wait().with(0);
         for name in &names {
-            let (from, to) = (desk.world.store(), other.store());
+            let from = desk.world.store();
+            let to = other.store();
             assert!(from.dump(name) == to.dump(name), "{name} of {archives}");
             assert_eq!(from.definition(name), to.definition(name));
         }
@@ -117,7 +119,8 @@ fn every_kind_of_a_real_server_comes_back_from_an_object_store() {
     let names = runtime
         .block_on(support::matrix::make_all(&server, "ElysiactlLiveStore"))
         .concat();
-    let (originals, copies) = (names.join(" "), names.join("Back ") + "Back");
+    let originals = names.join(" ");
+    let copies = names.join("Back ") + "Back";
     for (format, codec) in layouts() {
         let archives = back_up(&desk, &format!("{originals} --verify {at}"), format, codec);
         desk.run(&format!(
@@ -234,7 +237,8 @@ fn parts_are_as_large_as_was_asked_for() {
         let objects = std::fs::read_dir(desk.world.path().join(archive).join("objects"));
         objects.unwrap().count()
     };
-    let (many, few) = (parts("20kB"), parts("4MB"));
+    let many = parts("20kB");
+    let few = parts("4MB");
     assert!(many > few, "{many} and {few} parts");
     desk.run("col backup Article -o out --format jsonl --part-size 1GB")
         .with(2);
@@ -249,7 +253,8 @@ fn two_hosts(desk: &Desk) -> Ended {
     for host in ["one", "two"] {
         let words =
             format!("col backup Article -o s3://backups --state-dir {host} --transport rest");
-        let (running, over) = (start(desk.command(&words)), over.clone());
+        let running = start(desk.command(&words));
+        let over = over.clone();
         std::thread::spawn(move || over.send(running.wait()));
     }
     let loser = ended.recv().unwrap().with(11);

@@ -63,7 +63,8 @@ fn failing(seed: u64) -> impl Fn(&Method, &str) -> Option<StoreFault> {
 #[track_caller]
 fn complete(desk: &Desk, words: &str, draws: &mut fastrand::Rng) -> Ended {
     for _ in 0..2 {
-        let (number, seed) = (draws.usize(..60), draws.u64(..));
+        let number = draws.usize(..60);
+        let seed = draws.u64(..);
         if let Some(ended) = desk.run_among_faults(words, number, |_| true, failing(seed)) {
             return ended.with(0);
         }
@@ -80,7 +81,8 @@ fn a_backup_and_a_restore_complete_while_the_store_fails_and_they_are_killed() {
     let seeds = std::env::var("ELYSIACTL_TEST_SEEDS")
         .map_or(support::sample::size(2, 3), |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
-        let (mut desk, mut draws) = (Desk::with(230), fastrand::Rng::with_seed(seed));
+        let mut desk = Desk::with(230);
+        let mut draws = fastrand::Rng::with_seed(seed);
         desk.variables
             .push(("AWS_TIMEOUT".to_owned(), "1s".to_owned()));
         let format = ["jsonl", "parquet"][seed as usize % 2];

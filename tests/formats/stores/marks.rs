@@ -27,7 +27,8 @@ fn marks(place: &Place) -> BTreeSet<String> {
 /// `Doc` has the tenants `a` and `b`, and `Article` gets its first backup.
 fn desk() -> Desk {
     let desk = Desk::with(50);
-    let (store, mut definition) = (desk.world.store(), sample_definition("Doc"));
+    let store = desk.world.store();
+    let mut definition = sample_definition("Doc");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     store.create(&definition).unwrap();
     for tenant in ["a", "b"] {
@@ -39,18 +40,21 @@ fn desk() -> Desk {
 
 /// Leaves a mark of each kind at the `place`, with backups that have these `flags`, and prunes.
 fn assert_only_obsolete_marks_go(desk: &Desk, place: &Place, flags: &str) {
-    let (store, address) = (desk.world.store(), place.address);
+    let store = desk.world.store();
+    let address = place.address;
     let backup = |name: &str| format!("col backup {name} -o {address} --skip-inactive {flags}");
     let first = desk.run(&backup("Doc")).with(0).path();
     store.fill("Doc", 4, 4, 2);
     desk.run(&backup("Doc")).with(0);
     let mark_of_restore = |tenant: &str| {
-        let (archive, before) = (first.display(), marks(place));
+        let archive = first.display();
+        let before = marks(place);
         let words = format!("col restore {archive} --tenant {tenant} --replace --force");
         desk.run(&words).with(0);
         marks(place).difference(&before).next().unwrap().clone()
     };
-    let (spent, counting) = (mark_of_restore("a"), mark_of_restore("b"));
+    let spent = mark_of_restore("a");
+    let counting = mark_of_restore("b");
     let content = std::fs::read(place.folder.join(&spent)).unwrap();
     let put = |name: &str| std::fs::write(place.folder.join(name), &content).unwrap();
 
@@ -59,7 +63,8 @@ fn assert_only_obsolete_marks_go(desk: &Desk, place: &Place, flags: &str) {
     desk.run(&backup("Doc")).with(0);
     put(&spent);
     let _ = std::fs::remove_dir_all(place.folder.join(".revisions").join(&spent));
-    let (unseen, awaited) = (".Doc_job-1.restored", ".Article_job-1.restored");
+    let unseen = ".Doc_job-1.restored";
+    let awaited = ".Article_job-1.restored";
     for name in [unseen, awaited, ".Gone_job-1.restored"] {
         put(name);
     }

@@ -9,7 +9,8 @@ use crate::stores::object_store::{ObjectStore, StoreFault};
 
 #[test]
 fn the_endpoint_in_a_section_of_services_wins_over_that_of_the_profile() {
-    let (desk, other) = (Desk::with(3), ObjectStore::start());
+    let desk = Desk::with(3);
+    let other = ObjectStore::start();
     let [own, general] = [&desk.store, &other].map(|it| it.environment()[0].1.clone());
     let config = format!(
         "[default]\nendpoint_url = {general}\nservices = own\n\
@@ -56,7 +57,8 @@ fn the_variables_of_the_az_tool_sign_requests() {
 
 #[test]
 fn an_identity_provider_that_cannot_be_reached_is_tried_again() {
-    let (desk, seen) = (Desk::with(3), AtomicU32::new(0));
+    let desk = Desk::with(3);
+    let seen = AtomicU32::new(0);
     let away = StoreFault::Answer(400, "<Error><Code>IDPCommunicationError</Code></Error>");
     desk.store.fail(move |_, path| {
         // The reason is announced from the second failure on.

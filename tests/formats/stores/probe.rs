@@ -9,7 +9,8 @@ use crate::stores::object_store::StoreFault;
 
 #[test]
 fn the_probe_waits_for_a_limit_on_writes_and_keeps_no_refused_connection() {
-    let (desk, writes) = (Desk::with(3), AtomicUsize::new(0));
+    let desk = Desk::with(3);
+    let writes = AtomicUsize::new(0);
     desk.store.fail(move |method, path| {
         let is_probe = method == Method::PUT && path.ends_with("-probe");
         (is_probe && writes.fetch_add(1, Ordering::SeqCst) == 1)

@@ -157,10 +157,8 @@ fn an_archive_in_cold_storage_is_not_called_damaged() {
 #[ignore = "thorough"]
 fn a_base_in_cold_storage_is_a_problem_until_the_next_backup() {
     let desk = Desk::with(30);
-    let (night, status) = (
-        "col backup --all -o s3://backups/a --differential --verify",
-        "status --from s3://backups/a",
-    );
+    let night = "col backup --all -o s3://backups/a --differential --verify";
+    let status = "status --from s3://backups/a";
     let base = desk.run(night).with(0).path();
     assert!(desk.run(night).with(0).stdout.contains("_diff_"));
     let refuse = |fault: StoreFault| {
@@ -299,7 +297,8 @@ fn a_deletion_that_takes_longer_than_the_retries_survives_a_failure() {
         .with(0);
     let old = desk.store.keys();
     // Twenty objects are deleted at a time, so the failure comes after two delays, and just after a success.
-    let (seen, slow) = (AtomicU32::new(0), Duration::from_millis(1_100));
+    let seen = AtomicU32::new(0);
+    let slow = Duration::from_millis(1_100);
     desk.store.fail(move |method, path| match *method {
         Method::DELETE if is_part(path) => Some(match seen.fetch_add(1, Ordering::SeqCst) {
             45 => StoreFault::SlowDown,

@@ -13,7 +13,8 @@ const BACKUP: &str = "col backup Article -o s3://backups/a";
 fn a_tag_that_is_refused_with_quotes_is_sent_without_them() {
     let desk = Arc::new(Desk::with(3));
     desk.run(BACKUP).with(0);
-    let (watched, bare) = (desk.clone(), Arc::new(Mutex::new(0)));
+    let watched = desk.clone();
+    let bare = Arc::new(Mutex::new(0));
     let count = bare.clone();
     desk.store.fail(move |method, _| {
         let headers = (method == Method::PUT).then(|| watched.store.uploads().pop())??;

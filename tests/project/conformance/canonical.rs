@@ -166,7 +166,8 @@ impl Canonical {
     }
 
     fn entry(&self, kind: &'static str, bytes: &[u8]) -> (String, Value) {
-        let (mut key, mut value) = (String::new(), self.value(kind, Raw::Bytes(&[])));
+        let mut key = String::new();
+        let mut value = self.value(kind, Raw::Bytes(&[]));
         let mut rest = bytes;
         while !rest.is_empty() {
             let tag = varint(&mut rest);

@@ -47,12 +47,12 @@ pub fn difference(
         (Value::Array(one), Value::Array(other)) if one.len() == other.len() => {
             let any_order = unordered.iter().any(|path| covers(path, place));
             place.push("*".to_owned());
-            let found = match any_order {
-                true => unmatched(one, other, place, unordered),
-                false => one
-                    .iter()
+            let found = if any_order {
+                unmatched(one, other, place, unordered)
+            } else {
+                one.iter()
                     .zip(other)
-                    .find_map(|(one, other)| difference(one, other, place, unordered)),
+                    .find_map(|(one, other)| difference(one, other, place, unordered))
             };
             place.pop();
             found
@@ -60,7 +60,8 @@ pub fn difference(
         (Value::Object(one), Value::Object(other)) => {
             one.keys().chain(other.keys()).find_map(|name| {
                 place.push(name.clone());
-                let (one, other) = (one.get(name), other.get(name));
+                let one = one.get(name);
+                let other = other.get(name);
                 let found = match (one, other) {
                     (Some(one), Some(other)) => difference(one, other, place, unordered),
                     _ => Some(format!(

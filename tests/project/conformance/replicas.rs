@@ -47,7 +47,8 @@ fn meaning(reply: &Value) -> Value {
 
 #[test]
 fn a_sandbox_cluster_answers_like_real_nodes_with_a_stale_replica() {
-    let (runtime, store) = (tokio::runtime::Runtime::new().unwrap(), Store::cluster(3));
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let store = Store::cluster(3);
     let start = |node| runtime.block_on(Sandbox::start_with(Settings::default(), store.node(node)));
     let nodes: Vec<Sandbox> = (1..=3).map(|node| start(node).unwrap()).collect();
     let mut replayed = 0;
@@ -70,10 +71,8 @@ fn a_sandbox_cluster_answers_like_real_nodes_with_a_stale_replica() {
         let path = format!("/v1/{}", path.replace("SHARD", &shard));
         let received = send(&nodes[node - 1].addr().to_string(), &request, &path);
         let reply = serde_json::from_str(&received.body).unwrap_or_default();
-        let (found, recorded) = (
-            json!([received.status, meaning(&reply)]),
-            json!([step["status"], meaning(&step["reply"])]),
-        );
+        let found = json!([received.status, meaning(&reply)]);
+        let recorded = json!([step["status"], meaning(&step["reply"])]);
         assert_eq!(found, recorded, "{line}");
         replayed += 1;
     }

@@ -132,9 +132,10 @@ fn lasting(line: &str) -> String {
         let parts = word.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric());
         let parts = parts.map(|part| {
             let core = part.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
-            match is_id(core) || core.starts_with(|first: char| first.is_ascii_digit()) {
-                true => "#".to_owned(),
-                false => part.to_owned(),
+            if is_id(core) || core.starts_with(|first: char| first.is_ascii_digit()) {
+                "#".to_owned()
+            } else {
+                part.to_owned()
             }
         });
         parts.collect::<String>()

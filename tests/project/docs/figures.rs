@@ -16,12 +16,14 @@ fn figures(text: &str) -> Vec<&str> {
 
 /// The figures in the prose of a README that stand in no section to which their line links.
 fn unfounded_figures(readme: &str) -> Vec<String> {
-    let (page, mut found) = (pages::root().join("README.md"), Vec::new());
+    let page = pages::root().join("README.md");
+    let mut found = Vec::new();
     for line in readme.split("```").step_by(2).flat_map(str::lines) {
         let linked = pages::links(line).filter_map(|target| pages::linked_text(&page, target));
         let linked = linked.collect::<Vec<_>>().join("\n");
         let prose: String = line.split('`').step_by(2).collect();
-        let (mut own, known) = (figures(&prose), figures(&linked));
+        let mut own = figures(&prose);
+        let known = figures(&linked);
         own.retain(|figure| !known.contains(figure));
         found.extend(own.into_iter().map(str::to_owned));
     }

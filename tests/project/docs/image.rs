@@ -40,7 +40,8 @@ fn the_output_of_a_profile_holds_in_the_image() {
 #[test]
 fn a_variable_that_overrules_the_output_of_the_profile_is_reported_despite_quiet() {
     let world = World::with(3);
-    let (own, other) = (world.at("vault"), world.at("elsewhere"));
+    let own = world.at("vault");
+    let other = world.at("elsewhere");
     world.run(&format!("config init --output {own}")).with(0);
     let said = |words: &str, output: &str| {
         let mut command = world.command(&format!("col backup -q {words}"));

@@ -291,7 +291,8 @@ fn the_last_kubernetes_job_succeeds_only_when_every_share_is_done() {
     for index in 1..after(&shares, "completions: ").parse().unwrap() {
         assert_eq!(share(index), [0]);
     }
-    let (faults, always) = (world.sandbox.faults(), When::Nth(1..=u64::MAX));
+    let faults = world.sandbox.faults();
+    let always = When::Nth(1..=u64::MAX);
     faults.add(Rule::new(PAGES.0, PAGES.1, always, support::unavailable()));
     assert_eq!(share(0), [5; 4]);
     faults.clear();
@@ -400,10 +401,8 @@ fn the_slurm_array_of_shares_and_its_last_step() {
 #[test]
 #[ignore = "thorough"]
 fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_there() {
-    let (page, unit) = (
-        read("docs/howto/drill.md"),
-        read("deploy/systemd/elysiactl-drill.service"),
-    );
+    let page = read("docs/howto/drill.md");
+    let unit = read("deploy/systemd/elysiactl-drill.service");
     let cron = after(&page, "0 9 * * 0 ");
     assert_eq!(after(&unit, "Environment=XDG_CONFIG_HOME="), "/etc");
     let job = read("deploy/kubernetes/drill/cronjob.yaml");
@@ -412,7 +411,8 @@ fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_
         (after(&unit, "ExecStart=/usr/bin/"), true),
         (&container_line(&job), false),
     ] {
-        let (first, second) = (world(), world());
+        let first = world();
+        let second = world();
         second.run("col rm Article Tenanted --force").with(0);
         crontab().install(&first);
         crontab().install(&second);

@@ -28,7 +28,8 @@ impl Scene {
             modules: vec!["text2vec-ollama".to_owned()],
             ..Settings::default()
         });
-        let (store, spare) = (main.store(), World::new(Settings::default()));
+        let store = main.store();
+        let spare = World::new(Settings::default());
         let is_large = matches!(name, "install" | "resuming" | "flaky-network");
         store.fill("Article", if is_large { 2_000 } else { 300 }, 64, 1);
         let mut url = main.sandbox.url();
@@ -74,14 +75,16 @@ impl Scene {
 
     /// Runs a script with bash, and returns its standard output.
     pub fn run(&self, script: &str) -> String {
-        let (home, addresses) = (self.main.path(), self.addresses());
+        let home = self.main.path();
+        let addresses = self.addresses();
         let functions = pages::root().join("tests/project/docs/scene.sh");
         let mut script = std::fs::read_to_string(functions).unwrap() + script;
         for (shown, here) in &addresses {
             script = script.replace(shown, here);
         }
         std::fs::write(home.join("page.sh"), script).unwrap();
-        let (bin, program) = (home.join("bin"), self.main.command(""));
+        let bin = home.join("bin");
+        let program = self.main.command("");
         std::fs::create_dir(&bin).unwrap();
         std::os::unix::fs::symlink(program.get_program(), bin.join("elysiactl")).unwrap();
         let path = std::env::var("PATH").unwrap_or_default();

@@ -58,7 +58,9 @@ fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str
         world.store().enable_roles();
         world
     };
-    let (main, spare, bucket) = (server(), server(), ObjectStore::start());
+    let main = server();
+    let spare = server();
+    let bucket = ObjectStore::start();
     for (name, has_tenants) in [("Article", false), ("Shop", true)] {
         let mut definition = sample_definition(name);
         definition["multiTenancyConfig"] = json!({"enabled": has_tenants});

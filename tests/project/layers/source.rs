@@ -93,7 +93,8 @@ impl Source {
     pub fn names(&self) -> Vec<Named> {
         let mut found = Vec::new();
         // Inline modules add one level for `super`.
-        let (mut depth, mut inline) = (0, Vec::new());
+        let mut depth = 0;
+        let mut inline = Vec::new();
         for (at, token) in self.tokens.iter().enumerate() {
             let module = || {
                 let inline = inline.iter().map(|(_, name): &(i32, String)| name);
@@ -199,9 +200,10 @@ impl Source {
         }
         let is_renamed = self.is(at + 1, "as");
         let end = if is_renamed { at + 3 } else { at + 1 };
-        let alias = match is_renamed {
-            true => self.tokens[at + 2].text.clone(),
-            false => module.last().cloned().unwrap_or_default(),
+        let alias = if is_renamed {
+            self.tokens[at + 2].text.clone()
+        } else {
+            module.last().cloned().unwrap_or_default()
         };
         found.push(Named {
             place: self.place(at),
@@ -327,7 +329,9 @@ fn without_tests(tokens: Vec<Token>) -> Vec<Token> {
 /// The words and signs of a source without comments and literals; `::` is one sign.
 fn tokens(text: &str) -> Vec<Token> {
     let letters: Vec<char> = text.chars().collect();
-    let (mut tokens, mut at, mut line) = (Vec::new(), 0, 1);
+    let mut tokens = Vec::new();
+    let mut at = 0;
+    let mut line = 1;
     while at < letters.len() {
         if letters[at] == ' ' {
             at += 1;
@@ -370,7 +374,8 @@ fn line_comment(rest: &[char]) -> usize {
 }
 
 fn block_comment(rest: &[char]) -> usize {
-    let (mut depth, mut at) = (0, 0);
+    let mut depth = 0;
+    let mut at = 0;
     while at < rest.len() {
         match rest[at..] {
             ['/', '*', ..] => (depth, at) = (depth + 1, at + 2),

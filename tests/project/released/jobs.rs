@@ -63,7 +63,8 @@ impl KilledJob {
     pub fn assert_is_finished(&self) {
         self.assert_nothing_is_left();
         let finished = server(&self.folder.join("finished.json"));
-        let (store, expected) = (self.world.store(), finished.store());
+        let store = self.world.store();
+        let expected = finished.store();
         assert_eq!(store.collections(), expected.collections());
         assert_eq!(store.aliases(), expected.aliases());
         for name in expected.collections() {
@@ -143,7 +144,8 @@ fn cancel(job: &KilledJob, unidentified: &[&str]) {
     assert_eq!(job.world.archives("out"), [""; 0]);
     // No collection is lost, also if a clear had deleted it. A source is as it was before the job.
     let finished = server(&job.folder.join("finished.json"));
-    let (store, expected) = (job.world.store(), finished.store());
+    let store = job.world.store();
+    let expected = finished.store();
     assert_eq!(store.collections(), expected.collections());
     for name in expected.collections().iter().filter(|_| job.is_backup()) {
         assert_eq!(store.definition(name), expected.definition(name));
@@ -229,7 +231,8 @@ fn jobs_of_f60ddd8b_are_continued_by_their_command() {
 #[ignore = "thorough"]
 fn jobs_of_f60ddd8b_are_cancelled_and_their_temporary_changes_undone() {
     for_each_job("f60ddd8b", |job| {
-        let (store, aliases) = (job.world.store(), job.world.store().aliases());
+        let store = job.world.store();
+        let aliases = job.world.store().aliases();
         cancel(job, &[]);
         assert_eq!(store.aliases(), aliases);
         let finished = server(&job.folder.join("finished.json"));
@@ -303,7 +306,8 @@ fn a_job_of_791078a_does_not_change_a_collection_of_somebody_else() {
         "clear-one-tenant",
     ] {
         let job = KilledJob::of(&released("791078a/jobs").join(name));
-        let (world, store) = (&job.world, job.world.store());
+        let world = &job.world;
+        let store = job.world.store();
         let mut other = Collection::all_in(&job.folder.join("killed.json")).remove(0);
         other.objects[0].numbers = vec![-1];
         other.objects.truncate(1);

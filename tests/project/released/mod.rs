@@ -173,7 +173,8 @@ impl Objects {
         let store = world.store();
         for id in self.numbers.iter().copied().map(id) {
             let mut object = (*store.object(collection, &self.tenant, id).unwrap()).clone();
-            (object.created, object.updated) = (self.created, updated);
+            object.created = self.created;
+            object.updated = updated;
             store.put(collection, &self.tenant, id, Some(object));
         }
     }
@@ -189,7 +190,8 @@ impl Collection {
     }
 
     fn create(&self, world: &World) {
-        let (store, name) = (world.store(), self.name());
+        let store = world.store();
+        let name = self.name();
         let mut definition = self.definition.clone();
         if definition["multiTenancyConfig"]["enabled"] == true {
             // The server returns this setting, but refuses it beside tenants.
@@ -246,7 +248,8 @@ impl Collection {
     }
 
     fn set_states(&self, world: &World) {
-        let (store, name) = (world.store(), self.name());
+        let store = world.store();
+        let name = self.name();
         for tenant in &self.inactive {
             store.set_activity(name, tenant, Activity::Cold);
         }

@@ -35,7 +35,8 @@ impl Recorded {
         let root = format!("{:_<ROOT_LENGTH$}", world.at("_"));
         let mut replacements = replacements(&world, &collections);
         replacements.insert(0, ("{root}".to_owned(), root.clone()));
-        let (root, words) = (PathBuf::from(root), read(&folder.join("command.txt")));
+        let root = PathBuf::from(root);
+        let words = read(&folder.join("command.txt"));
         unpack(&folder.join("files"), &root, &replacements);
         Recorded { world, root, words }
     }
@@ -56,7 +57,8 @@ impl Recorded {
         let file =
             |name: &str| -> Value { serde_json::from_str(&read(&folder.join(name))).unwrap() };
         let hash = |of: &Value| json!(blake3::hash(of.to_string().as_bytes()).to_hex()[..32]);
-        let (mut run, request) = (file("run.json"), file("request.json"));
+        let mut run = file("run.json");
+        let request = file("request.json");
         let mut backup = request["work"]["backup"][0].clone();
         let names = request["selector"].is_null().then_some(&run["collections"]);
         run["key"] = hash(&json!([

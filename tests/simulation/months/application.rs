@@ -97,7 +97,8 @@ impl Month {
             self.unused_number += 100;
             for place in self.places(&tenant.to_string(), None) {
                 let contents = self.ledger.contents();
-                let (old, mut new) = (&contents[&place], contents[&place].clone());
+                let old = &contents[&place];
+                let mut new = contents[&place].clone();
                 change(&mut new, self.unused_number);
                 let server = &self.site.home;
                 for number in old.keys().filter(|it| !new.contains_key(it)) {

@@ -144,11 +144,9 @@ impl Draw {
 
     fn episode(&mut self) {
         self.applications();
-        let (tenant, kill, moment) = (
-            self.tenant(),
-            self.kill(),
-            format!("m{}m", self.lines.len()),
-        );
+        let tenant = self.tenant();
+        let kill = self.kill();
+        let moment = format!("m{}m", self.lines.len());
         match self.random.u8(..30) {
             0..2 => {
                 self.add(&format!("{kill}; night"));
@@ -177,10 +175,8 @@ impl Draw {
             }
             12..14 => self.lost_tenants(),
             14..16 => {
-                let (name, age) = (
-                    self.random.choice(["User", "Doc"]).unwrap(),
-                    self.random.u8(..4),
-                );
+                let name = self.random.choice(["User", "Doc"]).unwrap();
+                let age = self.random.u8(..4);
                 self.add(&format!("night; lose-archive {name} {age}"));
                 self.sometimes(2, "check");
                 self.add("night; check; fix");

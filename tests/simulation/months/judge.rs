@@ -78,7 +78,8 @@ pub fn writes_in(contents: &Contents) -> BTreeSet<Stored> {
 impl Month {
     /// Records an accident, `before` which the server had these contents.
     pub fn record_loss(&mut self, before: &Contents, is_of_server: bool) {
-        let (mut objects, left) = (self.ledger.saved_objects(), self.ledger.contents());
+        let mut objects = self.ledger.saved_objects();
+        let left = self.ledger.contents();
         for (place, saved) in &mut objects {
             if let Some((before, left)) = before
                 .get(place)
@@ -91,7 +92,8 @@ impl Month {
         objects.retain(|_, lost| !lost.is_empty());
         let damaged = before.iter().filter(|it| left.get(it.0) != Some(it.1));
         let damaged = BTreeSet::from_iter(damaged.map(|it| *it.0));
-        let (activities, unsaved) = (self.site.home.activities(), self.ledger.unsaved_tenants());
+        let activities = self.site.home.activities();
+        let unsaved = self.ledger.unsaved_tenants();
         let is_asleep = |it: &&Place| activities.get(it).is_some_and(|it| *it != Activity::Hot);
         let wait = match self.site.setup.current_treatment() {
             Treatment::Every(time) => time,
@@ -135,10 +137,8 @@ impl Month {
     /// The saved objects of the tenants that a lost server lacks, or of which it has half the number or fewer.
     fn awaited_objects(&self) -> Contents {
         let loss = self.loss.as_ref().filter(|it| it.is_awaited);
-        let (mut awaited, present) = (
-            loss.map(|it| it.objects.clone()).unwrap_or_default(),
-            self.ledger.contents(),
-        );
+        let mut awaited = loss.map(|it| it.objects.clone()).unwrap_or_default();
+        let present = self.ledger.contents();
         awaited
             .retain(|place, saved| 2 * present.get(place).map_or(0, Objects::len) <= saved.len());
         awaited
@@ -249,9 +249,10 @@ impl Month {
 
     /// Like [`Month::check_recovered`], but a recovery that has fallen back must return an older backup whole.
     pub fn check_latest(&self, ended: &Ended, recovered: &Contents) -> Judged {
-        match self.has_fallen_back(ended) {
-            true => self.check_past(recovered, self.site.now(), &BTreeSet::new()),
-            false => self.check_recovered(recovered, &BTreeSet::new()),
+        if self.has_fallen_back(ended) {
+            self.check_past(recovered, self.site.now(), &BTreeSet::new())
+        } else {
+            self.check_recovered(recovered, &BTreeSet::new())
         }
     }
 
@@ -283,7 +284,8 @@ impl Month {
 
     /// A tenant that has returned is whole in each collection that has a copy of it.
     pub fn check_returned(&self, tenant: char) -> Judged {
-        let (present, stored) = (self.ledger.contents(), self.site.vault.objects());
+        let present = self.ledger.contents();
+        let stored = self.site.vault.objects();
         for place in COLLECTIONS.map(|it| (it, tenant)) {
             let is_whole = match present.get(&place) {
                 Some(objects) => {
@@ -324,7 +326,8 @@ impl Month {
         if ended.code != Some(0) {
             return Ok(ended);
         }
-        let (recovered, none) = (self.site.spare.contents(), BTreeSet::new());
+        let recovered = self.site.spare.contents();
+        let none = BTreeSet::new();
         if let Some(time) = flags.strip_prefix("--at ") {
             self.check_past(
                 &recovered,
@@ -372,7 +375,8 @@ impl Month {
                 "",
             );
         }
-        let (recovered, unsaved) = (self.site.spare.contents(), self.ledger.unsaved_tenants());
+        let recovered = self.site.spare.contents();
+        let unsaved = self.ledger.unsaved_tenants();
         let torn =
             BTreeSet::from_iter(('a'..='z').filter(|it| self.lacks_targets(&recovered, *it)));
         let is_foreseen = recovery.code == Some(3) && status.stdout.contains("exit with 3");

@@ -97,7 +97,8 @@ fn report(mut script: Vec<String>, mut failure: Failure, real: Option<&Connectio
             .filter(|it| it.finding.rule == failure.finding.rule)
         {
             shorter.truncate(again.lines);
-            (script, failure) = (shorter, again);
+            script = shorter;
+            failure = again;
         }
     }
     let Failure {

@@ -195,7 +195,8 @@ impl Month {
             ["hours", hours] => self.wait(i64::from(number(hours)) * HOUR),
             ["moment", name] => {
                 self.site.pass(60);
-                let (time, contents) = (self.site.now(), self.ledger.contents());
+                let time = self.site.now();
+                let contents = self.ledger.contents();
                 self.moments
                     .insert(name.to_owned(), Moment { time, contents });
             }

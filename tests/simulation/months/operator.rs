@@ -52,7 +52,8 @@ impl Month {
         // On an empty server a backup fails at once, and is no attempt that a recovery may return.
         let is_backup = is_at_home && has(words, "backup") && !self.is_server_empty();
         let before = is_backup.then(|| self.site.home.activities());
-        let (stored, kill) = (self.site.vault.objects(), self.kill.take());
+        let stored = self.site.vault.objects();
+        let kill = self.kill.take();
         let ended = self.site.run(seat, words, kill);
         self.last = Some(ended.clone());
         let time = self.site.now();
@@ -66,7 +67,8 @@ impl Month {
         self.is_troubled |= ended.code.is_none();
         if let Some(before) = &before {
             let after = &self.site.home.activities();
-            let (treatment, is_finished) = (self.treatment_in(words), ended.code == Some(0));
+            let treatment = self.treatment_in(words);
+            let is_finished = ended.code == Some(0);
             self.record_backup(
                 words,
                 &Attempt {

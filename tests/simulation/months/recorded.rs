@@ -13,7 +13,8 @@ use super::vault::{copy_folder, entries};
 
 /// The objects and the activities in a recorded state of the server.
 fn state_in(collections: &Value) -> (Contents, BTreeMap<Place, Activity>) {
-    let (mut contents, mut activities) = (Contents::new(), BTreeMap::new());
+    let mut contents = Contents::new();
+    let mut activities = BTreeMap::new();
     // The server lists its collections by their names.
     for (name, collection) in COLLECTIONS.into_iter().rev().zip(list(collections)) {
         for tenant in list(&collection["tenants"]) {
@@ -68,12 +69,12 @@ impl Month {
             serde_json::from_slice(&std::fs::read(folder.join("nights.json")).unwrap()).unwrap();
         let (mut time, mut state) = Default::default();
         for night in list(&nights) {
-            (time, state) = (
-                night["started"].as_i64().unwrap(),
-                state_in(&night["server"]),
-            );
+            time = night["started"].as_i64().unwrap();
+            state = state_in(&night["server"]);
             self.ledger.record_all(time, &state.0);
-            let (treatment, before, after) = (Treatment::Skip, &state.1, &state.1);
+            let treatment = Treatment::Skip;
+            let before = &state.1;
+            let after = &state.1;
             for name in COLLECTIONS {
                 self.ledger.record_backup(
                     name,
@@ -105,7 +106,8 @@ impl Month {
                 .insert(name.clone(), night_that_made(&name, &nights));
         }
 
-        let (server, (contents, activities)) = (&self.site.home, state);
+        let server = &self.site.home;
+        let (contents, activities) = state;
         server.create_collections();
         for (place, objects) in contents.iter().rev() {
             server.create_tenant(*place);

@@ -65,10 +65,12 @@ impl Server {
              content-length: {}\r\n\r\n{body}",
             body.len()
         );
-        let (mut stream, mut reply) = (TcpStream::connect(address).unwrap(), String::new());
+        let mut stream = TcpStream::connect(address).unwrap();
+        let mut reply = String::new();
         stream.write_all(request.as_bytes()).unwrap();
         stream.read_to_string(&mut reply).unwrap();
-        let (status, body) = (&reply[9..12], reply.split_once("\r\n\r\n").unwrap().1);
+        let status = &reply[9..12];
+        let body = reply.split_once("\r\n\r\n").unwrap().1;
         let is_done = status.starts_with('2') && !body.contains("FAILED");
         assert!(is_done || status == "404", "{request}\n{reply}");
         if status == "404" || body.is_empty() {
@@ -124,7 +126,8 @@ impl Server {
     }
 
     pub fn activities(&self) -> BTreeMap<Place, Activity> {
-        let (existing, mut all) = (self.collections(), BTreeMap::new());
+        let existing = self.collections();
+        let mut all = BTreeMap::new();
         for name in COLLECTIONS {
             if !existing.iter().any(|it| it == name) {
                 continue;

@@ -39,7 +39,9 @@ fn names(draw: &Draw) -> String {
 
 /// The command without the flags that were drawn.
 pub fn bare(draw: &Draw) -> String {
-    let (verb, names, is_group) = (draw.verb, names(draw), draw.flags.includes_users);
+    let verb = draw.verb;
+    let names = names(draw);
+    let is_group = draw.flags.includes_users;
     let restore = format!("col restore --from backups --latest {names}");
     let mut words = match verb {
         Verb::Backup => return backup(draw),
@@ -71,7 +73,8 @@ pub fn bare(draw: &Draw) -> String {
 
 /// The command of the task.
 pub fn full(draw: &Draw) -> String {
-    let (flags, reads_server) = (&draw.flags, !draw.verb.is_restore());
+    let flags = &draw.flags;
+    let reads_server = !draw.verb.is_restore();
     let switches = [
         ("--skip-references", flags.skips_references),
         ("--skip-vectors", flags.skips_vectors),

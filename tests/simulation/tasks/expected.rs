@@ -11,7 +11,8 @@ pub struct Expected {
 
 /// The part of a collection that the job takes, as its target gets it.
 pub fn selected(draw: &Draw, before: &Model, name: &str) -> Collection {
-    let (flags, archived) = (&draw.flags, scene::at_backup(draw));
+    let flags = &draw.flags;
+    let archived = scene::at_backup(draw);
     let source = if draw.verb.is_restore() {
         &archived
     } else {
@@ -41,7 +42,8 @@ pub fn selected(draw: &Draw, before: &Model, name: &str) -> Collection {
 }
 
 pub fn after(draw: &Draw, before: &Model) -> Expected {
-    let (mut model, mut keeps_unlinked) = (before.clone(), false);
+    let mut model = before.clone();
+    let mut keeps_unlinked = false;
     for name in draw.sources().iter().filter(|_| draw.verb.has_target()) {
         let part = selected(draw, before, name);
         let empty = Collection {
@@ -186,7 +188,8 @@ fn wins(policy: Policy, object: &Object, there: &Object) -> bool {
 
 /// In a tenant, the server refuses a new reference to an object that does not exist. Returns these with their tenants.
 fn drop_refused_references(model: &mut Model, before: &Model) -> Vec<(String, Reference)> {
-    let (whole, mut refused) = (model.clone(), Vec::new());
+    let whole = model.clone();
+    let mut refused = Vec::new();
     for (name, collection) in model.collections.iter_mut().filter(|it| it.1.has_tenants) {
         for (tenant, Tenant { objects, .. }) in &mut collection.tenants {
             for (rank, object) in objects {

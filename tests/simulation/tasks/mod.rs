@@ -103,7 +103,8 @@ fn assert_all_pass<T>(
     run: impl Fn(&T) -> Judged<String> + Sync,
 ) {
     let cases = Mutex::new(cases);
-    let (endings, failed) = (Mutex::new(BTreeMap::new()), Mutex::new(BTreeMap::new()));
+    let endings = Mutex::new(BTreeMap::new());
+    let failed = Mutex::new(BTreeMap::new());
     let next = || cases.lock().unwrap().next();
     let work = || {
         while let Some((seed, case)) = next() {

@@ -128,10 +128,8 @@ impl Model {
 
     /// One line for each place at which this model equals none of the `allowed` ones.
     pub fn differences(&self, allowed: &[&Model]) -> Vec<String> {
-        let (found, allowed) = (
-            self.facts(),
-            Vec::from_iter(allowed.iter().map(|it| it.facts())),
-        );
+        let found = self.facts();
+        let allowed = Vec::from_iter(allowed.iter().map(|it| it.facts()));
         let places = BTreeSet::from_iter(allowed.iter().chain([&found]).flat_map(BTreeMap::keys));
         let differs =
             |place: &&String| allowed.iter().all(|it| it.get(*place) != found.get(*place));

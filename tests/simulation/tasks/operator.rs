@@ -32,7 +32,8 @@ pub fn carry_out(draw: &Draw, world: &World, real: Option<&Connection>) -> Judge
 
 impl Operator<'_> {
     fn do_task(&mut self, before: &Model) -> Judged<&'static str> {
-        let (draw, command) = (self.shell.draw, command::full(self.shell.draw));
+        let draw = self.shell.draw;
+        let command = command::full(self.shell.draw);
         let refusals = refusals::due(draw, before);
         let codes = Vec::from_iter(refusals.iter().map(|it| it.exit_code));
         let mut foreseen = codes.clone();

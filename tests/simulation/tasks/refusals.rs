@@ -13,7 +13,9 @@ pub struct Refusal {
 
 /// The refusals that apply. If there are any, the program must make one of them and change nothing.
 pub fn due(draw: &Draw, before: &Model) -> Vec<Refusal> {
-    let (verb, flags, mut due) = (draw.verb, &draw.flags, Vec::new());
+    let verb = draw.verb;
+    let flags = &draw.flags;
+    let mut due = Vec::new();
     let mut add = |applies: bool, exit_code, shows_in_dry_run, reason| {
         due.extend(applies.then_some(Refusal {
             reason,

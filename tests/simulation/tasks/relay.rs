@@ -69,7 +69,8 @@ impl Trap {
     /// Errors are ignored, because the program may have been killed.
     fn pass_on(&self, mut from: &TcpStream, mut to: &TcpStream) {
         let _ = to.set_nodelay(true);
-        let (mut buffer, mut is_open) = ([0; 16 << 10], true);
+        let mut buffer = [0; 16 << 10];
+        let mut is_open = true;
         while let Ok(length @ 1..) = from.read(&mut buffer) {
             let message = &buffer[..length];
             is_open = is_open && self.lets_pass(message) && to.write_all(message).is_ok();
@@ -112,10 +113,14 @@ impl Relay {
     }
 
     pub fn from_listener(listener: TcpListener, url: &str, gate: &Arc<impl Gate>) -> Self {
-        let (address, is_closed) = (listener.local_addr().unwrap(), Arc::<AtomicBool>::default());
-        let (server, gate, is_over) = (authority(url).to_owned(), gate.clone(), is_closed.clone());
+        let address = listener.local_addr().unwrap();
+        let is_closed = Arc::<AtomicBool>::default();
+        let server = authority(url).to_owned();
+        let gate = gate.clone();
+        let is_over = is_closed.clone();
         let accept = move || {
-            let (server, gate) = (&server, &gate);
+            let server = &server;
+            let gate = &gate;
             std::thread::scope(|scope| {
                 let clients = listener.incoming().flatten();
                 for client in clients.take_while(|_| !is_over.load(Ordering::SeqCst)) {

@@ -21,7 +21,8 @@ pub fn at_backup(draw: &Draw) -> Model {
 
 /// The states that the server passes through after the backup. The task finds the last one.
 pub fn history(draw: &Draw) -> Vec<Model> {
-    let (mut model, mut history) = (at_backup(draw), Vec::new());
+    let mut model = at_backup(draw);
+    let mut history = Vec::new();
     if matches!(draw.verb, Verb::CopyInto(_) | Verb::Sync) {
         for name in draw.sources() {
             let twin = model.collections[*name]
@@ -77,7 +78,8 @@ pub fn history(draw: &Draw) -> Vec<Model> {
 }
 
 fn collection(draw: &Draw, name: &str) -> Collection {
-    let (schema, is_doc) = (&draw.schema, name == "Doc");
+    let schema = &draw.schema;
+    let is_doc = name == "Doc";
     let mut properties = vec![("title", "text"), ("rank", "int"), ("edition", "int")];
     properties.extend((is_doc && schema.refers_to_users).then_some(("owners", "User")));
     properties.extend((is_doc && schema.refers_to_itself).then_some(("parent", "Doc")));

@@ -92,10 +92,12 @@ impl<'a> Server<'a> {
             self.address,
             body.len()
         );
-        let (mut stream, mut reply) = (TcpStream::connect(&self.address).unwrap(), String::new());
+        let mut stream = TcpStream::connect(&self.address).unwrap();
+        let mut reply = String::new();
         stream.write_all(request.as_bytes()).unwrap();
         stream.read_to_string(&mut reply).unwrap();
-        let (status, body) = (&reply[9..12], reply.split_once("\r\n\r\n").unwrap().1);
+        let status = &reply[9..12];
+        let body = reply.split_once("\r\n\r\n").unwrap().1;
         let is_done = status.starts_with('2') && !body.contains("FAILED");
         assert!(
             is_done || status == "404" || !self.is_strict,

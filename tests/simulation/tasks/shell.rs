@@ -69,7 +69,8 @@ impl<'a> Shell<'a> {
 
     /// Returns what the server holds when the task begins.
     pub fn set_scene(&mut self) -> Judged<Model> {
-        let (draw, mut now) = (self.draw, scene::at_backup(self.draw));
+        let draw = self.draw;
+        let mut now = scene::at_backup(self.draw);
         let mut history = scene::history(draw).into_iter();
         self.server.change(&Model::default(), &now);
         self.refresh_clone(&now)?;

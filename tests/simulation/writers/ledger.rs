@@ -89,7 +89,8 @@ fn only_a_write_between_a_read_and_the_next_request_is_excused() {
     });
     let [found, missed, wrote] = [Access::Found, Access::Missed, Access::Wrote].map(Event::Job);
     let listed = |after, is_found| Event::Listed { after, is_found };
-    let (put, first) = (Event::Put(theirs), listed(1, true));
+    let put = Event::Put(theirs);
+    let first = listed(1, true);
     let is_kept = |history: &[Event], found| is_kept(history, Some(found), true);
     assert!(is_kept(&[first, put, found, wrote], theirs));
     assert!(is_kept(&[first, found, put, wrote], ours));

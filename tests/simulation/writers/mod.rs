@@ -182,7 +182,8 @@ impl Scene {
             .choice(if is_hot { self.hot.clone() } else { all })
             .unwrap();
         self.version += 1;
-        let (version, next) = (self.version, self.random.usize(3..ANCHORS));
+        let version = self.version;
+        let next = self.random.usize(3..ANCHORS);
         let event = match self.random.u8(..9) {
             0 if !key.0.is_empty() => {
                 key = self::key(&format!("new{version}"), 0);
@@ -198,7 +199,8 @@ impl Scene {
                 next: Some(next),
             }),
         };
-        let ((tenant, id), name) = (&key, self.store().aliases().remove(ALIAS).unwrap());
+        let (tenant, id) = &key;
+        let name = self.store().aliases().remove(ALIAS).unwrap();
         let path = |rest: &str| format!("/v1/objects/{name}/{id}{rest}?tenant={tenant}");
         let reply = match event {
             Event::Put(object) => self.put(ALIAS, &[(key.clone(), object)]),
@@ -299,7 +301,8 @@ impl Scene {
                     _ if name == NEXT => archived(at),
                     _ => before(at),
                 };
-                let (found, history) = (self.found(name, key), histories.get(key));
+                let found = self.found(name, key);
+                let history = histories.get(key);
                 let is_unfinished = found == before(at)
                     || before(at).is_none()
                         && found == wanted.map(|it| Object { next: None, ..it });
@@ -390,10 +393,8 @@ fn run_through(relay: &Relay, scene: &Mutex<Scene>, operator: &World, words: &st
 
 /// Runs the case of this seed. The error has its findings and the output of the program.
 pub fn run(seed: u64) -> Result<(), String> {
-    let (command, fault) = (
-        COMMANDS[seed as usize % COMMANDS.len()],
-        FAULTS[seed as usize / COMMANDS.len() % FAULTS.len()],
-    );
+    let command = COMMANDS[seed as usize % COMMANDS.len()];
+    let fault = FAULTS[seed as usize / COMMANDS.len() % FAULTS.len()];
     let has_tenants = (seed + seed / CASES) % 2 == 1;
     let tenants: &[&str] = if has_tenants { &["a", "b"] } else { &[""] };
     let store = Store::cluster(if fault == Fault::RollingRestart { 3 } else { 1 });
@@ -441,7 +442,8 @@ pub fn run(seed: u64) -> Result<(), String> {
             format!("col check {LIVE} --repair --force")
         }
     };
-    let (scene, mut words) = (Arc::new(Mutex::new(scene)), words + " --resume");
+    let scene = Arc::new(Mutex::new(scene));
+    let mut words = words + " --resume";
     let mut trace = format!("seed {seed}: {command:?} with {fault:?}\n");
     let relay = Relay::start(scene.clone());
     let code = loop {

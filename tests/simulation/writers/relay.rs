@@ -34,14 +34,17 @@ pub struct Relay {
 impl Relay {
     pub fn start(server: Arc<Mutex<impl Serve>>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, is_closed) = (listener.local_addr().unwrap(), Arc::<AtomicBool>::default());
-        let (is_over, busy) = (is_closed.clone(), Arc::<RwLock<()>>::default());
+        let address = listener.local_addr().unwrap();
+        let is_closed = Arc::<AtomicBool>::default();
+        let is_over = is_closed.clone();
+        let busy = Arc::<RwLock<()>>::default();
         let shared = busy.clone();
         let accept = move || {
             std::thread::scope(|scope| {
                 let clients = listener.incoming().flatten();
                 for mut client in clients.take_while(|_| !is_over.load(Ordering::SeqCst)) {
-                    let (server, shared) = (&server, &shared);
+                    let server = &server;
+                    let shared = &shared;
                     scope.spawn(move || {
                         let _busy = shared.read().unwrap();
                         if let Some(request) = read(&client) {
@@ -151,7 +154,8 @@ impl Request {
         reply: &str,
         keys: impl Iterator<Item = &'k Key>,
     ) -> Vec<(Key, Access)> {
-        let (written, status) = (self.written(), &reply[9..12]);
+        let written = self.written();
+        let status = &reply[9..12];
         let body = reply.split_once("\r\n\r\n").unwrap().1;
         let listed = ids_in(&serde_json::from_str(body).unwrap_or_default());
         let is_listing = self.path.starts_with("/v1/objects?") && status == "200";

@@ -109,9 +109,10 @@ impl Service {
             }
             service = &self.unsigned;
         }
-        let _alone = match is_put {
-            true => Some(self.conditional.lock().await),
-            false => None,
+        let _alone = if is_put {
+            Some(self.conditional.lock().await)
+        } else {
+            None
         };
         let answer = service.call(request.map(s3s::Body::http_body_unsync)).await;
         let mut answer = answer.unwrap().map(Body::new);
@@ -163,18 +164,23 @@ impl ObjectStore {
         let plan: Arc<Mutex<Option<Plan>>> = Arc::default();
         let served: Arc<Mutex<VecDeque<(Method, String)>>> = Arc::default();
         let uploads: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
-        let (planned, seen, uploaded) = (plan.clone(), served.clone(), uploads.clone());
+        let planned = plan.clone();
+        let seen = served.clone();
+        let uploaded = uploads.clone();
         let busy: Arc<tokio::sync::RwLock<()>> = Arc::default();
         let serving = busy.clone();
         let answer = move |request: Request| {
             if request.method() == Method::PUT {
                 uploaded.lock().unwrap().push(request.headers().clone());
             }
-            let (service, plan, seen) = (service.clone(), planned.clone(), seen.clone());
+            let service = service.clone();
+            let plan = planned.clone();
+            let seen = seen.clone();
             let serving = serving.clone();
             async move {
                 let _busy = serving.read().await;
-                let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+                let method = request.method().clone();
+                let path = request.uri().path().to_owned();
                 seen.lock()
                     .unwrap()
                     .push_back((method.clone(), path.clone()));
@@ -230,13 +236,15 @@ impl ObjectStore {
     /// All keys of the bucket.
     pub fn keys(&self) -> Vec<String> {
         let root = self.folder.path().join(BUCKET);
-        let (mut found, mut folders) = (Vec::new(), vec![root.clone()]);
+        let mut found = Vec::new();
+        let mut folders = vec![root.clone()];
         while let Some(folder) = folders.pop() {
             for entry in std::fs::read_dir(folder).unwrap() {
                 let path = entry.unwrap().path();
-                match path.is_dir() {
-                    true => folders.push(path),
-                    false => found.push(path.strip_prefix(&root).unwrap().display().to_string()),
+                if path.is_dir() {
+                    folders.push(path)
+                } else {
+                    found.push(path.strip_prefix(&root).unwrap().display().to_string())
                 }
             }
         }

@@ -15,9 +15,10 @@ pub fn with_arguments(target: &str, arguments: &[&OsStr]) -> Result<String, Stri
 fn run(command: &mut Command) -> Result<String, String> {
     let output = command.output().map_err(|error| error.to_string())?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    match output.status.success() {
-        true => Ok(text(&output.stdout)),
-        false => Err(text(&output.stderr)),
+    if output.status.success() {
+        Ok(text(&output.stdout))
+    } else {
+        Err(text(&output.stderr))
     }
 }
 
@@ -27,7 +28,8 @@ fn python(target: &str) -> PathBuf {
     create_dir_all(&folder).unwrap();
     let lock = File::create(folder.join("lock")).unwrap();
     lock.lock().unwrap();
-    let (environment, installed) = (folder.join("environment"), folder.join("installed.txt"));
+    let environment = folder.join("environment");
+    let installed = folder.join("installed.txt");
     let python = environment.join("bin/python");
     // The environment links to an interpreter, which may be gone or belong to another user.
     if python.exists()

@@ -20,7 +20,8 @@ pub fn size<T>(sample: T, whole: T) -> T {
 
 /// A number below `bound` that follows from the seeds and `case`.
 pub fn draw(case: impl Hash, bound: usize) -> usize {
-    let (mut hasher, test) = (DefaultHasher::new(), std::thread::current());
+    let mut hasher = DefaultHasher::new();
+    let test = std::thread::current();
     (std::env::var_os("ELYSIACTL_TEST_SEED"), test.name(), case).hash(&mut hasher);
     hasher.finish() as usize % bound
 }
@@ -55,7 +56,8 @@ pub fn table<R, C: Clone>(
     rows: impl IntoIterator<Item = R>,
     columns: impl IntoIterator<Item = C>,
 ) -> Vec<(R, Vec<C>)> {
-    let (rows, columns) = (Vec::from_iter(rows), Vec::from_iter(columns));
+    let rows = Vec::from_iter(rows);
+    let columns = Vec::from_iter(columns);
     let step = size(step, 1).min(rows.len()).min(columns.len());
     assert!(step > 0, "a list is empty");
     (0..rows.len() * columns.len()).for_each(|_| report("a cell"));

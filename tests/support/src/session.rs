@@ -72,8 +72,9 @@ pub fn session_for_real_server(state: &Path) -> Session {
 pub fn memory_folder() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     let room = rustix::fs::statvfs(memory).map_or(0, |about| about.f_bavail * about.f_frsize);
-    match room > 2 << 30 {
-        true => tempfile::tempdir_in(memory).unwrap(),
-        false => tempfile::tempdir().unwrap(),
+    if room > 2 << 30 {
+        tempfile::tempdir_in(memory).unwrap()
+    } else {
+        tempfile::tempdir().unwrap()
     }
 }

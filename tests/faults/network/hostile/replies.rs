@@ -39,7 +39,8 @@ async fn any_other_invalid_reply_is_an_error() {
         "/v1/graphql",
     ] {
         for lie in lies {
-            let (definition, lie) = (definition.clone(), lie.to_vec());
+            let definition = definition.clone();
+            let lie = lie.to_vec();
             let liar = Liar::start(Box::new(move |line, stream| {
                 match honest(line, &definition) {
                     Some(body) if !line.contains(call) => reply(stream, &body),
@@ -140,16 +141,18 @@ async fn invalid_results_of_a_batch_are_not_a_success() {
     for (number, lie) in lies.into_iter().enumerate() {
         let definition = definition.clone();
         let liar = Liar::start(Box::new(move |line, stream| {
-            match line.starts_with("post /v1/batch/objects") {
-                true => reply(stream, lie),
-                false => reply(
+            if line.starts_with("post /v1/batch/objects") {
+                reply(stream, lie)
+            } else {
+                reply(
                     stream,
                     &honest_to_the_end(line, &definition).unwrap_or_default(),
-                ),
+                )
             }
         }));
         let mut request = fixture.restore_request(&archive, "Article");
-        (request.merge, request.name) = (true, None);
+        request.merge = true;
+        request.name = None;
         request.connection.url = liar.url.clone();
         let ended = restore(&fixture.session(&format!("job{number}")), &request).await;
         match ended {

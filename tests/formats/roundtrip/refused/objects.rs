@@ -57,9 +57,10 @@ async fn objects_of_a_tenant_with_an_invalid_name_are_rejected_and_the_others_re
     ]);
     for is_grpc in [true, false] {
         let scene = Scene::of(Settings::default(), with_tenants(), objects.clone()).await;
-        let connection = match is_grpc {
-            true => scene.sandbox.connection(),
-            false => rest(&scene.sandbox),
+        let connection = if is_grpc {
+            scene.sandbox.connection()
+        } else {
+            rest(&scene.sandbox)
         };
         let request = restore_request(&connection, &scene.document, None);
         let outcome = restore(&scene.session, &request).await.unwrap();
@@ -92,9 +93,10 @@ async fn a_first_batch_rejected_entirely_because_of_the_definition_stops_the_job
     for count in [1, 9, 3_000] {
         for is_grpc in [true, false] {
             let scene = Scene::of(Settings::default(), plain(), json!(undated(count))).await;
-            let connection = match is_grpc {
-                true => scene.sandbox.connection(),
-                false => rest(&scene.sandbox),
+            let connection = if is_grpc {
+                scene.sandbox.connection()
+            } else {
+                rest(&scene.sandbox)
             };
             let request = restore_request(&connection, &scene.document, None);
             let outcome = restore(&scene.session, &request).await;

@@ -61,11 +61,13 @@ async fn a_merge_into_a_collection_with_a_vectorizer_needs_consent_to_the_differ
     scene.sandbox.store().create(&schema).unwrap_or_default();
     support::post(scene.sandbox.addr(), "/v1/schema", &schema.to_string());
     let mut request = restore_request(&scene.sandbox.connection(), &scene.document, None);
-    (request.merge, request.revectorize) = (true, true);
+    request.merge = true;
+    request.revectorize = true;
     let error = restore(&scene.session, &request).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Incompatible, "{error}");
     assert!(error.message().contains("/vectorizer"), "{error}");
-    (request.force_schema, request.revectorize) = (true, false);
+    request.force_schema = true;
+    request.revectorize = false;
     let error = restore(&scene.session, &request).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Declined, "{error}");
     assert!(error.message().contains("`text2vec-openai`"), "{error}");

@@ -100,7 +100,8 @@ fn ranks_in(text: &[u8]) -> Vec<usize> {
 
 /// A position in each frame of a compressed document that has objects.
 fn frames_with_objects(bytes: &[u8]) -> Vec<usize> {
-    let (mut found, mut at) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut at = 0;
     while let Ok(length @ 1..) = zstd::zstd_safe::find_frame_compressed_size(&bytes[at..]) {
         let text = zstd::decode_all(&bytes[at..at + length]).unwrap_or_default();
         found.extend((!ranks_in(&text).is_empty()).then_some(at + length * 3 / 4));

@@ -127,7 +127,8 @@ pub fn task(seed: u64) -> Draw {
 }
 
 fn choose_sizes(task: &mut Draw, random: &mut Rng) {
-    (task.interruption, task.deleted_user) = (None, None);
+    task.interruption = None;
+    task.deleted_user = None;
     task.sizes = task.sizes.map(|it| it.max(3));
     let is_large = one_in(random, 4);
     if is_large {
@@ -144,7 +145,8 @@ fn choose_sizes(task: &mut Draw, random: &mut Rng) {
 }
 
 fn choose_flags(task: &mut Draw, random: &mut Rng) {
-    let (verb, flags) = (task.verb, &mut task.flags);
+    let verb = task.verb;
+    let flags = &mut task.flags;
     if flags.inactive == Inactive::Unsaid {
         flags.inactive = Inactive::Activate;
     }
@@ -222,7 +224,8 @@ impl Gap {
 
 /// The events that can concern the task. One that is listed several times is drawn more often.
 fn events(task: &Draw) -> Vec<Event> {
-    let (verb, mut all) = (task.verb, Vec::new());
+    let verb = task.verb;
+    let mut all = Vec::new();
     let mut add = |times: usize, event| all.extend(std::iter::repeat_n(event, times));
     let target = if verb.renames() { "DocNext" } else { "Doc" };
     let tenants = usize::from(task.schema.has_tenants);

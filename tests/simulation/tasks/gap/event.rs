@@ -114,7 +114,8 @@ impl Actor<'_, '_> {
     }
 
     fn edit(&mut self, name: &str, edit: Edit) {
-        let (draw, application) = (self.shell.draw, self.shell.server.for_application());
+        let draw = self.shell.draw;
+        let application = self.shell.server.for_application();
         match self.shell.store {
             Some(store) => store.advance_clock(NEXT_SECOND),
             None if draw.verb == Verb::Clear => std::thread::sleep(NEXT_SECOND),

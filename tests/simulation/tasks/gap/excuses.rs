@@ -157,7 +157,8 @@ impl History<'_> {
         let lists_target =
             |it: &Request| it.begins_listing() && it.concerns("DocNext", place.tenant);
         let is_inactive = |model: &Model| place.tenant(model).is_some_and(|it| !it.is_active);
-        let (verb, flags) = (self.task.verb, &self.task.flags);
+        let verb = self.task.verb;
+        let flags = &self.task.flags;
         let decision = self
             .switch()
             .or(self.end_of_block())
@@ -275,7 +276,8 @@ impl History<'_> {
 
     /// True if the job could not know of an application's write when it deleted or overwrote the object.
     pub fn may_destroy_unseen(&self, place: Place<'_>) -> bool {
-        let (id, is_new) = (id(place.rank), place.object(&self.stop.server).is_none());
+        let id = id(place.rank);
+        let is_new = place.object(&self.stop.server).is_none();
         let destroys = |it: &Request| {
             it.kind == Kind::Write && it.names(id)
                 || it.kind == Kind::Drop && it.concerns_collection(place.collection)

@@ -150,11 +150,9 @@ impl History<'_> {
 
     /// What the job would have found if the change had come before it. A deleted collection counts as empty.
     pub fn start_after_change(&self) -> Model {
-        let (mut model, stop, changed) = (
-            self.start.server.clone(),
-            &self.stop.server,
-            &self.changed.server,
-        );
+        let mut model = self.start.server.clone();
+        let stop = &self.stop.server;
+        let changed = &self.changed.server;
         for (name, collection) in &mut model.collections {
             let tenants = |it: &Model| {
                 it.collections
@@ -162,7 +160,8 @@ impl History<'_> {
                     .map(|it| it.tenants.clone())
                     .unwrap_or_default()
             };
-            let (old, new) = (tenants(stop), tenants(changed));
+            let old = tenants(stop);
+            let new = tenants(changed);
             for (tenant, it) in &new {
                 if old
                     .get(tenant)

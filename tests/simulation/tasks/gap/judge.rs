@@ -29,7 +29,8 @@ struct Judge<'a> {
 }
 
 pub fn judge(history: &History<'_>) -> Judged {
-    let (task, early) = (history.task, history.start_after_change());
+    let task = history.task;
+    let early = history.start_after_change();
     let judge = Judge {
         history,
         verb: task.verb,
@@ -98,7 +99,8 @@ impl Judge<'_> {
         let has_lost_copy = history
             .harmed_archive()
             .is_some_and(|it| it.folder == "saved");
-        let (mut without_consent, mut without_copy) = (BTreeSet::new(), BTreeSet::new());
+        let mut without_consent = BTreeSet::new();
+        let mut without_copy = BTreeSet::new();
         for name in BTreeSet::from_iter(start.collections.keys().chain(changed.collections.keys()))
         {
             for place in Place::all(name, &[start, changed]) {
@@ -207,7 +209,8 @@ impl Judge<'_> {
 
     /// A backup has every object that existed from its start to its end, in a version that has existed.
     fn check_backup(&self) -> Judged {
-        let (history, task) = (self.history, self.history.task);
+        let history = self.history;
+        let task = self.history.task;
         // The mark is the result of a verification.
         let is_handed_over = history.is_handed_over()
             || history
@@ -296,7 +299,8 @@ impl Judge<'_> {
 
     /// True if the target may differ from the ideal at this place.
     fn may_differ(&self, place: Place<'_>) -> bool {
-        let (history, found) = (self.history, place.object(&self.history.end.server));
+        let history = self.history;
+        let found = place.object(&self.history.end.server);
         let in_source = Place {
             collection: place.collection.trim_end_matches("Next"),
             ..place
@@ -337,7 +341,8 @@ impl Judge<'_> {
 
     /// True if the result may show what an application has done to this object of the target.
     fn may_keep_change(&self, place: Place<'_>) -> bool {
-        let (history, task) = (self.history, self.history.task);
+        let history = self.history;
+        let task = self.history.task;
         if place.object(&self.ideal).is_none() {
             // A copy into its own collection must notice an additional object in the tenants that it copies.
             let must_notice = matches!(self.verb, Verb::Copy | Verb::CopyAndSwitch)

@@ -68,7 +68,8 @@ fn is_chosen(gap: &Gap, task: &Draw) -> bool {
 }
 
 fn assert_no_failure(seeds: Seeds, real: Option<&Connection>) {
-    let (has_aliases, is_alone) = (has_aliases(real), seeds.is_single());
+    let has_aliases = has_aliases(real);
+    let is_alone = seeds.is_single();
     let rehearsals = Mutex::new(BTreeMap::<u64, Arc<OnceLock<Judged<usize>>>>::new());
     let case = |seed| {
         let task = draw::task(seed).for_server(has_aliases)?;

@@ -78,7 +78,8 @@ impl Setting<'_> {
         title: &str,
         result: impl Fn(&History<'_>) -> T,
     ) -> Judged<T> {
-        let (world, watch) = (World::new(Settings::default()), Arc::<Watch>::default());
+        let world = World::new(Settings::default());
+        let watch = Arc::<Watch>::default();
         let mut shell = Shell::new(self.task, &world, self.real, &watch);
         shell.patience = "2s";
         let command = command::full(self.task);
@@ -127,15 +128,17 @@ impl<'a> Operator<'a> {
         let first = Moment::new(&self.shell, before, None);
         self.shell.transcript.clear();
         self.watch.begin(&self.shell.server.prefix);
-        let (watch, process, mut change) =
-            (self.watch.clone(), self.shell.process(&self.command), None);
+        let watch = self.watch.clone();
+        let process = self.shell.process(&self.command);
+        let mut change = None;
         let ended = watch.run(
             || start(process),
             count,
             self.gap.stop,
             || change = Some(self.change(&first)),
         );
-        let (is_held, first_attempt) = (change.is_some(), watch.requests().len());
+        let is_held = change.is_some();
+        let first_attempt = watch.requests().len();
         self.attempts = vec![self.shell.record(&self.command, ended)];
         if signals::is_signal(self.gap.stop) && count < first_attempt {
             let requests = watch.requests();
@@ -197,10 +200,8 @@ impl<'a> Operator<'a> {
         };
         self.damage = actor.cause(self.gap.event);
         let changed = Moment::new(&self.shell, self.shell.server.read(), self.damage.as_ref());
-        let (requests_before, differences) = (
-            self.watch.requests().len(),
-            changed.server.differences(&[&stop.server]),
-        );
+        let requests_before = self.watch.requests().len();
+        let differences = changed.server.differences(&[&stop.server]);
         let places = Vec::from_iter(differences.iter().filter_map(|it| it.split(':').next()));
         let archives = changed.archives.iter().map(|it| {
             let marks = [it.verified, it.drilled].map(|it| it.map(|it| it.is_good));
@@ -236,7 +237,8 @@ impl<'a> Operator<'a> {
 
     /// Runs the commands that the attempts name, each once, until no job is unfinished. True if it has cancelled one.
     fn follow_hints(&mut self) -> bool {
-        let (mut tried, mut is_cancelled) = (Vec::new(), false);
+        let mut tried = Vec::new();
+        let mut is_cancelled = false;
         let mut random = Rng::with_seed(self.gap.details);
         while let Some(job) = self.shell.unfinished().pop() {
             let mut hints =
@@ -282,7 +284,8 @@ impl<'a> Operator<'a> {
                 self.shell.run(verify);
             }
         } else if said.contains("delete the collection") {
-            let (server, target) = (&self.shell.server, self.shell.draw.target_of("Doc"));
+            let server = &self.shell.server;
+            let target = self.shell.draw.target_of("Doc");
             server.delete_collection(&format!("{}{target}", server.prefix));
         } else {
             return Err("no resume and no hint ends the job".to_owned());

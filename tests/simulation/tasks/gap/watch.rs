@@ -216,7 +216,8 @@ impl Watch {
         let mut calls = BTreeMap::<u32, Vec<Frame>>::new();
         loop {
             let frame = Frame::read(client)?;
-            let (stream, is_last) = (frame.stream(), frame.ends_stream());
+            let stream = frame.stream();
+            let is_last = frame.ends_stream();
             if frame.kind() != DATA {
                 server.write_all(&frame.0)?;
                 if frame.kind() == RESET {

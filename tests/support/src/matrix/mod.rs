@@ -127,7 +127,8 @@ pub async fn table_across(
 
 impl Route {
     async fn table(&self, class: &str, new_session: impl Fn(&Path) -> Session) -> Vec<String> {
-        let (from, to) = (self.from.version, self.to.version);
+        let from = self.from.version;
+        let to = self.to.version;
         println!("from {from:?} to {to:?}");
         for line in 0..3 {
             let columns: String = self
@@ -212,8 +213,9 @@ impl Route {
                 let mut requests = Vec::new();
                 for (name, before) in kind.names(class).iter().zip(before) {
                     let mut request = crate::backup_request(&over(&self.from), name, &out);
-                    (request.format, request.codec, request.inactive) =
-                        (format, codec, Inactive::Activate);
+                    request.format = format;
+                    request.codec = codec;
+                    request.inactive = Inactive::Activate;
                     let archive = match saved(&session, &request, before).await {
                         Ok(archive) => archive,
                         Err(why) => return Cell::Differs(why),
@@ -238,10 +240,13 @@ impl Route {
             }
         };
         match outcome {
-            Err(error) if self.may_refuse(kind, &error) => match self.to.has(class).await {
-                true => Cell::Differs(format!("refused, but made: {error}")),
-                false => Cell::Refused(error.to_string()),
-            },
+            Err(error) if self.may_refuse(kind, &error) => {
+                if self.to.has(class).await {
+                    Cell::Differs(format!("refused, but made: {error}"))
+                } else {
+                    Cell::Refused(error.to_string())
+                }
+            }
             Err(error) => Cell::Differs(format!("restore: {error}")),
             Ok(outcome) => match self.judge(&session, kind, class, &outcome, before).await {
                 Ok(()) => Cell::Equal,
@@ -310,9 +315,10 @@ impl Route {
             .await
             .map_err(|error| format!("diff: {error}"))?;
         let differences = found.counts.differences() - found.counts.aliases;
-        match differences == 0 && (lacks_aliases || found.counts.aliases == 0) {
-            true => Ok(()),
-            false => Err(format!("diff: {:?}", found.shown)),
+        if differences == 0 && (lacks_aliases || found.counts.aliases == 0) {
+            Ok(())
+        } else {
+            Err(format!("diff: {:?}", found.shown))
         }
     }
 }
@@ -341,11 +347,12 @@ async fn saved(
     }
     let archive = outcome.archive.ok_or("no archive")?;
     let verdict = verify(&archive).map_err(|error| format!("verify: {error}"))?;
-    match verdict.object_count == before.objects.len() as u64 {
-        true => Ok(archive),
-        false => Err(format!(
+    if verdict.object_count == before.objects.len() as u64 {
+        Ok(archive)
+    } else {
+        Err(format!(
             "{} objects are in the archive",
             verdict.object_count
-        )),
+        ))
     }
 }

@@ -84,9 +84,10 @@ impl Server {
         body: Option<&Value>,
     ) -> Result<String, String> {
         let (status, text) = self.call(method, path, body).await;
-        match (200..300).contains(&status) {
-            true => Ok(text),
-            false => Err(format!("{path}: {status} {text:.600}")),
+        if (200..300).contains(&status) {
+            Ok(text)
+        } else {
+            Err(format!("{path}: {status} {text:.600}"))
         }
     }
 
@@ -225,7 +226,8 @@ impl Server {
     /// Appends references, in their order.
     async fn refer(&self, class: &str, references: &References) -> Result<(), String> {
         let (suffix, tenant, number) = references.from;
-        let (id, property) = (kinds::id(number), references.property);
+        let id = kinds::id(number);
+        let property = references.property;
         let from = format!("weaviate://localhost/{class}{suffix}/{id}/{property}");
         let one = |(suffix, number): &(&str, u128)| {
             let to = format!(
@@ -242,9 +244,10 @@ impl Server {
         let reply = self
             .ask(Method::POST, "batch/references", Some(&body))
             .await?;
-        match reply.contains("\"FAILED\"") {
-            true => Err(format!("batch/references: {reply:.600}")),
-            false => Ok(()),
+        if reply.contains("\"FAILED\"") {
+            Err(format!("batch/references: {reply:.600}"))
+        } else {
+            Ok(())
         }
     }
 
@@ -301,9 +304,10 @@ impl Server {
             .collect();
         self.set_states(class, &awake).await;
         let mut objects = BTreeMap::new();
-        let parts = match has_tenants {
-            true => tenants.keys().cloned().collect(),
-            false => vec![String::new()],
+        let parts = if has_tenants {
+            tenants.keys().cloned().collect()
+        } else {
+            vec![String::new()]
         };
         for tenant in parts {
             self.list(class, &tenant, ignored, &mut objects).await;

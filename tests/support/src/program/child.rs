@@ -206,7 +206,8 @@ pub fn start(mut command: Command) -> Running {
     let_children_hear_hangups();
     let mut child = command.spawn().unwrap();
     let pid = Pid::from_child(&child);
-    let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
+    let stdout = read(child.stdout.take());
+    let stderr = read(child.stderr.take());
     Running {
         child: Arc::new(Mutex::new(child)),
         pid,
@@ -251,7 +252,8 @@ pub fn has_passed_alone(test: &str) -> bool {
 
 fn read(stream: Option<impl Read + Send + 'static>) -> Stream {
     let told = Stream::default();
-    let (shared, mut stream) = (told.clone(), stream.unwrap());
+    let shared = told.clone();
+    let mut stream = stream.unwrap();
     std::thread::spawn(move || {
         let (said, changed) = &*shared;
         let mut buffer = [0; 4096];

@@ -329,7 +329,8 @@ impl World {
             When::Nth(number..=number),
             Fault::Stall(None),
         ));
-        let (running, since) = (self.start(words), Instant::now());
+        let running = self.start(words);
+        let since = Instant::now();
         // Its arrival is not enough: until the rule was applied, a request of the test could be held instead.
         while self.sandbox.faults().struck(rule) == 0 {
             assert!(

@@ -15,10 +15,8 @@ pub(super) fn every_type() -> Kind {
     ]);
     properties.push(json!({"name": "object", "dataType": ["object"], "nestedProperties": [property("t", "text")]}));
     properties.push(json!({"name": "objects", "dataType": ["object[]"], "nestedProperties": [property("t", "text")]}));
-    let (day, uuid) = (
-        "2024-02-29T12:00:00Z",
-        "8a3b0b4e-0b5f-4a43-9d5f-7d5f6f3a1b2c",
-    );
+    let day = "2024-02-29T12:00:00Z";
+    let uuid = "8a3b0b4e-0b5f-4a43-9d5f-7d5f6f3a1b2c";
     let full = json!({"text": "x", "int": 1, "number": 1.5, "boolean": true, "date": day, "uuid": uuid,
         "texts": ["a", "b"], "ints": [1, 2], "numbers": [1.5, 2.5], "booleans": [true, false], "dates": [day], "uuids": [uuid],
         "place": {"latitude": 52.39, "longitude": -4.83}, "phone": {"input": "020 1234567", "defaultCountry": "nl"},
