@@ -98,7 +98,8 @@ fn compress(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("compress 1,000 objects");
     group.throughput(Throughput::Bytes(text.len() as u64));
     for codec in [Codec::Zstd, Codec::Lz4, Codec::Gzip] {
-        let (mut encoder, mut out) = (Encoder::new(codec).expect("an encoder"), Vec::new());
+        let mut encoder = Encoder::new(codec).expect("an encoder");
+        let mut out = Vec::new();
         group.bench_function(codec.name(), |bencher| {
             bencher.iter(|| {
                 out.clear();

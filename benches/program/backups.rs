@@ -112,9 +112,10 @@ impl Pinned {
         let words = ["--all-tasks", "--cpu-list", "--pid", cores];
         let mut taskset = Command::new("taskset");
         taskset.args(words).arg(self.process.to_string());
-        match taskset.stdout(Stdio::null()).status()?.success() {
-            true => Ok(()),
-            false => Err(format!("cannot set the cores of process {}", self.process).into()),
+        if taskset.stdout(Stdio::null()).status()?.success() {
+            Ok(())
+        } else {
+            Err(format!("cannot set the cores of process {}", self.process).into())
         }
     }
 }

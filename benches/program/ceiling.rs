@@ -21,9 +21,11 @@ pub async fn discard(
 ) -> Result<u64> {
     let mut tasks = tokio::task::JoinSet::new();
     for lane in 0..lanes {
-        let (client, collection) = (client.clone(), collection.to_owned());
+        let client = client.clone();
+        let collection = collection.to_owned();
         let border = |at: u128| Uuid::from_u128((u128::MAX / lanes).saturating_mul(at)).to_string();
-        let (after, until) = ((lane > 0).then(|| border(lane)), border(lane + 1));
+        let after = (lane > 0).then(|| border(lane));
+        let until = border(lane + 1);
         let until = if lane + 1 == lanes {
             "g".to_owned()
         } else {
@@ -92,7 +94,9 @@ pub async fn send(
     let failed = Arc::new(AtomicU64::new(0));
     let mut tasks = tokio::task::JoinSet::new();
     for _ in 0..in_flight {
-        let (client, messages, failed) = (client.clone(), messages.clone(), failed.clone());
+        let client = client.clone();
+        let messages = messages.clone();
+        let failed = failed.clone();
         tasks.spawn(async move {
             loop {
                 let Some(message) = messages.lock().await.next() else {

@@ -25,7 +25,9 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
     let folder = tempfile::tempdir()?;
     match (*work, rest) {
         ("discard", [lanes, limit]) => {
-            let (client, lanes, limit) = (server.client().await?, lanes.parse()?, limit.parse()?);
+            let client = server.client().await?;
+            let lanes = lanes.parse()?;
+            let limit = limit.parse()?;
             report(ceiling::discard(client, collection, lanes, limit, false)).await;
         }
         ("list", []) => {
@@ -72,7 +74,8 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             report_with(work, Some(&output)).await;
         }
         ("select", [filter, objects]) => {
-            let (session, objects) = (ours::session(folder.path(), None, true)?, objects.parse()?);
+            let session = ours::session(folder.path(), None, true)?;
+            let objects = objects.parse()?;
             let output = folder.path().join("out");
             let work = ours::backup(
                 &session,
@@ -131,7 +134,8 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
         }
         ("clear", [method, objects]) => {
             let session = ours::session(folder.path(), None, true)?;
-            let (method, objects) = (ClearMethod::parse(method)?, objects.parse()?);
+            let method = ClearMethod::parse(method)?;
+            let objects = objects.parse()?;
             report(ours::clear(
                 &session,
                 &connection,

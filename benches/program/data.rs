@@ -53,7 +53,8 @@ impl DataSet {
     /// Requests of so many objects each, encoded: BatchObjects.
     pub fn batches(&self, size: usize) -> impl Iterator<Item = Bytes> + use<> {
         let mut random = fastrand::Rng::with_seed(self.dimensions as u64 + self.revision);
-        let (set, mut at) = (self.clone(), 0);
+        let set = self.clone();
+        let mut at = 0;
         std::iter::from_fn(move || {
             let end = (at + size as u64).min(set.objects);
             let mut message = Vec::new();
@@ -90,7 +91,9 @@ impl DataSet {
 }
 
 fn properties(index: u64, random: &mut fastrand::Rng) -> Vec<u8> {
-    let (mut plain, mut tags, mut message) = (Vec::new(), Vec::new(), Vec::new());
+    let mut plain = Vec::new();
+    let mut tags = Vec::new();
+    let mut message = Vec::new();
     let title = format!("{} {}", word(random), word(random));
     let body: Vec<String> = (0..60).map(|_| word(random)).collect();
     let published = format!("2026-{:02}-{:02}T10:30:00Z", index % 12 + 1, index % 28 + 1);
@@ -120,7 +123,8 @@ fn properties(index: u64, random: &mut fastrand::Rng) -> Vec<u8> {
 
 /// An entry of a Struct.
 fn entry(fields: &mut Vec<u8>, name: &str, write: impl FnOnce(&mut Vec<u8>)) {
-    let (mut value, mut entry) = (Vec::new(), Vec::new());
+    let mut value = Vec::new();
+    let mut entry = Vec::new();
     write(&mut value);
     wire::bytes(&mut entry, 1, name.as_bytes());
     wire::bytes(&mut entry, 2, &value);

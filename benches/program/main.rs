@@ -245,10 +245,8 @@ impl Run {
         if self.args.only.iter().all(is_done) {
             return Ok(());
         }
-        let (d1, d2) = (
-            set("BenchD1", self.args.d1, 384),
-            set("BenchD2", self.args.d2, 1536),
-        );
+        let d1 = set("BenchD1", self.args.d1, 384);
+        let d2 = set("BenchD2", self.args.d2, 1536);
         self.load(&d1).await?;
         if wants("read") || wants("formats") || wants("codecs") {
             self.load(&d2).await?;

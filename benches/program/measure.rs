@@ -102,12 +102,14 @@ pub fn reported(mut command: Command) -> Measured {
 
 /// Runs a job of elysiactl, which writes its objects and its memory to the file `metrics`.
 pub fn program(mut command: Command, metrics: &Path) -> Result<Measured, Failure> {
-    let (began, cpu_before) = (Instant::now(), seconds_at(OF_CHILDREN));
+    let began = Instant::now();
+    let cpu_before = seconds_at(OF_CHILDREN);
     let status = command.arg("--metrics-file").arg(metrics).status()?;
     if !status.success() {
         return Err(format!("the program failed: {status}").into());
     }
-    let (seconds, text) = (began.elapsed(), std::fs::read_to_string(metrics)?);
+    let seconds = began.elapsed();
+    let text = std::fs::read_to_string(metrics)?;
     let metric = |name: &str| {
         let line = text.lines().find(|line| line.starts_with(name));
         let value = line.and_then(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
@@ -124,8 +126,10 @@ pub fn program(mut command: Command, metrics: &Path) -> Result<Measured, Failure
 
 /// Runs a command that works on so many objects, and need not write metrics. Its peak memory is read every 10 ms.
 pub fn watched(mut command: Command, objects: u64) -> Result<Measured, Failure> {
-    let (began, cpu_before) = (Instant::now(), seconds_at(OF_CHILDREN));
-    let (mut child, mut peak) = (command.spawn()?, 0.0_f64);
+    let began = Instant::now();
+    let cpu_before = seconds_at(OF_CHILDREN);
+    let mut child = command.spawn()?;
+    let mut peak = 0.0_f64;
     while child.try_wait()?.is_none() {
         std::thread::sleep(Duration::from_millis(10));
         peak = peak.max(peak_mb(&child.id().to_string()));

@@ -20,7 +20,8 @@ async fn change_some(server: &Server, all: DataSet) -> Result<(), Failure> {
         revision: 1,
         ..all
     };
-    let (client, batches) = (server.client().await?, changed.batches(1_000));
+    let client = server.client().await?;
+    let batches = changed.batches(1_000);
     Ok(ceiling::send(client, GrpcMethod::BatchObjects, batches, 1).await?)
 }
 
@@ -63,8 +64,10 @@ impl Run {
 
     /// A base and a differential of many small objects. What matters is the peak of their memory.
     pub async fn long_night(&self, table: &mut Table) -> Result<(), Failure> {
-        let (sandbox, folder) = (self.large_sandbox()?, tempfile::tempdir_in(&self.folder)?);
-        let (server, objects) = (&sandbox.server, self.args.many);
+        let sandbox = self.large_sandbox()?;
+        let folder = tempfile::tempdir_in(&self.folder)?;
+        let server = &sandbox.server;
+        let objects = self.args.many;
         let base = self.save_into(folder.path(), server, "Article --differential")?;
         table.add("base, sandbox", "", 0.0, base);
         change_some(server, set("Article", objects, 4)).await?;

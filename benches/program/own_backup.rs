@@ -16,10 +16,8 @@ impl Server {
             return Ok(None);
         }
         let id = format!("bench-{}", fastrand::u32(..));
-        let (backup, wish) = (
-            format!("backups/filesystem/{id}"),
-            json!({"id": id, "include": [collection]}),
-        );
+        let backup = format!("backups/filesystem/{id}");
+        let wish = json!({"id": id, "include": [collection]});
         self.ask("backups/filesystem", Some(wish)).await?;
         self.wait_for(&backup).await?;
         Ok(Some(backup))
@@ -33,7 +31,8 @@ impl Server {
         objects: u64,
     ) -> Result<Measured, Failure> {
         self.drop_collection(collection).await?;
-        let (restore, began) = (format!("{backup}/restore"), Instant::now());
+        let restore = format!("{backup}/restore");
+        let began = Instant::now();
         self.ask(&restore, Some(json!({}))).await?;
         self.wait_for(&restore).await?;
         // The server loads the index when the collection is first used.
@@ -61,7 +60,8 @@ impl Server {
 
     /// A request with a body is a POST.
     async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value, Failure> {
-        let (client, url) = (reqwest::Client::new(), format!("{}/v1/{path}", self.url));
+        let client = reqwest::Client::new();
+        let url = format!("{}/v1/{path}", self.url);
         let request = match body {
             Some(body) => client.post(url).json(&body),
             None => client.get(url),

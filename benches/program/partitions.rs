@@ -72,7 +72,8 @@ impl Run {
             return Ok(());
         }
         let [random, sequence, skewed, one, eight, _] = COLLECTIONS;
-        let (objects, rounds) = (self.args.d1, self.args.rounds);
+        let objects = self.args.d1;
+        let rounds = self.args.rounds;
         if backups || restores || shares {
             self.fill(&set(random, objects, 384), 1, &[]).await?;
         }
@@ -118,7 +119,8 @@ impl Run {
     /// Loads a collection without any index, which no cursor needs. Its objects go to the `tenants` in turn.
     async fn fill(&self, set: &DataSet, shards: u32, tenants: &[String]) -> Result<(), Failure> {
         eprintln!("loading {} objects into {}", set.objects, set.collection);
-        let (client, mut definition) = (self.server.client().await?, set.definition());
+        let client = self.server.client().await?;
+        let mut definition = set.definition();
         for property in definition["properties"]
             .as_array_mut()
             .into_iter()
@@ -133,7 +135,8 @@ impl Run {
         }
         self.server.drop_collection(&set.collection).await?;
         client.create(&definition).await?;
-        let (name, mut distinct) = (CollectionName::parse(&set.collection)?, tenants.to_vec());
+        let name = CollectionName::parse(&set.collection)?;
+        let mut distinct = tenants.to_vec();
         distinct.dedup();
         for tenant in distinct {
             let state = serde_json::from_value(json!({"name": tenant}))?;
@@ -172,7 +175,8 @@ impl Run {
 
     /// All processes of a job together, and its [`COSTS`].
     async fn cost_of(&self, job: &Job) -> Result<(Measured, [f64; 5]), Failure> {
-        let (words, count) = (&job.words, job.shares.unwrap_or(1));
+        let words = &job.words;
+        let count = job.shares.unwrap_or(1);
         let commands = match job.shares {
             None => vec![words.clone()],
             Some(_) => (0..count)

@@ -31,7 +31,8 @@ impl Run {
             .args(["--objects", &self.args.many.to_string()])
             .stdout(Stdio::piped())
             .spawn()?;
-        let (mut process, mut line) = (Process(child), String::new());
+        let mut process = Process(child);
+        let mut line = String::new();
         BufReader::new(process.0.stdout.as_mut().ok_or("no output")?).read_line(&mut line)?;
         let ready: serde_json::Value = serde_json::from_str(&line)?;
         let address = |name: &str| ready[name].as_str().map(str::to_owned).ok_or("no address");

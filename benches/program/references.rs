@@ -75,10 +75,12 @@ impl Bare {
         let request = self.http.request(method.parse()?, url);
         let request = request.header("content-type", "application/json");
         let reply = request.body(body.to_string()).send().await?;
-        let (status, text) = (reply.status(), reply.text().await?);
-        match status.is_success() && !text.contains("\"FAILED\"") {
-            true => Ok(text),
-            false => Err(format!("{path}: {status} {text:.300}").into()),
+        let status = reply.status();
+        let text = reply.text().await?;
+        if status.is_success() && !text.contains("\"FAILED\"") {
+            Ok(text)
+        } else {
+            Err(format!("{path}: {status} {text:.300}").into())
         }
     }
 
@@ -91,7 +93,8 @@ impl Bare {
         let calls = Arc::new(Mutex::new(calls.into_iter()));
         let mut tasks = tokio::task::JoinSet::new();
         for _ in 0..2 {
-            let (bare, calls) = (self.clone(), calls.clone());
+            let bare = self.clone();
+            let calls = calls.clone();
             tasks.spawn(async move {
                 loop {
                     let Some((method, path, body)) = calls.lock().await.next() else {
@@ -126,7 +129,8 @@ fn targets(set: &DataSet, index: u64) -> [String; 3] {
 }
 
 fn appends(collection: &str, objects: u64) -> impl Iterator<Item = Call> {
-    let (set, collection) = (source(objects), collection.to_owned());
+    let set = source(objects);
+    let collection = collection.to_owned();
     (0..objects).step_by(APPENDED as usize).map(move |first| {
         let some = first..(first + APPENDED).min(objects);
         let references = some.flat_map(|index| {
@@ -141,7 +145,8 @@ fn appends(collection: &str, objects: u64) -> impl Iterator<Item = Call> {
 }
 
 fn replacements(collection: &str, objects: u64) -> impl Iterator<Item = Call> {
-    let (set, collection) = (source(objects), collection.to_owned());
+    let set = source(objects);
+    let collection = collection.to_owned();
     (0..objects).map(move |index| {
         let path = format!(
             "objects/{collection}/{}/references/{PROPERTY}",

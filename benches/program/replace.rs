@@ -14,13 +14,11 @@ const DIFF: &str = "col diff with the archive";
 impl Run {
     /// The index is built only once, by the restore. Each round spoils its result again.
     pub async fn restore_and_replace(&self, table: &mut Table) -> Result<(), Failure> {
-        let (data, folder) = (
-            DataSet {
-                is_clustered: true,
-                ..set(COLLECTION, self.args.d1, 384)
-            },
-            tempfile::tempdir_in(&self.folder)?,
-        );
+        let data = DataSet {
+            is_clustered: true,
+            ..set(COLLECTION, self.args.d1, 384)
+        };
+        let folder = tempfile::tempdir_in(&self.folder)?;
         self.load(&data).await?;
         let unindexed = self.archive(COLLECTION, JSON_LINES).await?;
         self.server.drop_collection(COLLECTION).await?;

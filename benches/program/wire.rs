@@ -34,9 +34,10 @@ pub fn search(collection: &str, after: Option<&str>, limit: u32, keys_only: bool
     for field in [1, 3, 4] {
         number(&mut metadata, field, 1);
     }
-    match keys_only {
-        true => bytes(&mut message, 20, &[]),
-        false => number(&mut metadata, 2, 1),
+    if keys_only {
+        bytes(&mut message, 20, &[])
+    } else {
+        number(&mut metadata, 2, 1)
     }
     bytes(&mut message, 21, &metadata);
     number(&mut message, 30, u64::from(limit));
@@ -51,7 +52,9 @@ pub fn search(collection: &str, after: Option<&str>, limit: u32, keys_only: bool
 
 /// BatchDeleteRequest for these ids.
 pub fn delete(collection: &str, ids: &[String]) -> Bytes {
-    let (mut list, mut filter, mut message) = (Vec::new(), Vec::new(), Vec::new());
+    let mut list = Vec::new();
+    let mut filter = Vec::new();
+    let mut message = Vec::new();
     for id in ids {
         bytes(&mut list, 1, id.as_bytes());
     }
@@ -103,7 +106,8 @@ pub fn fields<'a>(mut rest: &'a [u8]) -> impl Iterator<Item = (u64, &'a [u8])> {
 
 /// How many objects a SearchReply holds, and the id of the last one.
 pub fn count_and_last(reply: &[u8]) -> (usize, Option<String>) {
-    let (mut count, mut last) = (0, None);
+    let mut count = 0;
+    let mut last = None;
     for (_, result) in fields(reply).filter(|(field, _)| *field == 2) {
         count += 1;
         last = Some(result);
