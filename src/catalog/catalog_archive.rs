@@ -110,10 +110,11 @@ impl CatalogArchive {
     /// backup was made is known.
     pub fn aliases(&self) -> impl Iterator<Item = &str> {
         let listed = self.links.iter().flat_map(|it| &it.aliases);
-        let tagged = self
-            .entry
-            .alias_used_for_backup()
-            .filter(|_| self.links.is_none());
+        let tagged = if self.links.is_none() {
+            self.entry.alias_used_for_backup()
+        } else {
+            None
+        };
         listed.map(String::as_str).chain(tagged)
     }
 

@@ -45,9 +45,9 @@ impl Holdings {
     /// `runs` must be oldest first. Archives of one collection from the same second must be in the order of the numbers
     /// in their names.
     pub fn new(archives: Vec<CatalogArchive>, runs: Vec<RunRecord>, now: Timestamp) -> Self {
-        let dated = Vec::from_iter(archives.iter().map(|it| DatedArchive {
-            entry: &it.entry,
-            finished: it.finished,
+        let dated = Vec::from_iter(archives.iter().map(|archive| DatedArchive {
+            entry: &archive.entry,
+            finished: archive.finished,
         }));
         let timeline = Timeline::new(&dated, &runs, now);
         let mut places = Vec::from_iter(0..archives.len());
@@ -175,8 +175,8 @@ impl Holdings {
             .summary
             .iter()
             .flat_map(|it| &it.holders);
-        let lost = shares.filter(|it| {
-            let holder = self.find_named(&it.archive);
+        let lost = shares.filter(|share| {
+            let holder = self.find_named(&share.archive);
             holder.is_none_or(|at| self.archives[at].condition != Condition::Good)
         });
         let all = self.point_size(place).at_least;

@@ -49,7 +49,8 @@ impl Holdings {
         let mut archives = Vec::new();
         let mut named = BTreeSet::new();
         let is_open = !self.archives[place].is_accepted;
-        for &at in history[nth..].iter().filter(|_| is_open) {
+        let earlier = if is_open { &history[nth..] } else { &[] };
+        for &at in earlier {
             let archive = &self.archives[at];
             let age = self.time_between(at, place);
             // The copy that a backup replaces is older by the interval, and by the wait for the next backup.
@@ -92,7 +93,7 @@ impl Holdings {
             all.extend(
                 later
                     .into_iter()
-                    .filter(|it| onset.before_halving.contains(&it.0)),
+                    .filter(|(at, _)| onset.before_halving.contains(at)),
             );
             all
         }))
@@ -110,7 +111,7 @@ impl Holdings {
         let merged = newest_copies(&onset.archives, last.keys().copied().collect(), lists)?;
         let mut grown = TenantsByArchive::new();
         for (tenant, (at, count)) in last {
-            if count > merged.get(&tenant).map_or(0, |it| it.1) {
+            if count > merged.get(&tenant).map_or(0, |(_, objects)| *objects) {
                 grown.entry(at).or_default().insert(tenant);
             }
         }

@@ -252,7 +252,7 @@ impl Losses {
         self.histories_containing_archive(place)
             .filter_map(intact)
             .max()
-            .map(|it| it.1)
+            .map(|(_, place)| place)
     }
 
     /// If the archive `place` is the last one before an unaccepted loss: the archives since the previous loss,
@@ -327,7 +327,7 @@ mod tests {
         fn the_first_loss_is_found_again_whatever_else_is_deleted(
             history in proptest::collection::vec((0..40u64, any::<bool>()), 0..12),
         ) {
-            let counts: Vec<u64> = history.iter().map(|it| it.0).collect();
+            let counts: Vec<u64> = history.iter().map(|(count, _)| *count).collect();
             if let Some(first) = losses(&counts).first() {
                 let stays = |at: &usize| history[*at].1 || [first.before, first.proof].contains(at);
                 let left: Vec<usize> = (0..counts.len()).filter(stays).collect();

@@ -44,18 +44,20 @@ pub(crate) fn find_archive_named_by_user(holdings: &Holdings, wanted: &str) -> R
             .iter()
             .map(|at| (*at, holdings.entry_of_archive(*at)))
     };
-    if let Some((place, _)) = entries().find(|it| it.1.file == wanted) {
+    if let Some((place, _)) = entries().find(|(_, entry)| entry.file == wanted) {
         return Ok(place);
     }
     let name = match wanted {
-        "latest" => Some(sole_collection_of_archives(entries().map(|it| it.1))?),
+        "latest" => Some(sole_collection_of_archives(
+            entries().map(|(_, entry)| entry),
+        )?),
         _ => wanted.strip_prefix("latest:"),
     };
     if let Some(name) = name {
         return find_latest_archive(&choose_archives_for_each_server(holdings), name)
-            .map(|it| it.2);
+            .map(|(_, _, place)| place);
     }
-    let found = entries().filter(|it| !wanted.is_empty() && it.1.id.starts_with(wanted));
+    let found = entries().filter(|(_, entry)| !wanted.is_empty() && entry.id.starts_with(wanted));
     match Vec::from_iter(found)[..] {
         [(place, _)] => Ok(place),
         [] => Err(archive_not_found_error(format!(
@@ -103,33 +105,36 @@ pub(crate) fn find_latest_archive<'c, 'a>(
             .iter()
             .flat_map(|it| Some((it, it.collection_by_name_or_alias(name)?))),
     );
-    if known.iter().all(|it| it.1.archives.is_empty()) {
+    if known.iter().all(|(_, chosen)| chosen.archives.is_empty()) {
         return Err(archive_not_found_error(format!(
             "there is no archive of `{name}`"
         )));
     }
-    let with_latest = known.iter().flat_map(|it| Some((it.0, it.1, it.1.newest?)));
+    let with_latest = known
+        .iter()
+        .flat_map(|&(choice, chosen)| Some((choice, chosen, chosen.newest?)));
     let mut found = Vec::from_iter(with_latest);
-    found.sort_by_key(|it| {
-        it.0.holdings
+    found.sort_by_key(|&(choice, _, place)| {
+        choice
+            .holdings
             .timeline
-            .chronological_sort_key_of_archive(it.2)
+            .chronological_sort_key_of_archive(place)
     });
-    let Some(last) = found.pop() else {
+    let Some((choice, chosen, place)) = found.pop() else {
         return Err(archive_not_found_error(format!(
             "there is no complete archive of `{name}`"
         )));
     };
-    let holdings = last.0.holdings;
-    let own = holdings.entry_of_archive(last.2);
-    let others = found.iter().flat_map(|it| &it.1.archives);
+    let holdings = choice.holdings;
+    let own = holdings.entry_of_archive(place);
+    let others = found.iter().flat_map(|(_, other, _)| &other.archives);
     let others = others
         .map(|at| &holdings.archives[*at])
         .filter(|it| it.is_usable_for_restore());
     let mut others = others.map(|it| &it.entry);
     // Archives of earlier releases do not name their cluster, so they cause no ambiguity.
     match others.rfind(|it| are_different_clusters(&it.cluster, &own.cluster)) {
-        None => Ok(last),
+        None => Ok((choice, chosen, place)),
         Some(other) => Err(Error::new(
             Kind::Usage,
             format!(

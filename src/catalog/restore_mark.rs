@@ -83,7 +83,8 @@ impl RestoreMark {
     ) -> Result<Vec<Self>> {
         let mut marks = Vec::new();
         for stem in names.into_iter().filter_map(|it| RESTORED.file.stem_of(it)) {
-            if let Some((short_name, id)) = stem.rsplit_once('_').filter(|it| is_wanted(it.0))
+            if let Some((short_name, id)) = stem.rsplit_once('_')
+                && is_wanted(short_name)
                 && let Some(mark) = RESTORED.read(storage, stem)?
             {
                 marks.push(RestoreMark {
@@ -99,7 +100,7 @@ impl RestoreMark {
     /// Reads all marks of the collection with this short name.
     pub fn read_all(storage: &dyn Storage, short_name: &str) -> Result<Vec<Self>> {
         let names = storage.list_starting(&hidden_prefix(short_name))?;
-        let names = names.iter().map(|it| it.0.as_str());
+        let names = names.iter().map(|(name, _)| name.as_str());
         RestoreMark::read_among(storage, names, |it| it == short_name)
     }
 

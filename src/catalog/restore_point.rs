@@ -104,9 +104,7 @@ impl Holdings {
                 unnamed.insert(place, lists(place)?.left_out.clone().unwrap_or_default());
             }
             for counts in HOLDER_RULES {
-                for (place, role) in
-                    self.search_history(&history, (kept, &unnamed), counts, lists)?
-                {
+                for (place, role) in self.search_history(&history, kept, &unnamed, counts, lists)? {
                     let known = parts.entry(place).or_insert(role);
                     *known = role.max(*known);
                 }
@@ -150,7 +148,7 @@ impl Holdings {
         let mut searches = HOLDER_RULES.map(|counts| (counts, endangered.clone()));
         let mut found = Vec::new();
         for place in earlier {
-            if searches.iter().all(|it| it.1.is_empty()) {
+            if searches.iter().all(|(_, wanted)| wanted.is_empty()) {
                 break;
             }
             let archive = &self.archives[place];
@@ -159,7 +157,7 @@ impl Holdings {
             let holds = |it: &TenantHash| {
                 shown.may_hold_tenant(it) && (shown.held.is_some() || endangered.contains(it))
             };
-            for (_, wanted) in searches.iter_mut().filter(|it| it.0(archive)) {
+            for (_, wanted) in searches.iter_mut().filter(|(counts, _)| counts(archive)) {
                 found.extend(wanted.iter().any(holds).then_some(place));
                 if archive.condition == Condition::Good && shown.left_out.is_some() {
                     wanted.retain(|it| !holds(it));
@@ -176,7 +174,8 @@ impl Holdings {
     fn search_history(
         &self,
         history: &[usize],
-        (kept, unnamed): (&BTreeSet<usize>, &BTreeMap<usize, BTreeSet<TenantHash>>),
+        kept: &BTreeSet<usize>,
+        unnamed: &BTreeMap<usize, BTreeSet<TenantHash>>,
         counts: HolderRule,
         lists: TenantLists<'_>,
     ) -> Result<Vec<(usize, RestorePointRole)>> {
@@ -197,7 +196,7 @@ impl Holdings {
             if may_hold(&place) && !(search.is_over() && ended_by.is_empty()) {
                 let shown = lists(place)?;
                 let shadowed = ended_by.extract_if(.., |it, _| shown.may_hold_tenant(it));
-                let ends = shadowed.flat_map(|it| it.1);
+                let ends = shadowed.flat_map(|(_, ends)| ends);
                 parts.extend(ends.map(|end| (end, RestorePointRole::EndsSearch)));
                 let met = search.search_next_archive(&shown, &archive.restored);
                 for tenant in met.unlisted {
@@ -254,7 +253,7 @@ impl Holdings {
         let shown = lists(place)?;
         let search_below = |named: &ArchiveRef| {
             let tenants = match &shown.record {
-                Some(record) => Vec::from_iter(record.tenants_where(|it| match &it.copy {
+                Some(record) => Vec::from_iter(record.tenants_where(|line| match &line.copy {
                     LastCopy::In(holder) => **holder == *named,
                     LastCopy::Unknown => record.candidates.contains(named),
                     LastCopy::Own | LastCopy::None => false,
@@ -278,7 +277,7 @@ impl Holdings {
         kept.extend(onsets.flat_map(|it| [it.archives, it.before_halving].concat()));
         for history in self.per_source_histories_lacking_tenants().into_keys() {
             let archives = history.iter().map(|at| (*at, &self.archives[*at]));
-            let mut archives = archives.filter(|it| is_good_and_not_renamed(it.1));
+            let mut archives = archives.filter(|(_, archive)| is_good_and_not_renamed(archive));
             let Some((_, mut later)) = archives.next() else {
                 continue;
             };
@@ -303,11 +302,13 @@ impl Holdings {
             let traits = regular.iter().map(|at| &self.archives[*at].traits[..]);
             let sources = ArchivesBySource::group_by_shared_shard_names(traits.enumerate())
                 .lists_of_interchangeable_archives(|_| None);
-            for own in sources.iter().filter(|_| sources.len() > 1) {
-                histories.insert(
-                    Vec::from_iter(own.iter().rev().map(|nth| regular[*nth])),
-                    true,
-                );
+            if sources.len() > 1 {
+                for own in &sources {
+                    histories.insert(
+                        Vec::from_iter(own.iter().rev().map(|nth| regular[*nth])),
+                        true,
+                    );
+                }
             }
             histories.insert(whole, false);
         }

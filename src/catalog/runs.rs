@@ -112,7 +112,9 @@ impl RunMember {
             .archive
             .as_ref()
             .and_then(|it| split_collection_from_archive_name(&it.file));
-        let saved = saved.map(|it| it.0).filter(|it| *it != self.name);
+        let saved = saved
+            .map(|(collection, _)| collection)
+            .filter(|it| *it != self.name);
         [self.name.as_str()].into_iter().chain(saved)
     }
 }
@@ -153,7 +155,7 @@ impl RunRecord {
     /// A copy of the record without its selection and its files, and with only those collections whose archives have names that `is_kept` accepts.
     pub fn reduced_to_archives(&self, is_kept: impl Fn(&str) -> bool) -> Self {
         let all = self.collections.iter();
-        let kept = all.filter(|it| it.archive.as_ref().is_some_and(|it| is_kept(&it.file)));
+        let kept = all.filter(|member| member.archive.as_ref().is_some_and(|it| is_kept(&it.file)));
         RunRecord {
             order: self.order,
             is_partial: self.is_partial,
@@ -220,10 +222,10 @@ impl RunRecord {
         let is_later = self.chronological_sort_key() > other.chronological_sort_key();
         let is_meant = |name: &str| own.contains(name) || is_later && self.selector.selects(name);
         let mut wanted = other.collections.iter();
-        wanted.all(|it| {
-            !it.existed_on_server()
-                || it.requested_and_saved_names().any(is_meant)
-                || !is_wanted(it)
+        wanted.all(|member| {
+            !member.existed_on_server()
+                || member.requested_and_saved_names().any(is_meant)
+                || !is_wanted(member)
         })
     }
 
@@ -407,7 +409,11 @@ impl RunFiles {
             Some((stem.rsplit_once('_')?.1.to_owned(), file))
         };
         let mut by_id: BTreeMap<String, Vec<RunFile>> = BTreeMap::new();
-        for (id, file) in storage.list(FOLDER)?.iter().filter_map(|it| parse(&it.0)) {
+        for (id, file) in storage
+            .list(FOLDER)?
+            .iter()
+            .filter_map(|(name, _)| parse(name))
+        {
             by_id.entry(id).or_default().push(file);
         }
         let sorted = |(id, mut files): (String, Vec<RunFile>)| {

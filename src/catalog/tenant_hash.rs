@@ -28,7 +28,7 @@ impl TenantHash {
         TenantHash(
             tenants
                 .into_iter()
-                .fold(0, |sum, it| sum.wrapping_add(it.0)),
+                .fold(0, |sum, TenantHash(hash)| sum.wrapping_add(hash)),
         )
     }
 

@@ -37,7 +37,7 @@ impl TenantsOfArchive {
         let own = record
             .tenants
             .iter()
-            .filter(|it| it.1.copy == LastCopy::Own);
+            .filter(|(_, line)| line.copy == LastCopy::Own);
         TenantsOfArchive {
             left_out: Some(
                 record
@@ -81,13 +81,12 @@ impl TenantsOfArchive {
         let now = later.held.as_ref()?;
         let left_out = later.left_out.as_ref()?;
         let held = self.held.as_ref().filter(|it| !it.is_empty())?;
-        held.iter().filter(|it| !left_out.contains(it.0)).try_fold(
-            0_u64,
-            |sum, (tenant, before)| {
+        held.iter()
+            .filter(|&(tenant, _)| !left_out.contains(tenant))
+            .try_fold(0_u64, |sum, (tenant, before)| {
                 let after = now.get(tenant).copied().unwrap_or(Some(0))?;
                 Some(sum.saturating_add((*before)?.saturating_sub(after)))
-            },
-        )
+            })
     }
 
     /// The number of objects that this archive has in the tenants which the `later` archive has left out, if that is

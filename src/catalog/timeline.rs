@@ -83,7 +83,7 @@ impl Timeline {
         let mut starts = Vec::new();
         for (run, made) in runs.iter().zip(made) {
             let clock = clocks.entry(&run.cluster).or_default();
-            let (previous, wrong) = clock.starts.last().map_or((0, 0), |it| it.0);
+            let (previous, wrong) = clock.starts.last().map_or((0, 0), |(start, _)| *start);
             let claimed = run.started.as_second();
             let is_wrong = is_ahead(run.started) || claimed + TOLERATED_SECONDS < previous;
             let start = if is_wrong {
@@ -110,9 +110,10 @@ impl Timeline {
                 let second = entry.timestamp.as_second();
                 let clock = clocks.get(entry.cluster.as_str());
                 let starts = clock.map_or(&[][..], |it| &it.starts);
-                let before = &starts[..starts.partition_point(|it| it.0.0 <= second)];
-                it.moment = (second, before.last().map_or(0, |it| it.0.1));
-                it.follows = before.last().map(|it| it.1);
+                let before =
+                    &starts[..starts.partition_point(|&((started, _), _)| started <= second)];
+                it.moment = (second, before.last().map_or(0, |&((_, wrong), _)| wrong));
+                it.follows = before.last().map(|(_, run)| *run);
             }
         }
         Timeline {

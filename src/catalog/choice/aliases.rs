@@ -23,16 +23,19 @@ impl<'a> Choice<'a> {
         }
         claims.sort_unstable();
         self.aliases = BTreeMap::new();
-        self.aliases.extend(claims.iter().map(|it| (it.1, it.2)));
+        self.aliases
+            .extend(claims.iter().map(|&(_, name, owner)| (name, owner)));
         self.aliases.retain(|name, owner| name != owner);
     }
 
     /// The decision for the collection that a user means by `name`, which may be an alias. An alias hides an earlier
     /// collection of the same name only if backups were made by that alias.
     pub fn collection_by_name_or_alias(&self, name: &str) -> Option<&CollectionChoice<'a>> {
+        if self.series.contains_key(name) {
+            return self.last_owner_of_name(name);
+        }
         let own = self.collections.get(name).filter(|it| it.archive.is_some());
-        own.filter(|_| !self.series.contains_key(name))
-            .or_else(|| self.last_owner_of_name(name))
+        own.or_else(|| self.last_owner_of_name(name))
     }
 
     /// The indexes of the archives of the collection that `name` means, and of those that were saved by an alias of
@@ -85,7 +88,11 @@ impl<'a> Choice<'a> {
                 alias.and_then(other_owner)
             });
             let is_switched = newest.is_some() && successors.clone().all(|it| it.is_some());
-            let by = successors.next_back().flatten().filter(|_| is_switched);
+            let by = if is_switched {
+                successors.next_back().flatten()
+            } else {
+                None
+            };
             found.push((has_lost_alias, self.aliases.get(own).copied().or(by)));
         }
         for (chosen, (has_lost_alias, by)) in self.collections.values_mut().zip(found) {
@@ -118,6 +125,7 @@ impl<'a> Choice<'a> {
             Some((alias, owner.or(own.map(|it| it.collection))?))
         };
         let all = holding.aliases().filter_map(with_owner);
-        all.filter(|it| it.1 != holding.entry.collection).collect()
+        all.filter(|(_, owner)| *owner != holding.entry.collection)
+            .collect()
     }
 }

@@ -19,7 +19,7 @@ impl Choice<'_> {
         let mut missed: HashSet<(usize, &str)> = HashSet::new();
         for (rank, run) in self
             .unfiltered_backup_runs_of_server()
-            .filter(|it| it.1.end.is_some())
+            .filter(|(_, run)| run.end.is_some())
         {
             if run.selector.has_pattern() {
                 by_pattern.entry(&run.selector).or_default().push(rank);
@@ -95,8 +95,9 @@ impl Choice<'_> {
         };
         let gone = self.collections.values().filter(is_gone);
         let before = gone
-            .filter_map(|it| {
-                it.meant_by
+            .filter_map(|chosen| {
+                chosen
+                    .meant_by
                     .iter()
                     .rfind(|earlier| **earlier < rank && holdings.runs[**earlier].end.is_some())
             })
@@ -172,9 +173,10 @@ impl Choice<'_> {
         // The record of a run does not count the tenants that it has left out.
         let saved = saved.filter_map(|member| {
             let archive = member.archive.as_ref()?;
-            let chosen = self
-                .collection_by_name_or_alias(&member.name)
-                .filter(|_| archive.lacks_tenants);
+            if !archive.lacks_tenants {
+                return Some(archive.objects);
+            }
+            let chosen = self.collection_by_name_or_alias(&member.name);
             Some(
                 archive
                     .objects

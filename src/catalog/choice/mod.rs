@@ -202,13 +202,15 @@ impl<'a> Choice<'a> {
     /// but that have no archive.
     fn note_expecting_runs(&mut self) {
         let counting = runs_not_superseded(
-            self.unfiltered_backup_runs_of_server().rev().map(|it| it.1),
+            self.unfiltered_backup_runs_of_server()
+                .rev()
+                .map(|(_, run)| run),
             |_| true,
         );
         let counting = BTreeSet::from_iter(counting.iter().map(|run| &run.id));
         for (rank, run) in self
             .unfiltered_backup_runs_of_server()
-            .filter(|it| counting.contains(&it.1.id))
+            .filter(|(_, run)| counting.contains(&run.id))
         {
             for member in &run.collections {
                 if self
@@ -276,7 +278,7 @@ impl<'a> Choice<'a> {
             }
         }
         let mut found = Vec::from_iter(found.into_values());
-        found.sort_by_key(|it| it.0);
+        found.sort_by_key(|(alias, _)| *alias);
         found
     }
 
@@ -324,12 +326,12 @@ impl<'a> Choice<'a> {
         };
         let mut later = self
             .unfiltered_backup_runs_of_server()
-            .filter(|it| it.0 > rank && it.1.end.is_some());
+            .filter(|(other, run)| *other > rank && run.end.is_some());
         let excludes = |run: &RunRecord| run.selector.exclude.iter().any(|it| is_meant(it, name));
         match runs[rank].find_collection(name) {
             // If a later run has ended, the archives of this run may have been deleted on purpose.
             Some(member) if member.archive.is_some() => later.next().is_none(),
-            Some(member) => member.existed_on_server() && !later.any(|it| excludes(it.1)),
+            Some(member) => member.existed_on_server() && !later.any(|(_, run)| excludes(run)),
             None => false,
         }
     }
@@ -381,8 +383,9 @@ impl<'a> Choice<'a> {
             .rev()
             .filter(|run| holdings.timeline.is_archive_older_than_run(last, **run));
         let members = later.flat_map(|run| &holdings.runs[*run].collections);
-        let own = members.filter(|it| {
-            it.requested_and_saved_names()
+        let own = members.filter(|member| {
+            member
+                .requested_and_saved_names()
                 .any(|name| name == chosen.collection)
         });
         let missing = own.flat_map(|it| &it.archive).find(|saved| {

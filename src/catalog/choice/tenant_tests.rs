@@ -37,13 +37,13 @@ fn archive(
     made.timestamp = Timestamp::from_second(second).unwrap();
     made.file = format!("A_full{}", made.timestamp.strftime("_%Y%m%d_%H%M%S"));
     made.seal = second.to_string();
-    made.object_count = read.iter().map(|it| it.1).sum();
+    made.object_count = read.iter().map(|(_, objects)| *objects).sum();
     if !left_out.is_empty() {
         made.selection = describe_left_out_tenants(left_out.len(), &left_out.concat(), true);
     }
     let held = read
         .iter()
-        .map(|it| (TenantHash::from_name(it.0), Some(it.1)));
+        .map(|&(name, objects)| (TenantHash::from_name(name), Some(objects)));
     CatalogArchive {
         tenants: Arc::new(TenantsOfArchive {
             left_out: Some(
@@ -116,7 +116,7 @@ impl History {
             self.tenants.get_mut(name).unwrap().1 = Some(made.entry.seal.clone());
         }
         let saved = self.tenants.iter();
-        let saved = saved.filter_map(|(name, it)| Some((*name, it.1.clone()?)));
+        let saved = saved.filter_map(|(name, (_, seal))| Some((*name, seal.clone()?)));
         self.expected
             .insert(made.entry.seal.clone(), saved.collect());
         self.archives.push(made);
@@ -141,8 +141,11 @@ impl History {
             is_verified: self.archives[*at].is_verified,
         });
         let reasons = policy.reasons(&Vec::from_iter(candidates));
-        let by_policy = own.iter().zip(reasons).filter(|it| !it.1.is_empty());
-        let by_policy = Vec::from_iter(by_policy.map(|it| *it.0));
+        let by_policy = own
+            .iter()
+            .zip(reasons)
+            .filter(|(_, reasons)| !reasons.is_empty());
+        let by_policy = Vec::from_iter(by_policy.map(|(at, _)| *at));
         let mut kept = BTreeSet::from_iter(by_policy.iter().copied().chain(others));
         kept.extend(choose_archives_to_restore(&holdings, "x").archives_that_prune_must_keep());
         kept.extend(needed_by(&holdings, &kept));
@@ -168,9 +171,10 @@ impl History {
             search.stop_searching_for(&held);
             // Only the key shows whether an encrypted archive has read a tenant that it has not left out.
             let read = self.expected[&entry.seal].iter();
-            let read = read
-                .filter(|it| *it.1 == entry.seal && held.contains(&TenantHash::from_name(it.0)));
-            restored.extend(read.map(|it| (*it.0, entry.seal.clone())));
+            let read = read.filter(|(name, seal)| {
+                **seal == entry.seal && held.contains(&TenantHash::from_name(name))
+            });
+            restored.extend(read.map(|(name, _)| (*name, entry.seal.clone())));
         }
         restored
     }

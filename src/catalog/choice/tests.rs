@@ -190,12 +190,13 @@ impl History {
                 archive: None,
             };
             if exists && self.dice.u8(..12) > 0 {
-                let made =
-                    self.back_up(number, real, second + 1, Some(rank).filter(|_| !is_killed));
+                let made = self.back_up(number, real, second + 1, (!is_killed).then_some(rank));
                 let made = &mut self.archives[made].entry;
                 made.tags
                     .extend((typed == ALIAS).then(|| format!("by-alias:{ALIAS}")));
-                member.archive = Some(made.clone().into()).filter(|_| !is_killed);
+                if !is_killed {
+                    member.archive = Some(made.clone().into());
+                }
             }
             if !is_killed {
                 member.exit_code = Some(if member.archive.is_some() {
@@ -358,7 +359,11 @@ fn outcome(holdings: &Holdings) -> BTreeMap<(&'static str, String), (Option<usiz
                 choice.obstacle_to_restore(chosen),
                 Some(Obstacle::Shrunk { .. } | Obstacle::Deleted(_))
             );
-            let archive = chosen.archive.filter(|_| chosen.is_included_in_restore());
+            let archive = if chosen.is_included_in_restore() {
+                chosen.archive
+            } else {
+                None
+            };
             if archive.is_some() || is_held {
                 let result = (archive.map(|at| truly(holdings, at)), is_held);
                 all.insert((server, chosen.collection.to_owned()), result);

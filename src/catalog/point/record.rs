@@ -150,8 +150,8 @@ impl PointRecord {
         &self,
         is_meant: impl Fn(&RecordedTenant) -> bool,
     ) -> impl Iterator<Item = TenantHash> {
-        let meant = self.tenants.iter().filter(move |it| is_meant(it.1));
-        meant.map(|it| *it.0)
+        let meant = self.tenants.iter().filter(move |(_, line)| is_meant(line));
+        meant.map(|(tenant, _)| *tenant)
     }
 
     /// Forgets the number of objects in each tenant, which an encrypted archive must not show.

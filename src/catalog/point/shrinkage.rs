@@ -31,7 +31,7 @@ impl PointRecord {
         let known = known.filter_map(|(tenant, it)| Some((self.tenants.get(tenant)?, it.objects)));
         let mut total = 0_u64;
         let mut lost = 0_u64;
-        for (line, now) in known.clone().filter(|it| !it.0.is_resting) {
+        for (line, now) in known.clone().filter(|(line, _)| !line.is_resting) {
             let before = line.objects.unwrap_or(0);
             total = total.saturating_add(before);
             lost = lost.saturating_add(before.saturating_sub(now));
@@ -40,7 +40,7 @@ impl PointRecord {
         let holders = known.filter_map(|(line, now)| {
             let has_shrunk = |before: u64| before > now && (line.is_resting || is_tenth_lost);
             let may_have_shrunk = hides_counts || line.objects.is_none_or(has_shrunk);
-            line.holder().filter(|_| may_have_shrunk)
+            if may_have_shrunk { line.holder() } else { None }
         });
         let ids = BTreeSet::from_iter(holders.map(|it| &it.id));
         ids.into_iter().cloned().collect()
@@ -54,9 +54,12 @@ impl Holdings {
     pub fn archives_around_recent_shrinkage(&self, kept: &BTreeSet<usize>) -> BTreeSet<usize> {
         let mut found = BTreeSet::new();
         for newest in self.newest_of_histories() {
+            if !kept.contains(&newest) {
+                continue;
+            }
             let summary = self.archives[newest].summary.as_ref();
             let oldest = summary.and_then(|it| it.named_archives().min());
-            let Some(oldest) = oldest.filter(|_| kept.contains(&newest)) else {
+            let Some(oldest) = oldest else {
                 continue;
             };
             let history = self.history_until(newest);

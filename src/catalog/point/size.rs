@@ -104,8 +104,12 @@ impl PointSize {
         }
         let of_tenants = || Halving::of("tenant", self.tenants?, later.tenants?);
         let of_same_tenants = || {
-            let (before, after) = self.counted.zip(later.counted)?;
-            Halving::of("object", before.1, after.1).filter(|_| before.0 == after.0)
+            let (checksum, before) = self.counted?;
+            let (later_checksum, after) = later.counted?;
+            if checksum != later_checksum {
+                return None;
+            }
+            Halving::of("object", before, after)
         };
         Halving::of("object", self.at_least, later.at_most)
             .or_else(of_tenants)

@@ -200,11 +200,14 @@ impl PointRecord {
             }
             // A backup that ran during the restore may have read the tenant, with writes that its source lacks.
             let was_overlapped = here.iter().any(|it| it.is_of_job_among(&seen));
-            let created = RestoreMark::archive_equal_to_tenant(&here, tenant)
-                .filter(|_| !was_overlapped || line.copy == LastCopy::None)
-                .and_then(|(source, objects)| {
-                    Some((present.iter().find(|it| ***it == *source)?, objects))
-                });
+            let equal = if !was_overlapped || line.copy == LastCopy::None {
+                RestoreMark::archive_equal_to_tenant(&here, tenant)
+            } else {
+                None
+            };
+            let created = equal.and_then(|(source, objects)| {
+                Some((present.iter().find(|it| ***it == *source)?, objects))
+            });
             line.outdated = created.is_none().then_some(Outdated::Restored);
             if let Some((source, objects)) = created {
                 line.copy = LastCopy::In(source.clone());
@@ -279,7 +282,7 @@ impl PointRecord {
         for (tenant, line) in self
             .tenants
             .iter()
-            .filter(|it| !left_out.contains_key(it.0))
+            .filter(|&(tenant, _)| !left_out.contains_key(tenant))
         {
             if let Some((holder, before)) = line.holder().zip(line.objects) {
                 let change = changes.entry(holder).or_default();
@@ -294,7 +297,7 @@ impl PointRecord {
             let left = holder.objects.saturating_sub(before.saturating_sub(*after));
             is_half_or_more_lost(holder.objects, left)
         });
-        halved.map(|it| it.0.id.clone()).collect()
+        halved.map(|(holder, _)| holder.id.clone()).collect()
     }
 
     /// Sorts the candidates, and forgets them once no tenant's holder is unknown.

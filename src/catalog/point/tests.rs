@@ -299,7 +299,9 @@ fn tenants_that_shrank_shortly_before_a_loss_are_found_and_their_archives_stay()
         let onset = holdings.onset_of_loss_after(4).unwrap();
         let found =
             holdings.tenants_shrunk_during(&onset, "abcde".chars().map(hash), &nights.lists());
-        let expected = expected.into_iter().map(|it| (it.0, [hash(it.1)].into()));
+        let expected = expected
+            .into_iter()
+            .map(|(place, tenant)| (place, [hash(tenant)].into()));
         assert_eq!(found.unwrap(), Some(expected.collect()), "{hours}");
         assert!(holdings.archives_before_possible_losses().contains(&3));
         nights.archives[4].is_accepted = true;
@@ -398,7 +400,7 @@ fn a_schema_shape_fits_only_a_schema_that_has_gained_properties() {
     let schema = |properties: &[(&str, &str)], model: &str| {
         let properties = properties
             .iter()
-            .map(|it| json!({"name": it.0, "dataType": [it.1]}));
+            .map(|(name, data_type)| json!({"name": name, "dataType": [data_type]}));
         let vectors = json!({"v": {"vectorizer": {"text2vec-ollama": {"model": model}}}});
         let class = json!({"class": "A", "properties": Vec::from_iter(properties), "vectorConfig": vectors});
         Definition::parse(class.to_string()).unwrap()
