@@ -85,7 +85,7 @@ impl Committer {
         progress: Progress,
         repeats: Arc<AtomicU64>,
     ) -> Result<Self> {
-        let work = CommitterThread::new(store, job, folder, reporter, (progress, repeats))?;
+        let work = CommitterThread::new(store, job, folder, reporter, progress, repeats)?;
         let (inbox, messages) = channel();
         std::thread::Builder::new()
             .name("committer".to_owned())

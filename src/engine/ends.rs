@@ -165,8 +165,9 @@ impl<S: Source, K: Sink> SourceAndSink for (Arc<S>, Arc<K>) {
         work: PendingLanes,
         far: Option<SourceMemoryNeeds>,
     ) -> BoxFuture<'a, Result<()>> {
-        let ends = (self.0.clone(), self.1.clone());
-        let shared = PassState::new(ends, context, committer, ids, work, far);
+        let source = self.0.clone();
+        let sink = self.1.clone();
+        let shared = PassState::new(source, sink, context, committer, ids, work, far);
         Box::pin(run_all_lanes(Arc::new(shared)))
     }
 }

@@ -119,7 +119,8 @@ impl PageSize {
     /// `total` objects. A page has at most `max_objects` objects, unless the user chose a batch size.
     pub fn new(
         tuning: &Tuning,
-        (workers, footprint): (usize, usize),
+        workers: usize,
+        footprint: usize,
         max_objects: u32,
         total: Option<u64>,
     ) -> Self {
@@ -314,7 +315,8 @@ pub fn usual_page(tuning: &Tuning, max_objects: u32, total: u64, bytes_per_objec
     let workers = tuning.workers.unwrap_or(1) as usize;
     let mut size = PageSize::new(
         tuning,
-        (workers, USUAL_PAGES_PER_LANE),
+        workers,
+        USUAL_PAGES_PER_LANE,
         max_objects,
         Some(total),
     );
@@ -347,7 +349,7 @@ mod tests {
 
     #[test]
     fn pages_for_a_far_sink_grow_to_take_the_small_rest_of_a_frame() {
-        let mut size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None)
+        let mut size = PageSize::new(&Tuning::default(), 8, 4, 2_000, None)
             .for_distant_sink(SourceMemoryNeeds::PAGES);
         let mut next_after = |objects| {
             size.adapt_to_page(&page(objects, objects * 4_096));
@@ -365,7 +367,7 @@ mod tests {
             bytes_per_lane: 7 << 20,
             is_decimal: true,
         };
-        let size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_distant_sink(source);
+        let size = PageSize::new(&Tuning::default(), 8, 4, 2_000, None).for_distant_sink(source);
         assert_eq!(
             (source.max_workers(), size.next_page_budget().bytes),
             (8, 5 << 20)
@@ -374,7 +376,7 @@ mod tests {
 
     #[test]
     fn pages_shrink_for_large_objects_and_a_given_size_is_the_upper_bound() {
-        let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(1_000_000));
+        let mut size = PageSize::new(&Tuning::default(), 4, 4, 2_000, Some(1_000_000));
         size.adapt_to_page(&page(1_000, 1_000 * 1_000_000));
         assert!(
             size.next_page_budget().objects <= 8,
@@ -386,7 +388,8 @@ mod tests {
                 batch_size: Some(7),
                 ..Tuning::default()
             },
-            (4, 4),
+            4,
+            4,
             2_000,
             None,
         );
@@ -397,7 +400,7 @@ mod tests {
     #[test]
     fn pages_of_small_objects_have_at_least_the_default_batch_size() {
         for (total, min_objects) in [(500, 100), (50_000, 500), (5_000_000, 1_000)] {
-            let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(total));
+            let mut size = PageSize::new(&Tuning::default(), 4, 4, 2_000, Some(total));
             size.adapt_to_page(&page(1_000, 1_000 * 4_000));
             assert!(
                 size.next_page_budget().objects >= min_objects,
@@ -409,7 +412,7 @@ mod tests {
 
     #[test]
     fn a_first_page_that_was_too_large_does_not_reduce_the_number_of_lanes() {
-        let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(20_000));
+        let mut size = PageSize::new(&Tuning::default(), 4, 4, 2_000, Some(20_000));
         size.adapt_to_page(&page(1_000, 1_000 * 12_500));
         let best = size.next_page_budget().bytes;
         assert!((best / 2..2 * best).contains(&size.expected_next_page_bytes()));
@@ -419,7 +422,7 @@ mod tests {
     fn the_first_page_is_small_and_the_next_ones_fit_the_size_of_the_objects() {
         let tuning = Tuning::default();
         let look =
-            || PageSize::new(&tuning, (4, 4), 2_000, Some(200_000)).with_small_first_page(&tuning);
+            || PageSize::new(&tuning, 4, 4, 2_000, Some(200_000)).with_small_first_page(&tuning);
         let mut small = look();
         let mut huge = look();
         assert!(small.next_page_budget().objects <= 64);
@@ -441,14 +444,14 @@ mod tests {
             batch_size: Some(500),
             ..tuning
         };
-        let size = PageSize::new(&chosen, (4, 4), 2_000, None).with_small_first_page(&chosen);
+        let size = PageSize::new(&chosen, 4, 4, 2_000, None).with_small_first_page(&chosen);
         assert_eq!(size.next_page_budget().objects, 500);
     }
 
     #[test]
     fn pages_follow_the_speed_of_a_slow_link() {
         let tuning = Tuning::default();
-        let mut size = PageSize::new(&tuning, (4, 4), 2_000, None).with_small_first_page(&tuning);
+        let mut size = PageSize::new(&tuning, 4, 4, 2_000, None).with_small_first_page(&tuning);
         for (millis, objects) in [(1_000, 128), (60_000, 32), (1, 256)] {
             size.record_read_time(&page(32, 32 << 12), Duration::from_millis(millis));
             size.adapt_to_page(&page(32, 32 << 12));
@@ -458,7 +461,7 @@ mod tests {
 
     #[test]
     fn after_halving_pages_grow_back() {
-        let mut size = PageSize::new(&Tuning::default(), (1, 4), 2_000, None);
+        let mut size = PageSize::new(&Tuning::default(), 1, 4, 2_000, None);
         while size.try_halve_object_count() {}
         assert_eq!(size.next_page_budget().objects, 1);
         for _ in 0..12 {
@@ -469,7 +472,7 @@ mod tests {
 
     #[test]
     fn a_page_that_timed_out_stays_half_as_large_while_pages_are_slow() {
-        let mut size = PageSize::new(&Tuning::default(), (1, 4), 2_000, None);
+        let mut size = PageSize::new(&Tuning::default(), 1, 4, 2_000, None);
         let cut = Duration::from_secs(30);
         size.record_time_out(size.next_page_budget().objects, cut);
         assert_eq!(size.next_page_budget().objects, 500);
@@ -498,7 +501,7 @@ mod tests {
                 max_memory,
                 ..Tuning::default()
             };
-            let mut size = PageSize::new(&tuning, (16, 8), 2_000, None);
+            let mut size = PageSize::new(&tuning, 16, 8, 2_000, None);
             size.adapt_to_object_size(20_000);
             size.next_page_budget().objects
         };
@@ -509,7 +512,7 @@ mod tests {
 
     #[test]
     fn the_limit_of_writes_counts_only_selected_objects() {
-        let mut size = PageSize::new(&Tuning::default(), (1, 8), 2_000, None);
+        let mut size = PageSize::new(&Tuning::default(), 1, 8, 2_000, None);
         for (selected, objects) in [(100, 50), (10, 500), (0, 1_000)] {
             size.selected = (selected, 100);
             size.limit_matches_per_page(50);

@@ -73,7 +73,8 @@ impl RateWindow {
     /// Counts a request as running and returns true, if its cost fits into the rate window. A request that costs more
     /// than the whole window is admitted when the window is empty.
     fn try_admit_request(&mut self, now: Instant, cost: Duration) -> bool {
-        let is_old = |it: &(Instant, Duration)| now.saturating_duration_since(it.0) > WINDOW;
+        let is_old =
+            |(ended, _): &(Instant, Duration)| now.saturating_duration_since(*ended) > WINDOW;
         while self.ended.front().is_some_and(is_old)
             && let Some((_, old)) = self.ended.pop_front()
         {

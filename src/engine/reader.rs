@@ -35,7 +35,9 @@ impl Reader {
         let (sender, pages) = channel(shared.learned_page_size().ahead.max(1));
         let wanted = Arc::new(Notify::new());
         let is_wanted = wanted.clone();
-        let (shared, lane, halt) = (shared.clone(), lane.clone(), shared.halt.clone());
+        let shared = shared.clone();
+        let lane = lane.clone();
+        let halt = shared.halt.clone();
         let readers = shared.readers.clone();
         let task =
             readers.spawn(async move { send_lane_pages(&shared, lane, &sender, &is_wanted).await });
@@ -77,7 +79,7 @@ async fn send_lane_pages<S: Source, K: Sink>(
         // The following page may be requested ahead if the channel has a free slot for it.
         let prefetch_next = sender.capacity() > 0 && size.is_settled;
         let read =
-            read_page_then_split_lane(shared, &mut lane, &cursor, (&mut size, prefetch_next)).await;
+            read_page_then_split_lane(shared, &mut lane, &cursor, &mut size, prefetch_next).await;
         let is_end = read.as_ref().map_or(true, |page| page.is_last);
         if let Ok(page) = &read {
             cursor = page.end.clone();
@@ -93,9 +95,10 @@ async fn read_page_then_split_lane<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     lane: &mut Lane,
     cursor: &Cursor,
-    size: (&mut PageSize, bool),
+    size: &mut PageSize,
+    prefetch_next: bool,
 ) -> Result<Page> {
-    let page = read_page_with_retries(shared, lane, cursor, size).await?;
+    let page = read_page_with_retries(shared, lane, cursor, size, prefetch_next).await?;
     if !page.is_last {
         split_for_idle_worker(shared, lane, &page).await?;
     }
@@ -108,7 +111,8 @@ async fn read_page_with_retries<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     lane: &Lane,
     cursor: &Cursor,
-    (size, prefetch_next): (&mut PageSize, bool),
+    size: &mut PageSize,
+    prefetch_next: bool,
 ) -> Result<Page> {
     let mut tries = shared.context.policy.tries("read a page");
     let mut suspicion = Suspicion::default();

@@ -145,7 +145,10 @@ impl<V: Verb> Run<'_, V> {
     /// to it. Returns the error instead if it concerns the whole job, or if no collection would be left.
     async fn set_failed_collection_aside(&mut self, job: &Job, error: Error) -> Result<()> {
         let is_separable = self.own.is_none() && is_single_collection_error(&error);
-        let Some(member) = error.member().filter(|_| is_separable) else {
+        if !is_separable {
+            return Err(error);
+        }
+        let Some(member) = error.member() else {
             return Err(error);
         };
         let mut gone = vec![member];

@@ -94,7 +94,8 @@ pub(super) struct PassState<S: Source, K: Sink> {
 
 impl<S: Source, K: Sink> PassState<S, K> {
     pub fn new(
-        (source, sink): (Arc<S>, Arc<K>),
+        source: Arc<S>,
+        sink: Arc<K>,
         context: &Context,
         committer: &Committer,
         ids: &Arc<KeptIds>,
@@ -117,7 +118,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
             ));
         }
         let is_timed = K::NEEDS_INTENT && context.tuning.batch_size.is_none();
-        let write_size = WriteSize::new(workers, total.filter(|_| !work.has_vectorizer));
+        let write_size = WriteSize::new(workers, if work.has_vectorizer { None } else { total });
         PassState {
             source,
             sink,
@@ -271,7 +272,8 @@ fn first_page_size<S: Source, K: Sink>(
 ) -> PageSize {
     let size = PageSize::new(
         tuning,
-        (workers, K::PAGES_PER_LANE),
+        workers,
+        K::PAGES_PER_LANE,
         K::MAX_PAGE_OBJECTS,
         total,
     );

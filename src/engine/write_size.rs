@@ -118,8 +118,8 @@ impl WriteSize {
             self.latest.pop_front();
         }
         self.latest.push_back((objects, took));
-        let all: usize = self.latest.iter().map(|it| it.0).sum();
-        let time = self.latest.iter().map(|it| it.1).sum();
+        let all: usize = self.latest.iter().map(|(objects, _)| *objects).sum();
+        let time = self.latest.iter().map(|(_, took)| *took).sum();
         let timely = ((all as f64 * aim.div_duration_f64(time)) as usize).max(1);
         self.most = if took > aim {
             self.most.min(timely)
@@ -147,7 +147,10 @@ mod tests {
     #[test]
     fn a_fast_server_soon_gets_whole_pages() {
         let all = writes(&mut WriteSize::new(3, None), 300, 0.01, 0.000_1);
-        assert!(all[3..].iter().all(|it| it.0 == 2_000), "{all:?}");
+        assert!(
+            all[3..].iter().all(|(objects, _)| *objects == 2_000),
+            "{all:?}"
+        );
     }
 
     #[test]
@@ -156,7 +159,9 @@ mod tests {
         for each in [0.05, 0.002, 0.3, 0.015] {
             let all = writes(&mut size, 50, 0.05, each);
             assert!(
-                all[12..].iter().all(|it| (2.0..4.0).contains(&it.1)),
+                all[12..]
+                    .iter()
+                    .all(|(_, seconds)| (2.0..4.0).contains(seconds)),
                 "{each}: {all:?}"
             );
         }
@@ -168,9 +173,8 @@ mod tests {
             let mut size = WriteSize::new(3, None);
             writes(&mut size, quick_writes, 0.01, 0.000_1);
             let all = writes(&mut size, 400, overhead, 0.002);
-            let (objects, seconds) = all
-                .iter()
-                .fold((0, 0.0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+            let objects: usize = all.iter().map(|(objects, _)| objects).sum();
+            let seconds: f64 = all.iter().map(|(_, seconds)| seconds).sum();
             let share = objects as f64 / seconds / (2_000.0 / (overhead + 4.0));
             assert!(share > 0.8, "{overhead}: {share}");
             let last = writes(&mut size, 120, 0.01, 0.02)[119];

@@ -52,7 +52,8 @@ impl CommitterThread {
         job: Job,
         folder: Arc<JobFolder>,
         reporter: Arc<dyn Reporter>,
-        (progress, repeats): (Progress, Arc<AtomicU64>),
+        progress: Progress,
+        repeats: Arc<AtomicU64>,
     ) -> Result<Self> {
         let before = folder.state()?;
         let mut rejects = folder.rejects()?;
