@@ -185,7 +185,7 @@ impl Index {
         found
             .into_iter()
             .rev()
-            .map(|it| job_id_from_number(it.1))
+            .map(|(_, number)| job_id_from_number(number))
             .collect()
     }
 

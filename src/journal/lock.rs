@@ -131,9 +131,9 @@ impl Lock {
             });
         }
         let doing = || format!("cannot rename `{}` to `{}`", from.display(), to.display());
-        renamed.doing(doing).map_err(|it| match it.kind() {
-            Kind::Failed => it.with_further_hint(USE_A_LOCAL_FOLDER),
-            _ => it,
+        renamed.doing(doing).map_err(|error| match error.kind() {
+            Kind::Failed => error.with_further_hint(USE_A_LOCAL_FOLDER),
+            _ => error,
         })?;
         Lock::take_after(Some(&holder), &to.join("lock"), what)
     }

@@ -94,7 +94,11 @@ impl Reached {
     /// The gRPC address, if an earlier release may have guessed it and this one would not.
     pub(crate) fn guessed_grpc_url(&self) -> Option<&str> {
         let is_guessed = !self.is_grpc_url_given && self.has_dropped_guess();
-        self.grpc_url.as_deref().filter(|_| is_guessed)
+        if is_guessed {
+            self.grpc_url.as_deref()
+        } else {
+            None
+        }
     }
 
     fn has_dropped_guess(&self) -> bool {

@@ -106,7 +106,10 @@ impl LocalFolder {
         log: &str,
         folder: &Folder,
     ) -> Result<()> {
-        let Some(history) = folder.history.as_ref().filter(|_| !self.has_history) else {
+        if self.has_history {
+            return Ok(());
+        }
+        let Some(history) = &folder.history else {
             return Ok(());
         };
         let mut entries = Vec::new();
@@ -200,7 +203,7 @@ impl LocalFolder {
     /// The keys of the blobs that hold the top-level files of the recorded `folder`.
     pub fn file_blob_keys<'a>(&'a self, folder: &'a Folder) -> impl Iterator<Item = &'a str> {
         let files = self.packs.all_files(folder).into_values();
-        let blobs = files.filter_map(|it| match it {
+        let blobs = files.filter_map(|content| match content {
             Content::Blob(blob) => Some(blob),
             Content::Inline(_) => None,
         });
@@ -244,7 +247,8 @@ impl LocalFolder {
             needed
         };
         let files = self.list_needed_files(needed)?.into_iter();
-        let (in_subfolders, on_top): (Vec<_>, Vec<_>) = files.partition(|it| it.0.contains('/'));
+        let (in_subfolders, on_top): (Vec<_>, Vec<_>) =
+            files.partition(|(name, _)| name.contains('/'));
         let of_file = format!("{}-file-", self.id);
         for (name, now) in on_top {
             let is_own = name == "lock" || name == REJECTS && folder.history.is_some();
@@ -255,7 +259,7 @@ impl LocalFolder {
             if !(is_own || is_same && trusts_stamp)
                 && let Some(bytes) = durable::read(&self.path.join(&name))?
             {
-                let content = shelf.store_inline_or_as_blob((log, &of_file), bytes, known)?;
+                let content = shelf.store_inline_or_as_blob(log, &of_file, bytes, known)?;
                 if known != Some(&content) {
                     folder.files.insert(name.clone(), content);
                 }
@@ -274,7 +278,7 @@ impl LocalFolder {
                 && check_subfolder_path(&name).is_ok()
                 && let Some(bytes) = durable::read(&self.path.join(&name))?
             {
-                let content = shelf.store_inline_or_as_blob((log, &of_history), bytes, None)?;
+                let content = shelf.store_inline_or_as_blob(log, &of_history, bytes, None)?;
                 last.changes.push(Change::File(name.clone(), content));
                 self.stamps.insert(name, now);
             }

@@ -242,9 +242,8 @@ impl Log {
     /// the clocks of both machines.
     pub fn recently_active_holder(&self) -> Option<Holder> {
         let head = self.last_record_head();
-        let rival = head.other_process_holding_log(&self.common.writer);
-        let active = rival.filter(|_| head.age() <= SILENCE);
-        active.map(|it| it.holder.clone())
+        let rival = head.other_process_holding_log(&self.common.writer)?;
+        (head.age() <= SILENCE).then(|| rival.holder.clone())
     }
 
     /// Returns the other process that holds the log, unless that process is presumed dead. It is presumed dead after
@@ -252,8 +251,8 @@ impl Log {
     pub fn other_live_holder(&self) -> Option<Holder> {
         let known = self.lock_cached_record();
         let is_silent = known.since.elapsed() > SILENCE || known.head.age() > CLOCK_ERROR;
-        let rival = known.head.other_process_holding_log(&self.common.writer);
-        rival.filter(|_| !is_silent).map(|it| it.holder.clone())
+        let rival = known.head.other_process_holding_log(&self.common.writer)?;
+        (!is_silent).then(|| rival.holder.clone())
     }
 
     /// Makes this process the owner of the log, even if another process holds it.
@@ -471,7 +470,9 @@ impl Log {
         {
             return self.common.record_takeover_and_fail(next.writer);
         }
-        if let Some((_, at)) = self.lease.lock().as_mut().filter(|it| it.0 == number) {
+        if let Some((leased, at)) = self.lease.lock().as_mut()
+            && *leased == number
+        {
             *at = began;
         }
         Ok(())
@@ -490,7 +491,8 @@ impl Log {
     /// Gives the log up: writes a last record, after which any process may take it at once, and deletes the blobs that
     /// this record does not need.
     pub fn release(&self) -> Result<()> {
-        let (shelf, data) = (&self.common.shelf, shelf::blob_folder(&self.name));
+        let shelf = &self.common.shelf;
+        let data = shelf::blob_folder(&self.name);
         // List the blobs before the release, because a blob that appears later may belong to the next owner.
         let listed = self
             .common

@@ -362,7 +362,8 @@ impl Checkpoint {
     /// Notes which process works on a share of a partitioned job, so that listings show the job as running. `None`
     /// removes the note.
     pub fn record_process_running_share(&self, id: &JobId, holder: Option<Holder>) {
-        let (mut all, folder) = (self.sharers.lock(), self.job_folder_path(id));
+        let mut all = self.sharers.lock();
+        let folder = self.job_folder_path(id);
         all.remove(&folder);
         all.extend(holder.map(|holder| (folder, holder)));
     }

@@ -57,7 +57,7 @@ impl Packs {
             self.copy_obligations_to_record(folder);
         }
         let stays = |name: &str| is_finished && is_obligation_file(name);
-        let moving = folder.files.iter().filter(|it| !stays(it.0));
+        let moving = folder.files.iter().filter(|(name, _)| !stays(name));
         if moving.clone().count() < FILES_PER_PACK {
             return Ok(());
         }
@@ -79,7 +79,7 @@ impl Packs {
     fn copy_obligations_to_record(&self, folder: &mut Folder) {
         for pack in self.0.iter().rev() {
             let candidates = pack.range("obligations.".to_owned().."obligations/".to_owned());
-            for (name, content) in candidates.filter(|it| is_obligation_file(it.0)) {
+            for (name, content) in candidates.filter(|(name, _)| is_obligation_file(name)) {
                 folder
                     .files
                     .entry(name.clone())

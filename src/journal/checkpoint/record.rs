@@ -141,8 +141,11 @@ pub(super) struct EncryptedFolders {
 impl Folder {
     pub fn is_finished_without_obligations(&self) -> bool {
         let is_empty = |it: &Content| matches!(it, Content::Inline(bytes) if obligation::decode(bytes).is_ok_and(|all| all.is_empty()));
-        let mut obligations = self.files.iter().filter(|it| is_obligation_file(it.0));
-        self.history.is_none() && obligations.all(|it| is_empty(it.1))
+        let mut obligations = self
+            .files
+            .iter()
+            .filter(|(name, _)| is_obligation_file(name));
+        self.history.is_none() && obligations.all(|(_, content)| is_empty(content))
     }
 }
 

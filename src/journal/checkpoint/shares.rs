@@ -94,8 +94,10 @@ impl ShareRecord<'_> {
     /// Returns the process that has written the share's last record, if that record is at most `age` old.
     pub fn last_writer_if_recent(&self, age: Duration) -> Option<Holder> {
         let head = self.log.last_record_head();
-        let is_recent = head.age() <= age;
-        head.writer.filter(|_| is_recent).map(|it| it.holder)
+        if head.age() > age {
+            return None;
+        }
+        head.writer.map(|it| it.holder)
     }
 
     /// Reads what the share has recorded to identify a collection, like [`JobFolder::identity`].

@@ -155,7 +155,7 @@ impl CheckpointStore {
         };
         Ok(self
             .read_record_from_storage(&**hasty, log, number, |_| Ok(Folders::new()))?
-            .map(|it| it.0))
+            .map(|(head, _)| head))
     }
 
     /// Reads and decodes one record of a log through `storage`; `None` if there is no record with this number.
@@ -267,7 +267,8 @@ impl CheckpointStore {
     /// `start`. The `known` blob is reused if it has the same bytes.
     pub fn store_inline_or_as_blob(
         &self,
-        (log, start): (&str, &str),
+        log: &str,
+        start: &str,
         bytes: Vec<u8>,
         known: Option<&Content>,
     ) -> Result<Content> {

@@ -111,8 +111,10 @@ impl ObligationFiles {
             .all
             .iter()
             .zip(&self.homes)
-            .filter(|it| *it.1 == number);
-        obligation::encode(&Vec::from_iter(own.map(|it| it.0.clone())))
+            .filter(|(_, home)| **home == number);
+        obligation::encode(&Vec::from_iter(
+            own.map(|(obligation, _)| obligation.clone()),
+        ))
     }
 }
 

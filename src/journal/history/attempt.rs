@@ -181,7 +181,7 @@ impl AttemptRecord {
             return;
         }
         let name = stage_name_without_numbers(&doing);
-        if self.spent.iter().all(|it| it.0 != name) {
+        if self.spent.iter().all(|(stage, _)| *stage != name) {
             // A stage with a new name shows that an outage is over, because a retried stage only repeats its names.
             self.end_outage_on_progress(now);
             while self.spent.len() >= MAX_STAGES {
@@ -202,7 +202,7 @@ impl AttemptRecord {
 
     /// The name of the attempt's latest stage, if it had any.
     pub fn latest_stage(&self) -> Option<&String> {
-        self.stages.last().map(|it| &it.1)
+        self.stages.last().map(|(_, stage)| stage)
     }
 
     /// Records that the attempt is still alive at `now`, and adds the elapsed time to its current stage.
@@ -329,7 +329,7 @@ fn stage_name_without_numbers(stage: &str) -> String {
 
 /// Adds milliseconds to the total of a stage in `spent`, or appends the stage if it is new.
 pub(super) fn add_stage_time(spent: &mut Vec<(String, i64)>, stage: &str, millis: i64) {
-    match spent.iter_mut().find(|it| it.0 == stage) {
+    match spent.iter_mut().find(|(name, _)| name == stage) {
         Some((_, sum)) => *sum += millis,
         None => spent.push((stage.to_owned(), millis)),
     }

@@ -103,7 +103,7 @@ impl History {
         let is_outage = |it: &Outage| is_time(it.from) && is_time(it.to) && is_count(it.retries);
         let is_run = |run: &AttemptRecord| {
             let stages = run.stages.iter().map(|(at, _)| *at);
-            let stages = stages.chain(run.spent.iter().map(|it| it.1));
+            let stages = stages.chain(run.spent.iter().map(|(_, millis)| *millis));
             run.spent.len() <= MAX_STAGES
                 && stages.chain([run.started, run.last]).all(is_time)
                 && run.outages.iter().all(is_outage)
@@ -341,7 +341,7 @@ mod tests {
             .with_attempt_added(&run)
             .millis_by_stage();
         assert_eq!(stages[0], ("wait".to_owned(), 45_000));
-        assert_eq!(stages.iter().map(|it| it.1).sum::<i64>(), 50_000);
+        assert_eq!(stages.iter().map(|(_, millis)| millis).sum::<i64>(), 50_000);
     }
 
     #[test]

@@ -50,9 +50,13 @@ impl History {
     /// Returns the result of `--verify` once the job is done, and `None` before, because other collections may still
     /// differ.
     pub fn final_verify_verdict(&self) -> Option<Verdict> {
-        let is_done = |it: &AttemptRecord| it.ending.as_ref().is_some_and(|it| it.error.is_none());
-        self.verification
-            .filter(|_| self.runs.last().is_none_or(is_done))
+        let is_done =
+            |run: &AttemptRecord| run.ending.as_ref().is_some_and(|it| it.error.is_none());
+        if self.runs.last().is_none_or(is_done) {
+            self.verification
+        } else {
+            None
+        }
     }
 
     /// Returns the JSON members that the history adds to `report.json` and to `jobs show --json`.

@@ -54,7 +54,9 @@ pub(in crate::journal) fn initial_lane_hash(job: &JobId, lane: LaneId) -> Runnin
 /// Encodes the ids of a batch as the bodies of one or more journal records, and returns them with the new running hash
 /// of the lane.
 pub(in crate::journal) fn pack_ids(
-    (lane, seq, cursor): (LaneId, u64, &Cursor),
+    lane: LaneId,
+    seq: u64,
+    cursor: &Cursor,
     keys: &[Key],
     before: RunningHash,
 ) -> Result<(Vec<Vec<u8>>, RunningHash)> {
@@ -175,7 +177,7 @@ mod tests {
 
     fn round_trip(keys: &[Key]) -> Vec<Vec<u8>> {
         let cursor = keys.last().cloned().map_or(Cursor::Start, Cursor::After);
-        let (bodies, end) = pack_ids((3, 9, &cursor), keys, START).unwrap();
+        let (bodies, end) = pack_ids(3, 9, &cursor, keys, START).unwrap();
         let mut running = START;
         let mut found = Vec::new();
         for (number, body) in bodies.iter().enumerate() {
@@ -223,8 +225,8 @@ mod tests {
     #[test]
     fn a_record_from_another_position_breaks_the_chain() {
         let cursor = Cursor::Start;
-        let (one, running) = pack_ids((0, 0, &cursor), &keys(3, |_| "a".into()), START).unwrap();
-        let (two, _) = pack_ids((0, 1, &cursor), &keys(3, |_| "a".into()), running).unwrap();
+        let (one, running) = pack_ids(0, 0, &cursor, &keys(3, |_| "a".into()), START).unwrap();
+        let (two, _) = pack_ids(0, 1, &cursor, &keys(3, |_| "a".into()), running).unwrap();
         assert!(checked_running_hash(&running, &two[0]).is_ok());
         assert!(checked_running_hash(&START, &two[0]).is_err());
         assert!(checked_running_hash(&running, &one[0]).is_err());

@@ -98,14 +98,14 @@ impl<M: Medium> Ledger<M> {
         match &entry.step {
             Step::Intended(lane, intent) => {
                 let lane = *lane;
-                let batch = (lane, intent.seq, &intent.end);
-                self.pack_ids_of_batch(batch, &entry.keys, |part| Address::Intended { lane, part })
+                let place = |part| Address::Intended { lane, part };
+                self.pack_ids_of_batch(lane, intent.seq, &intent.end, &entry.keys, place)
             }
             Step::Committed(lane, receipt, cursor) => {
                 let lane = *lane;
                 let seq = receipt.seq;
                 let place = |part| Address::Kept { lane, seq, part };
-                self.pack_ids_of_batch((lane, seq, cursor), &entry.keys, place)
+                self.pack_ids_of_batch(lane, seq, cursor, &entry.keys, place)
             }
             _ if entry.keys.is_empty() => Ok((None, Vec::new())),
             _ => Err(Error::new(
@@ -117,11 +117,14 @@ impl<M: Medium> Ledger<M> {
 
     fn pack_ids_of_batch(
         &mut self,
-        batch: (LaneId, u64, &Cursor),
+        lane: LaneId,
+        seq: u64,
+        cursor: &Cursor,
         keys: &[Key],
         place: impl Fn(u16) -> Address,
     ) -> Result<(Option<IdsMark>, Records)> {
-        let (bodies, running) = ids::pack_ids(batch, keys, self.lanes.running_hash(batch.0))?;
+        let (bodies, running) =
+            ids::pack_ids(lane, seq, cursor, keys, self.lanes.running_hash(lane))?;
         let parts = record::checked_part_number(bodies.len())?;
         let records = bodies.into_iter().zip(0..parts).map(|(body, part)| {
             let address = place(part);

@@ -36,7 +36,9 @@ fn steps() -> Vec<Vec<u8>> {
     let bytes = commits.map(|entry| encode_step(&entry.step, None).unwrap());
     let mut steps: Vec<Vec<u8>> = bytes.filter(|bytes| bytes.len() < 4_000).collect();
     let ids = pack_ids(
-        (1, 2, &Cursor::Start),
+        1,
+        2,
+        &Cursor::Start,
         &keys(1, 1, 20),
         initial_lane_hash(&id(), 1),
     );
