@@ -89,11 +89,15 @@ fn user(rbac: &Rbac, name: &str, user: &DatabaseUser) -> Value {
 type Assignments = BTreeSet<(String, String)>;
 
 fn holders<'a>(all: &'a Assignments, role: &'a str) -> impl Iterator<Item = &'a String> {
-    all.iter().filter(move |it| it.1 == role).map(|it| &it.0)
+    all.iter()
+        .filter(move |(_, assigned)| assigned == role)
+        .map(|(holder, _)| holder)
 }
 
 fn roles<'a>(all: &'a Assignments, holder: &'a str) -> impl Iterator<Item = &'a String> {
-    all.iter().filter(move |it| it.0 == holder).map(|it| &it.1)
+    all.iter()
+        .filter(move |(name, _)| name == holder)
+        .map(|(_, role)| role)
 }
 
 fn create_role(rbac: &mut Rbac, body: &Value) -> Answer {

@@ -22,9 +22,12 @@ pub(in crate::sandbox) fn list(call: &Call<'_>) -> Answer {
     let found = data
         .aliases
         .iter()
-        .filter(|_| !call.settings.hides_aliases)
         .filter(|(_, class)| wanted.as_ref().is_none_or(|wanted| wanted == *class));
-    let listed: Vec<Value> = found.map(|(alias, class)| shown(alias, class)).collect();
+    let listed: Vec<Value> = if call.settings.hides_aliases {
+        Vec::new()
+    } else {
+        found.map(|(alias, class)| shown(alias, class)).collect()
+    };
     Ok(Reply::ok(&json!({"aliases": listed})))
 }
 

@@ -123,10 +123,12 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         .unwrap_or_default();
     wake(call, &field.name, tenant);
     let data = call.store.read();
+    if !is_count && root.name != "Get" {
+        return Err(unknown(field, object));
+    }
     let class = data
         .class(&field.name)
-        .filter(|_| is_count || root.name == "Get");
-    let class = class.ok_or_else(|| unknown(field, object))?;
+        .ok_or_else(|| unknown(field, object))?;
     check_tenant_argument(class, field, object)?;
     let failed = |message: String| Failure {
         column: field.column,

@@ -105,7 +105,11 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
     if verbose {
         // 1.34 knows the name of a shard and 1.30 ignores it, as they do the movement of replicas.
         let is_known = class.is_some() && call.settings.has(Capability::ReplicaMovement);
-        let only = call.query("shardName").filter(|_| is_known);
+        let only = if is_known {
+            call.query("shardName")
+        } else {
+            None
+        };
         let of_class = |class: &Class| shards(class, only.unwrap_or_default());
         let shards: Vec<Value> = classes.into_iter().flat_map(of_class).collect();
         // The counts of a real server are delayed and do not include new objects.

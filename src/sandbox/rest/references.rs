@@ -49,7 +49,7 @@ pub(in crate::sandbox) fn write_single(
     let time = data.now();
     let class = data.class_mut(class).ok_or_else(Reply::not_found)?;
     let tenant = call.tenant();
-    edit(class, (tenant, id), name, time, |list| match verb {
+    edit(class, tenant, id, name, time, |list| match verb {
         Verb::Append => list.extend(beacons),
         Verb::Replace => *list = beacons,
         Verb::Remove => list.retain(|beacon| !beacons.contains(beacon)),
@@ -150,7 +150,8 @@ fn check_target(
 /// Changes the list under `name` in a stored object, whatever its previous value.
 fn edit(
     class: &mut Class,
-    (tenant, id): (&str, Uuid),
+    tenant: &str,
+    id: Uuid,
     name: &str,
     time: i64,
     change: impl FnOnce(&mut Vec<String>),
@@ -307,7 +308,7 @@ fn apply(data: &mut Data, link: &Link, target: &Target, tenant: &str) -> Result<
     let plain = stored.and_then(|object| plain_value(object, &link.property));
     let beacon = target.beacon();
     let unique = property.as_ref().is_some_and(|property| property.unique);
-    edit(class, (tenant, link.id), &link.property, time, |list| {
+    edit(class, tenant, link.id, &link.property, time, |list| {
         if !(unique && list.contains(&beacon)) {
             list.push(beacon);
         }
@@ -374,7 +375,10 @@ fn check_batch_target(
     if !with_tenants && target.class.as_ref().is_some_and(is_in_tenants) {
         return Err("invalid reference: cannot reference a multi-tenant enabled class from a non multi-tenant enabled class".to_owned());
     }
-    let Some(class) = target.class.as_ref().filter(|_| with_tenants) else {
+    if !with_tenants {
+        return Ok(());
+    }
+    let Some(class) = &target.class else {
         return Ok(());
     };
     beacon::wake_targets(data, &[target.beacon()], tenant);

@@ -91,7 +91,7 @@ fn property(name: &str, value: &Json<'_>, what: &str) -> Value {
         _ => None,
     };
     let is_object = data_type(value).starts_with("object");
-    if let Some(members) = members.filter(|_| is_object) {
+    if is_object && let Some(members) = members {
         let nested = sorted(members);
         property["nestedProperties"] = nested
             .into_iter()

@@ -108,10 +108,10 @@ impl<'a> Call<'a> {
 
     /// The count of all objects in a tenant, of which the answering replica has `own`.
     pub(in crate::sandbox) fn count(&self, class: &str, tenant: &str, own: usize) -> usize {
-        let majority = self.store.majority_count(class, tenant);
-        majority
-            .filter(|_| self.settings.has(Capability::MajorityCount))
-            .unwrap_or(own)
+        match self.store.majority_count(class, tenant) {
+            Some(majority) if self.settings.has(Capability::MajorityCount) => majority,
+            _ => own,
+        }
     }
 
     /// Refuses an unknown `consistency_level`.

@@ -313,13 +313,13 @@ impl Faults {
 impl Rule {
     fn matches(&self, method: &str, path: &str) -> bool {
         let wanted = self.method.as_deref().unwrap_or_default();
-        is_named((method, path), (wanted, &self.path))
+        is_named(method, path, wanted, &self.path)
     }
 }
 
 /// True if a request has the wanted method, where an empty one stands for all, and the wanted start of a path. The path
 /// of a call that is named as a route has its own name after a `#`.
-pub(super) fn is_named((method, path): (&str, &str), (wanted, start): (&str, &str)) -> bool {
+pub(super) fn is_named(method: &str, path: &str, wanted: &str, start: &str) -> bool {
     let call = path.split_once('#').map(|(_, call)| ("POST", call));
     let mut names = [(method, path)].into_iter().chain(call);
     names.any(|(method, path)| (wanted.is_empty() || wanted == method) && path.starts_with(start))

@@ -45,7 +45,7 @@ impl RequestInfo {
     /// True if the request has this method, or `method` is empty, and its path starts with `path`.
     #[doc(hidden)]
     pub fn matches(&self, method: &str, path: &str) -> bool {
-        is_named((&self.method, &self.path), (method, path))
+        is_named(&self.method, &self.path, method, path)
     }
 }
 

@@ -61,7 +61,7 @@ impl Data {
                 class.name
             ));
         }
-        class.load_failure(tenant).map(|it| it.1)
+        class.load_failure(tenant).map(|(_, message)| message)
     }
 
     /// The reply to a REST request that reads a damaged class. `listed` is the class in its query.

@@ -95,9 +95,9 @@ impl Store {
             .class_mut(collection)
             .and_then(|it| it.partitions.get_mut(tenant))
         {
-            let object = object.map(|it| Object {
+            let object = object.map(|object| Object {
                 holes: Holes::default(),
-                ..it
+                ..object
             });
             partition.write(id, object.map(Arc::new), missing.as_ref());
         }
@@ -154,9 +154,9 @@ impl Store {
         };
         let mut data = origin.write();
         let asked = data.nodes.asked(self.node_number(), level);
-        match data.class_mut(class).filter(|_| asked.len() > 1) {
-            Some(class) => repair(class, tenant, id, &asked),
-            None => Repair::Done,
+        match data.class_mut(class) {
+            Some(class) if asked.len() > 1 => repair(class, tenant, id, &asked),
+            _ => Repair::Done,
         }
     }
 

@@ -142,7 +142,7 @@ impl Store {
             let queued = partition
                 .objects
                 .iter_mut()
-                .filter(|it| it.1.holes.is_queued);
+                .filter(|(_, object)| object.holes.is_queued);
             for (id, object) in queued.take(count) {
                 Arc::make_mut(object).holes.is_queued = false;
                 if class.definition["vectorIndexType"] == "flat" {
@@ -175,7 +175,11 @@ impl Class {
     /// The number of queued objects in a shard. Without tenants, the first shard has them all.
     pub(in crate::sandbox) fn queue_length(&self, shard: &str) -> usize {
         let is_first = self.shards.first().is_some_and(|it| it.name == shard);
-        let whole = self.partitions.get("").filter(|_| is_first);
+        let whole = if is_first {
+            self.partitions.get("")
+        } else {
+            None
+        };
         let objects = whole
             .or(self.partitions.get(shard))
             .into_iter()
@@ -191,8 +195,8 @@ impl Class {
             .named_vectors()
             .map(|(_, it)| it)
             .chain([&self.definition])
-            .any(|it| {
-                let config = &it["vectorIndexConfig"];
+            .any(|vector| {
+                let config = &vector["vectorIndexConfig"];
                 config["pq"]["enabled"] == true
                     || config["sq"]["enabled"] == true
                     || config["rq"]["enabled"] == true && config["rq"]["centering"] == true

@@ -121,7 +121,7 @@ impl Object {
             write::member(out, "tenant");
             write::string(out, tenant);
         }
-        if let Some(vector) = self.vector.as_ref().filter(|_| with_vectors) {
+        if with_vectors && let Some(vector) = &self.vector {
             out.push_str(",\"vector\":");
             row(out, vector);
         }

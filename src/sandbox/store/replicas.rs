@@ -224,10 +224,11 @@ impl Lags {
             let is_deletion = is_deleted || destroys;
             return Repair::Refused { is_deletion };
         }
-        let deleted_at = self
-            .deletion_times
-            .get(&id)
-            .filter(|_| rules.strategy == "TimeBasedResolution");
+        let deleted_at = if rules.strategy == "TimeBasedResolution" {
+            self.deletion_times.get(&id)
+        } else {
+            None
+        };
         let survivor = asked.iter().find_map(|node| match lags.get(node)? {
             Lag::Older(object) if object.updated >= *deleted_at? => Some(object.clone()),
             _ => None,

@@ -34,7 +34,10 @@ pub(in crate::sandbox) struct Shards {
 impl Shards {
     /// Adds a writable shard after all others. The name must be new.
     pub(in crate::sandbox) fn add(&mut self, name: &str) {
-        let position = self.by_position.last_key_value().map_or(0, |it| it.0 + 1);
+        let position = self
+            .by_position
+            .last_key_value()
+            .map_or(0, |(last, _)| last + 1);
         let shard = Shard {
             name: name.to_owned(),
             read_only: false,

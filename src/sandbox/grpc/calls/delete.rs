@@ -36,11 +36,16 @@ pub(in crate::sandbox::grpc) fn delete(
             ..BatchDeleteReply::default()
         });
     }
-    let listed = deletion.chosen.iter().filter(|_| request.verbose);
+    let listed = if request.verbose {
+        &deletion.chosen[..]
+    } else {
+        &[]
+    };
     Ok(BatchDeleteReply {
         matches: count(deletion.matches),
         successful: count(deletion.chosen.len()),
         objects: listed
+            .iter()
             .map(|id| DeletedObject {
                 uuid: id.into_bytes().to_vec(),
                 successful: true,

@@ -263,12 +263,9 @@ fn vectors(object: &BatchObject) -> (Vectors, Option<String>) {
 }
 
 fn named_vector(vector: &NamedBytes) -> Result<NamedVector, String> {
-    let Some((dimension, rows)) = vector
-        .vector_bytes
-        .split_at_checked(2)
-        .filter(|_| vector.kind == MULTI)
-    else {
-        return Ok(NamedVector::Single(floats(&vector.vector_bytes)));
+    let (dimension, rows) = match vector.vector_bytes.split_at_checked(2) {
+        Some(parts) if vector.kind == MULTI => parts,
+        _ => return Ok(NamedVector::Single(floats(&vector.vector_bytes))),
     };
     let dimension = u16::from_le_bytes(dimension.try_into().unwrap_or_default());
     if dimension == 0 {

@@ -212,8 +212,10 @@ impl<'a> Page<'a> {
                 .store
                 .is_consistent(&self.class.name, self.tenant, id, self.level);
         let is_told = self.metadata.is_consistent && self.class.is_replicated();
-        let near = self.near.as_ref().filter(|_| self.metadata.distance);
-        let distance = near.and_then(|it| it.measure(self.class)(object));
+        let distance = match &self.near {
+            Some(near) if self.metadata.distance => near.measure(self.class)(object),
+            _ => None,
+        };
         Ok(SearchResult {
             properties: Some(self.properties(&self.class.name, object, self.picks)?),
             metadata: Some(MetadataResult {
@@ -327,7 +329,9 @@ fn metadata(asked: &MetadataRequest, id: Uuid, object: &Object) -> MetadataResul
     if asked.last_update_time_unix {
         result.last_update_time_unix = object.updated;
     }
-    if let Some(vector) = object.vector.as_ref().filter(|_| asked.vector) {
+    if asked.vector
+        && let Some(vector) = &object.vector
+    {
         result.vector = vector.to_vec();
         result.vector_bytes = bytes(vector);
     }
