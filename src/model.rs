@@ -117,7 +117,8 @@ impl CollectionName {
                 ),
             );
         }
-        let (mut name, first) = (name.to_owned(), name.len() - own.len());
+        let first = name.len() - own.len();
+        let mut name = name.to_owned();
         name[first..=first].make_ascii_uppercase();
         Ok(CollectionName(name))
     }

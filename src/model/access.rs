@@ -118,8 +118,11 @@ impl AccessRules {
             };
             !actions(old).is_subset(&actions(new))
         };
-        let roles = self.roles.iter().filter(|it| loses(it.1));
-        roles.map(|it| it.0.as_str()).collect()
+        let roles = self
+            .roles
+            .iter()
+            .filter(|(_, permissions)| loses(permissions));
+        roles.map(|(role, _)| role.as_str()).collect()
     }
 
     /// The patterns that are neither names nor globs. Only the server knows which collections they match.

@@ -75,7 +75,10 @@ impl DataType {
 fn reference_target(name: &str) -> Option<CollectionName> {
     let is_name =
         super::without_namespace(name).starts_with(|first: char| first.is_ascii_uppercase());
-    CollectionName::parse(name).ok().filter(|_| is_name)
+    if !is_name {
+        return None;
+    }
+    CollectionName::parse(name).ok()
 }
 
 impl fmt::Display for DataType {

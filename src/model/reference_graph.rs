@@ -68,7 +68,7 @@ impl<T: Copy + Ord> ReferenceGraph<T> {
 
     /// The collections that need one in `start`. Each step follows the first reference that leads to a further one.
     pub fn dependents(&self, start: &[T]) -> Vec<Reached<T>> {
-        spread(start, self.references.iter().map(|it| (it.1, it.0)))
+        spread(start, self.references.iter().map(|&(from, to)| (to, from)))
     }
 
     /// The collections that are linked with one in `start`. Each step follows the first reference that leads to a
@@ -100,7 +100,9 @@ impl<T: Copy + Ord> ReferenceGraph<T> {
     }
 
     fn in_both_directions(&self) -> impl Iterator<Item = (T, T)> + Clone {
-        self.references.iter().flat_map(|it| [*it, (it.1, it.0)])
+        self.references
+            .iter()
+            .flat_map(|&(from, to)| [(from, to), (to, from)])
     }
 }
 
@@ -146,8 +148,9 @@ fn spread<T: Copy + Ord>(
 ) -> Vec<Reached<T>> {
     let mut known = BTreeSet::from_iter(start.to_vec());
     let mut reached = Vec::new();
-    while let Some((cause, collection)) =
-        (steps.clone()).find(|it| known.contains(&it.0) && !known.contains(&it.1))
+    while let Some((cause, collection)) = steps
+        .clone()
+        .find(|(from, to)| known.contains(from) && !known.contains(to))
     {
         known.insert(collection);
         reached.push(Reached { collection, cause });

@@ -176,8 +176,10 @@ impl Evaluation<'_> {
 
 /// A time of the server as JSON text; `None` if it is unknown.
 fn date(milliseconds: i64) -> Option<String> {
+    if milliseconds == 0 {
+        return None;
+    }
     let time = jiff::Timestamp::from_millisecond(milliseconds).ok();
-    let time = time.filter(|_| milliseconds != 0);
     time.map(|time| format!("\"{time}\""))
 }
 
@@ -253,7 +255,7 @@ fn typed(test: Test, properties: &[PropertyType]) -> Result<TypedTest, Mistake> 
         Check::In(values) => {
             let operands = values.iter().map(operand);
             TypedCheck::In(
-                order.filter(|_| !values.is_empty()),
+                if values.is_empty() { None } else { order },
                 operands.collect::<Result<_, _>>()?,
             )
         }
