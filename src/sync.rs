@@ -71,7 +71,8 @@ mod tests {
         let lock = RwLock::new(1);
         std::thread::scope(|scope| {
             let panicking = scope.spawn(|| {
-                let (mut one, mut two) = (mutex.lock(), lock.write());
+                let mut one = mutex.lock();
+                let mut two = lock.write();
                 *one = 2;
                 *two = 2;
                 panic!("with both locks held");

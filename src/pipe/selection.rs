@@ -248,8 +248,10 @@ impl Visit for Judge<'_> {
     }
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        let wanted = self.wanted.filter(|_| self.key.is_some());
-        let Some(wanted) = wanted.and_then(|of| of.get(name.unwrap_or_default())) else {
+        if self.key.is_none() {
+            return Ok(());
+        }
+        let Some(wanted) = self.wanted.and_then(|of| of.get(name.unwrap_or_default())) else {
             return Ok(());
         };
         let found = dimensions(vector);
@@ -271,8 +273,9 @@ impl Visit for Judge<'_> {
             return Ok(());
         };
         let is_match = self.filters.iter().all(Evaluation::is_match);
-        let misfit = self.misfit.take().filter(|_| is_match);
-        let reason = self.doubt.take().or(misfit);
+        let misfit = self.misfit.take();
+        let doubt = self.doubt.take();
+        let reason = if is_match { doubt.or(misfit) } else { doubt };
         self.fates[self.next - 1] = match (&reason, is_match) {
             (Some(_), _) => Fate::Rejected,
             (None, true) => Fate::Selected,

@@ -199,10 +199,11 @@ fn write_value(f: &mut fmt::Formatter<'_>, name: &str, value: &str) -> fmt::Resu
     // A value that begins with a hyphen would be taken for a flag.
     let separator = if value.starts_with('-') { '=' } else { ' ' };
     // `OLD=NEW` needs no quotes as an argument, although it would as the first word of a command.
-    let parts = value.split_once('=').filter(|_| name == "name");
-    match parts {
-        Some((old, new)) => write!(f, " --{name}{separator}{}={}", quoted(old), quoted(new)),
-        None => write!(f, " --{name}{separator}{}", quoted(value)),
+    match value.split_once('=') {
+        Some((old, new)) if name == "name" => {
+            write!(f, " --{name}{separator}{}={}", quoted(old), quoted(new))
+        }
+        _ => write!(f, " --{name}{separator}{}", quoted(value)),
     }
 }
 

@@ -45,7 +45,10 @@ impl Traffic {
     /// `None` while nothing is transferred.
     fn silence(&self, now: Instant) -> Option<Duration> {
         let is_busy = self.open > 0 || self.has_just_ended(now);
-        self.moved.filter(|_| is_busy).map(|it| now - it)
+        if !is_busy {
+            return None;
+        }
+        self.moved.map(|it| now - it)
     }
 
     /// `earlier` is the silence that the transfer continues, because it follows one that has failed on any link.
@@ -99,7 +102,8 @@ pub(crate) fn silence_before_failure() -> Duration {
 }
 
 fn longest_silence(counts: impl Fn(&Traffic, Instant) -> bool) -> Duration {
-    let (routes, now) = (ROUTES.lock(), Instant::now());
+    let routes = ROUTES.lock();
+    let now = Instant::now();
     let counted = routes.iter().filter(|it| counts(it, now));
     let longest = counted.filter_map(|it| it.silence(now)).max();
     longest.unwrap_or_default()
