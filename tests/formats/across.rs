@@ -17,7 +17,8 @@ async fn every_kind_of_collection_comes_to_another_server_equal_or_is_refused_by
     );
     let ways = [archives(), COPIES.to_vec()].concat();
     let bad = support::matrix::table_across(
-        (&from, &to),
+        &from,
+        &to,
         &ways,
         1,
         "ElysiactlLiveKind",

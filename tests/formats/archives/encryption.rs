@@ -334,7 +334,7 @@ fn no_changed_byte_of_a_base_or_a_differential_is_accepted_without_a_key() {
         for archive in [base, differential].map(|it| world.path().join(it)) {
             let is_accepted = || {
                 let found = Archive::find_ours(&storage, &name_of(&archive));
-                found.is_ok_and(|it| it.is_some_and(|it| it.verify().is_ok()))
+                found.is_ok_and(|opened| opened.is_some_and(|it| it.verify().is_ok()))
             };
             assert!(is_accepted());
             let mut flips = 0;

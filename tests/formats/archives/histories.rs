@@ -14,8 +14,10 @@ fn create(store: &Store, has_tenants: bool, seed: u64) {
     let mut definition = sample_definition(ARTICLE);
     definition["multiTenancyConfig"] = json!({"enabled": has_tenants});
     store.create(&definition).unwrap();
-    for number in (0..12).filter(|_| has_tenants) {
-        store.add_tenant(ARTICLE, &format!("t{number}"), Activity::Hot);
+    if has_tenants {
+        for number in 0..12 {
+            store.add_tenant(ARTICLE, &format!("t{number}"), Activity::Hot);
+        }
     }
     store.fill(ARTICLE, 150, 4, seed);
 }
@@ -26,7 +28,11 @@ fn pass_day(world: &World, random: &mut Rng, has_tenants: bool) {
     store.advance_clock(Duration::from_secs(random.u64(..3)));
     for _ in 0..random.usize(..4) {
         let tenant = random.choice(store.tenants(ARTICLE).into_keys());
-        let tenant = tenant.filter(|_| has_tenants).unwrap_or_default();
+        let tenant = if has_tenants {
+            tenant.unwrap_or_default()
+        } else {
+            String::new()
+        };
         let any = random.choice(store.dump(ARTICLE)).unwrap();
         match random.u8(..16) {
             0 => {

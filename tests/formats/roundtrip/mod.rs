@@ -165,8 +165,14 @@ async fn every_kind_of_collection_is_copied_equal() {
     };
     let from = start().await.unwrap();
     let to = start().await.unwrap();
-    let ends = (&from.connection(), &to.connection());
-    let bad =
-        support::matrix::table_across(ends, &support::matrix::COPIES, 2, "Kind", session).await;
+    let bad = support::matrix::table_across(
+        &from.connection(),
+        &to.connection(),
+        &support::matrix::COPIES,
+        2,
+        "Kind",
+        session,
+    )
+    .await;
     assert!(bad.is_empty(), "{}", bad.join("\n"));
 }

@@ -40,7 +40,8 @@ impl Place {
     /// Makes an archive without objects that looks like a backup of `collection` from this time.
     pub fn add(
         &self,
-        (collection, started): (&str, &str),
+        collection: &str,
+        started: &str,
         change: impl FnOnce(&mut Header, &mut Ending),
     ) -> String {
         let started: Timestamp = started.parse().unwrap();
@@ -117,17 +118,17 @@ fn thirty_nights_with_a_prune_after_each_leave_what_the_table_says() {
     for place in places(&desk) {
         for night in 1..=30 {
             let at = |hour: u32| format!("2026-01-{night:02}T{hour:02}:00:00Z");
-            place.add(("Article", &at(2)), |_, _| {});
+            place.add("Article", &at(2), |_, _| {});
             if night % 10 == 0 {
-                place.add(("Article", &at(3)), |_, ending| ending.lost = 1);
+                place.add("Article", &at(3), |_, ending| ending.lost = 1);
             }
             if night % 5 == 0 {
-                place.add(("Article", &at(4)), |header, _| {
+                place.add("Article", &at(4), |header, _| {
                     header.options.vectors = false;
                 });
             }
             if night == 7 {
-                place.add(("Article", &at(5)), |header, _| {
+                place.add("Article", &at(5), |header, _| {
                     header.options.tags = vec!["release".to_owned()];
                 });
             }
@@ -222,7 +223,7 @@ fn no_decision_depends_on_the_catalogue_file() {
             "2026-01-02T02:00:00Z",
             "2026-01-03T02:00:00Z",
         ];
-        let names = nights.map(|night| place.add(("Article", night), |_, _| {}));
+        let names = nights.map(|night| place.add("Article", night, |_, _| {}));
         let from = place.address;
         let catalogue = place.folder.join(".backup_catalog.json");
         let list = || {
@@ -297,7 +298,7 @@ fn a_verified_backup_deletes_older_archives_of_its_group_only() {
     for place in places(&desk) {
         let address = desk.world.sandbox.url();
         let add = |night: &str, collection: &str| {
-            place.add((collection, night), |header, _| {
+            place.add(collection, night, |header, _| {
                 header.options.cluster = address.clone()
             })
         };
@@ -339,7 +340,7 @@ fn two_prunes_at_once_delete_old_archives_and_nothing_else() {
     for place in places(&desk) {
         let night = |night: u32| format!("2026-01-{night:02}T02:00:00Z");
         let names: Vec<String> = (1..=12)
-            .map(|number| place.add(("Article", &night(number)), |_, _| {}))
+            .map(|number| place.add("Article", &night(number), |_, _| {}))
             .collect();
         let path = |name: &str| place.folder.join(name);
         std::fs::rename(path(&names[0]), path("golden")).unwrap();
@@ -381,7 +382,7 @@ fn the_last_complete_archive_of_each_collection_is_restored() {
         backup("Article");
         // Newer, but each holds only a part of the collection.
         let address = desk.world.sandbox.url();
-        place.add(("Article", "2030-01-01T00:00:00Z"), |header, ending| {
+        place.add("Article", "2030-01-01T00:00:00Z", |header, ending| {
             header.options.cluster = address;
             ending.lost = 1;
         });

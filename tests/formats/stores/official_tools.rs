@@ -50,7 +50,7 @@ fn the_variables_of_the_az_tool_sign_requests() {
     let requests = desk.store.requests();
     assert!(!requests.is_empty(), "{ended:#?}");
     assert!(
-        requests.iter().all(|it| it.1.starts_with("/box")),
+        requests.iter().all(|(_, path)| path.starts_with("/box")),
         "{requests:?}"
     );
 }

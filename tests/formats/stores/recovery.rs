@@ -82,7 +82,7 @@ fn an_undeleted_bucket_restores_and_the_next_backup_keeps_its_archives() {
 fn an_archive_is_usable_right_after_a_prune_was_denied() {
     let desk = Desk::with(0);
     let [_, place] = places(&desk);
-    let [old, _] = NIGHTS.map(|night| place.add(("Article", night), |_, _| {}));
+    let [old, _] = NIGHTS.map(|night| place.add("Article", night, |_, _| {}));
     desk.store
         .fail(|method, _| matches!(*method, Method::POST | Method::DELETE).then_some(DENIED));
     let denied = desk.run(PRUNE).with(12);
@@ -98,7 +98,7 @@ fn an_archive_is_usable_right_after_a_prune_was_denied() {
 fn a_prune_keeps_and_reports_what_the_store_has_locked() {
     let desk = Desk::with(0);
     let [_, place] = places(&desk);
-    let [old, _] = NIGHTS.map(|night| place.add(("Article", night), |_, _| {}));
+    let [old, _] = NIGHTS.map(|night| place.add("Article", night, |_, _| {}));
     let until = "x-amz-object-lock-retain-until-date";
     let refusal = "<Error><Code>RetentionPolicyNotMet</Code></Error>";
     for (method, fault, said) in [

@@ -273,7 +273,7 @@ fn an_azure_token_with_a_start_time_expires() {
         ("AZURE_ALLOW_HTTP", "true"),
     ];
     desk.variables = variables
-        .map(|it| (it.0.to_owned(), it.1.to_owned()))
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .into();
     let expired = refusal!(
         403,

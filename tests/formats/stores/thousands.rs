@@ -19,7 +19,7 @@ fn thousands_of_archives() {
         for night in 0..count {
             let started = start + SignedDuration::from_hours(12 * night);
             let collection = ["Article", "Author"][night as usize % 2];
-            place.add((collection, &started.to_string()), |_, _| {});
+            place.add(collection, &started.to_string(), |_, _| {});
         }
         let from = place.address;
         for words in [
@@ -76,13 +76,17 @@ fn archives_with_many_parts_are_opened_one_at_a_time() {
     desk.run("backups prune --from s3://backups/a --keep-last 1 --dry-run")
         .with(0);
     let mut reads = desk.store.requests();
-    reads.retain(|it| {
-        it.0 == "GET"
+    reads.retain(|(method, path)| {
+        *method == "GET"
             && ["/manifest.json", "/schema.json"]
                 .iter()
-                .any(|end| it.1.ends_with(end))
+                .any(|end| path.ends_with(end))
     });
-    let archives = Vec::from_iter(reads.iter().map(|it| it.1.rsplit_once('/').unwrap().0));
+    let archives = Vec::from_iter(
+        reads
+            .iter()
+            .map(|(_, path)| path.rsplit_once('/').unwrap().0),
+    );
     assert!(archives.len() >= 10, "{reads:?}");
     assert!(archives.chunks(2).all(|it| it[0] == it[1]), "{reads:?}");
 }

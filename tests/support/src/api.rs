@@ -69,8 +69,8 @@ pub async fn restore(session: &Session, request: &RestoreRequest) -> Result<Outc
 
 /// Agrees to every question.
 pub async fn restore_group(session: &Session, all: &[RestoreRequest]) -> Result<Outcome> {
-    let request = Request::restore(all.iter().map(|it| {
-        with!(RestoreOptions::new(&it.archive), it: name skip_data verify skip_vectors skip_references revectorize
+    let request = Request::restore(all.iter().map(|given| {
+        with!(RestoreOptions::new(&given.archive), given: name skip_data verify skip_vectors skip_references revectorize
             tenants subset merge on_conflict force_schema reshape reading)
     }));
     let runner = runner(session, &all[0].connection);
@@ -79,9 +79,10 @@ pub async fn restore_group(session: &Session, all: &[RestoreRequest]) -> Result<
 
 /// Agrees to every question.
 pub async fn copy_group(session: &Session, all: &[CopyRequest]) -> Result<Outcome> {
-    let request = Request::copy(all.iter().map(|it| {
-        with!(CopyOptions::new(it.collection.clone(), it.name.clone()), it: tenants inactive subset skip_vectors
-            revectorize skip_references merge on_conflict force_schema reshape verify catch_up switch_alias block_writes)
+    let request = Request::copy(all.iter().map(|given| {
+        with!(CopyOptions::new(given.collection.clone(), given.name.clone()), given: tenants inactive subset
+            skip_vectors revectorize skip_references merge on_conflict force_schema reshape verify catch_up
+            switch_alias block_writes)
     }));
     let runner = runner(session, &all[0].target).source(all[0].source.clone());
     run(runner.confirm(|_| true), session, request).await

@@ -116,7 +116,7 @@ impl Service {
         };
         let answer = service.call(request.map(s3s::Body::http_body_unsync)).await;
         let mut answer = answer.unwrap().map(Body::new);
-        if let Some(tag) = answer.headers().get("etag").cloned().filter(|_| is_google) {
+        if is_google && let Some(tag) = answer.headers().get("etag").cloned() {
             answer.headers_mut().insert("x-goog-generation", tag);
         }
         answer

@@ -109,7 +109,8 @@ pub async fn make_all(connection: &Connection, prefix: &str) -> Vec<Vec<String>>
 
 /// Prints one in `step` cells of the table for two servers.
 pub async fn table_across(
-    (from, to): (&Connection, &Connection),
+    from: &Connection,
+    to: &Connection,
     ways: &[Way],
     step: usize,
     class: &str,
