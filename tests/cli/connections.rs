@@ -282,7 +282,8 @@ fn a_job_of_an_earlier_version_is_not_resumed_on_another_server() {
 fn the_key_of_the_cloud_is_sent_only_to_the_address_of_the_cloud() {
     let (one, _) = two();
     let elsewhere = RecordingServer::listen();
-    let (url, typed) = (one.sandbox.url(), format!("col ls --url {}", elsewhere.url));
+    let url = one.sandbox.url();
+    let typed = format!("col ls --url {}", elsewhere.url);
     for variables in [
         [("WCD_URL", url.as_str()), ("WCD_API_KEY", "s3cret")],
         [

@@ -611,7 +611,8 @@ impl<'a> Stage<'a> {
     fn kill(&self, request: u64) {
         let line = self.line;
         let victim: Arc<Mutex<Option<Pid>>> = Arc::default();
-        let (mut pid, known) = (victim.lock().unwrap(), victim.clone());
+        let mut pid = victim.lock().unwrap();
+        let known = victim.clone();
         self.count_requests(move |number| {
             if number == request {
                 kill_process(known.lock().unwrap().unwrap(), Signal::KILL).unwrap();

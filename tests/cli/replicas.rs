@@ -873,10 +873,10 @@ fn a_merge_that_compares_no_replicas_still_rechecks_scattered_objects_at_quorum(
     let dumped = store.dump("Article");
     let [stale, archived, newest] =
         [("stale", 0), ("archived", 1_000), ("newest", 2_000)].map(|(title, later)| {
-            Vec::from_iter(dumped.iter().map(|it| {
-                let mut object = updated(store, it, later);
+            Vec::from_iter(dumped.iter().map(|original| {
+                let mut object = updated(store, original, later);
                 object.properties = json!({"title": title}).to_string().into();
-                (it.id, object)
+                (original.id, object)
             }))
         });
     let put = |versions: &[(Uuid, Object)]| {

@@ -430,7 +430,7 @@ fn a_job_that_was_killed_at_its_last_moment_gets_its_report_and_loses_its_lease(
             let mut paths = std::fs::read_dir(folder)
                 .unwrap()
                 .map(|it| it.unwrap().path());
-            let path = paths.find(|it| it.extension().is_some_and(|it| it == "lease"));
+            let path = paths.find(|path| path.extension().is_some_and(|it| it == "lease"));
             send.send(path.map(|path| (std::fs::read(&path).unwrap(), path)))
                 .unwrap();
         });

@@ -553,8 +553,9 @@ fn as_parquet(ids: &[String], rows: &[Value]) -> Vec<u8> {
     let lists = |name| column(name).map(Value::as_array);
     let micros = |day: &str| day.parse::<jiff::Timestamp>().unwrap().as_microsecond();
     let days = column("day").map(|it| it.as_str().map(micros));
-    let others = column("other").map(|it| {
-        it.as_str()
+    let others = column("other").map(|value| {
+        value
+            .as_str()
             .map(|id| uuid::Uuid::parse_str(id).unwrap().into_bytes())
     });
     let mut tags = ListBuilder::new(StringBuilder::new());

@@ -97,9 +97,9 @@ fn another_server_and_other_settings_lead_to_the_command_that_continues() {
     let elsewhere = start(bare).wait().with(2).stderr;
     assert!(!elsewhere.contains("no unfinished"), "{elsewhere}");
     let different = world.run("col backup Article -z --resume").with(8).stderr;
-    let [one, two] = [elsewhere, different].map(|it| {
+    let [one, two] = [elsewhere, different].map(|message| {
         printed(
-            it.split_once("hint:").unwrap().1,
+            message.split_once("hint:").unwrap().1,
             &format!("jobs resume {job}"),
         )
     });
