@@ -108,9 +108,9 @@ fn assert_linear_from(batches: usize, has_references: bool, job: impl Fn(&Scene)
 fn a_merge_of_objects_that_are_all_new_or_all_exist() {
     for policy in ["skip", "newer"] {
         assert_linear(false, |it| it.merge(&it.ids, policy));
-        assert_linear(false, |it| {
-            it.fill(1);
-            it.merge(&it.ids, policy)
+        assert_linear(false, |scene| {
+            scene.fill(1);
+            scene.merge(&scene.ids, policy)
         });
     }
 }
@@ -120,9 +120,9 @@ fn a_merge_of_objects_that_are_all_new_or_all_exist() {
 fn a_merge_of_objects_of_which_half_exist() {
     // The first dozens of batches have hardly any records to look up, so they are no measure for later ones.
     for (policy, batches) in [("skip", 60), ("fail", 100)] {
-        assert_linear_from(batches, false, |it| {
-            it.fill(2);
-            it.merge(&it.ids, policy)
+        assert_linear_from(batches, false, |scene| {
+            scene.fill(2);
+            scene.merge(&scene.ids, policy)
         });
     }
 }
@@ -130,23 +130,23 @@ fn a_merge_of_objects_of_which_half_exist() {
 #[test]
 #[ignore = "thorough"]
 fn a_merge_with_references() {
-    assert_linear(true, |it| {
-        it.fill(2);
-        it.merge(&it.ids, "overwrite")
+    assert_linear(true, |scene| {
+        scene.fill(2);
+        scene.merge(&scene.ids, "overwrite")
     });
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_sorted_merge_after_an_unsorted_one() {
-    assert_linear(false, |it| {
-        it.restore(
-            &it.ids,
+    assert_linear(false, |scene| {
+        scene.restore(
+            &scene.ids,
             "--name Doc --merge --on-conflict newer --batch-size 30",
         );
-        let mut sorted = it.ids.clone();
+        let mut sorted = scene.ids.clone();
         sorted.sort();
-        it.merge(&sorted, "newer")
+        scene.merge(&sorted, "newer")
     });
 }
 
@@ -154,10 +154,10 @@ fn a_sorted_merge_after_an_unsorted_one() {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_import() {
-    assert_linear(false, |it| {
-        it.world.run("col rm Doc --force").with(0);
-        it.restore(
-            &it.ids,
+    assert_linear(false, |scene| {
+        scene.world.run("col rm Doc --force").with(0);
+        scene.restore(
+            &scene.ids,
             &format!("--schema schema.json --verify --batch-size {BATCH}"),
         )
     });

@@ -144,8 +144,8 @@ fn the_rate_holds_after_a_server_has_stalled() {
         assert!(!running.ends_within(Duration::from_secs(4)));
         world.sandbox.faults().release();
         // Each count was taken between its two times.
-        let mut samples = Vec::new();
-        while samples.last().is_none_or(|it: &(_, usize, _)| it.1 < 240) {
+        let mut samples: Vec<(Instant, usize, Instant)> = Vec::new();
+        while samples.last().is_none_or(|(_, count, _)| *count < 240) {
             samples.push((Instant::now(), world.store().count("Copy"), Instant::now()));
             assert!(
                 !running.ends_within(Duration::from_millis(50))
@@ -155,8 +155,8 @@ fn the_rate_holds_after_a_server_has_stalled() {
         for (at, (from, before, _)) in samples.iter().enumerate() {
             let window = samples[at..]
                 .iter()
-                .take_while(|it| it.2 - *from <= Duration::from_secs(10));
-            let written = window.last().map_or(0, |it| it.1 - before);
+                .take_while(|(_, _, until)| *until - *from <= Duration::from_secs(10));
+            let written = window.last().map_or(0, |(_, count, _)| count - before);
             assert!(written <= 10 * RATE, "{words}: {written}");
         }
         running.wait().with(0);

@@ -78,7 +78,7 @@ fn when(
     world.sandbox.on_request(move |request| {
         let mut pending = pending.lock().unwrap();
         if let Some((_, act)) =
-            pending.take_if(|it| request.status.is_none() && it.0(&store, request))
+            pending.take_if(|(is_due, _)| request.status.is_none() && is_due(&store, request))
         {
             act(&store);
         }

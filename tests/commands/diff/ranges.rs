@@ -81,10 +81,14 @@ async fn differences_at_the_ends_of_units(tenants: &[Option<&str>], format: Form
         (found.one.objects, found.two.objects),
         (OBJECTS.into(), u64::from(OBJECTS) + each)
     );
-    let changed = found.shown.iter().step_by(2).map(|it| match it {
-        Difference::Object { key, .. } => key,
-        other => panic!("{other}"),
-    });
+    let changed = found
+        .shown
+        .iter()
+        .step_by(2)
+        .map(|difference| match difference {
+            Difference::Object { key, .. } => key,
+            other => panic!("{other}"),
+        });
     assert!(changed.eq(&ends), "{:?}", found.shown);
     let in_one_range = compare(&fixture, &request, 1).await;
     assert_eq!(found.shown, in_one_range.shown);

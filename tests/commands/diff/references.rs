@@ -31,13 +31,17 @@ async fn group() -> DiffFixture {
         for number in 1..=5 {
             refer(
                 &fixture,
-                (name, number, "by"),
+                name,
+                number,
+                "by",
                 &[(person, 2), (person, 1), (person, 2)],
             )
             .await;
             refer(
                 &fixture,
-                (name, number, "about"),
+                name,
+                number,
+                "about",
                 &[(name, number), (person, 3)],
             )
             .await;
@@ -48,7 +52,9 @@ async fn group() -> DiffFixture {
 
 async fn refer(
     fixture: &DiffFixture,
-    (name, number, property): (&str, u128, &str),
+    name: &str,
+    number: u128,
+    property: &str,
     targets: &[(&str, u128)],
 ) {
     let reference = |(name, number): &(&str, u128)| json!({"beacon": format!("weaviate://localhost/{name}/{}", id(*number))});
@@ -87,7 +93,7 @@ async fn a_changed_order_a_changed_target_and_a_missing_duplicate_are_found() {
         &[],
     ] {
         let fixture = group().await;
-        refer(&fixture, ("Two", 3, "by"), targets).await;
+        refer(&fixture, "Two", 3, "by", targets).await;
         let found = fixture.compare().await;
         let Difference::Object {
             key, change, parts, ..

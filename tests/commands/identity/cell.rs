@@ -106,14 +106,15 @@ impl Cell {
             store.advance_clock(Duration::from_millis(1_001));
         }
         let connection = world.happen(self.situation);
-        let before = (Held::by(world.here.store()), Held::by(world.there.store()));
+        let here = Held::by(world.here.store());
+        let there = Held::by(world.there.store());
         let outcome = self.take_up(&world, &connection).await;
         let (code, words) = match &outcome {
             Ok(code) => (*code, String::new()),
             Err(error) => (error.kind().exit_code(), error.to_string()),
         };
         let mut damage = Vec::new();
-        self.look_for_damage(&world, before, code, &mut damage);
+        self.look_for_damage(&world, here, there, code, &mut damage);
         Found {
             code,
             words,
@@ -202,7 +203,8 @@ impl Cell {
     fn look_for_damage(
         self,
         world: &World,
-        (here, there): (Held, Held),
+        here: Held,
+        there: Held,
         code: u8,
         damage: &mut Vec<String>,
     ) {

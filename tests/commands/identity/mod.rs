@@ -23,9 +23,11 @@ async fn no_verb_continues_with_another_collection() {
     let expected = |cell: &Cell| {
         let (_, situations) = table
             .iter()
-            .find(|it| it.0 == (cell.verb, cell.way, cell.kind))?;
+            .find(|(row, _)| *row == (cell.verb, cell.way, cell.kind))?;
+        if !situations.contains(&cell.situation) {
+            return None;
+        }
         cell.expected()
-            .filter(|_| situations.contains(&cell.situation))
     };
     let all = rows()
         .flat_map(cells)

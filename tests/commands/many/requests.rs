@@ -65,7 +65,9 @@ fn the_step_for_one_collection_reads_neither_the_catalogue_nor_the_drills_of_oth
             command.envs(store.environment());
             start(command).wait().with(0);
             let requests = store.requests().into_iter();
-            (requests.filter(|it| it.0 == "GET" && it.1.ends_with(ending))).count()
+            requests
+                .filter(|(method, path)| *method == "GET" && path.ends_with(ending))
+                .count()
         };
         [
             reads(
@@ -116,8 +118,8 @@ fn a_drill_of_restore_points_reads_the_runs_once_and_finds_a_renamed_holder() {
         let drills = ended.json().into_iter().filter(|it| it["type"] == "drill");
         let objects = Vec::from_iter(drills.map(|it| it["objects"].clone()));
         assert_eq!(objects, vec![json!(4); collections], "{ended:#?}");
-        let reads = requests.iter().filter(|it| it.0 == "GET");
-        reads.filter(|it| it.1.contains("/.runs/")).count()
+        let reads = requests.iter().filter(|(method, _)| *method == "GET");
+        reads.filter(|(_, path)| path.contains("/.runs/")).count()
     };
     let reads = reads_with(2);
     assert!(reads > 0);

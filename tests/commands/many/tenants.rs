@@ -70,8 +70,11 @@ fn watch(world: &World, name: &'static str) -> Arc<Mutex<Costs>> {
         costs.in_flight -= 1;
         if request.method != "GET" && request.path.ends_with(&format!("/{name}/tenants")) {
             let states = store.tenants(name).into_iter();
-            let active =
-                BTreeSet::from_iter(states.filter(|it| it.1 == Activity::Hot).map(|it| it.0));
+            let active = BTreeSet::from_iter(
+                states
+                    .filter(|(_, activity)| *activity == Activity::Hot)
+                    .map(|(tenant, _)| tenant),
+            );
             for tenant in &active - &costs.active {
                 *costs.activations.entry(tenant).or_default() += 1;
             }

@@ -29,7 +29,7 @@ fn land(store: &Store, id: u128, age: i64) {
     store.put(NAME, "", Uuid::from_u128(id), Some(object));
 }
 
-fn land_at(world: &World, (number, kind): (u64, (&str, &str)), id: u128, age: i64) {
+fn land_at(world: &World, number: u64, kind: (&str, &str), id: u128, age: i64) {
     let store = world.store().clone();
     world.at_request(number, kind, move || land(&store, id, age));
 }
@@ -54,9 +54,9 @@ fn assert_verified(world: &World, is_repeated: bool) {
 #[test]
 #[ignore = "thorough"]
 fn counts_and_versions_show_that_a_write_was_late() {
-    for (moment, id) in [((2, PAGES), 1), ((1, CHECKS), 1), ((1, CHECKS), 101)] {
+    for (number, kind, id) in [(2, PAGES, 1), (1, CHECKS, 1), (1, CHECKS, 101)] {
         let world = world();
-        land_at(&world, moment, id, 300);
+        land_at(&world, number, kind, id, 300);
         assert_verified(&world, false);
     }
 }
@@ -66,7 +66,7 @@ fn the_second_attempt_has_evidence_although_writes_spoil_the_counts() {
     let world = world();
     // Each attempt has three pages, and one write lands on either side of its cursor.
     for (page, id) in [(2, 1), (2, 201), (5, 2), (5, 202)] {
-        land_at(&world, (page, PAGES), id, 300);
+        land_at(&world, page, PAGES, id, 300);
     }
     assert_verified(&world, true);
 }
@@ -74,7 +74,7 @@ fn the_second_attempt_has_evidence_although_writes_spoil_the_counts() {
 #[test]
 fn an_archive_that_differs_without_an_explanation_is_replaced() {
     let world = world();
-    land_at(&world, (1, CHECKS), 1, 3_600);
+    land_at(&world, 1, CHECKS, 1, 3_600);
     assert_verified(&world, true);
 }
 

@@ -45,14 +45,12 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
         .zip(&log)
         .filter(|(_, it)| it.method == "POST" && it.path.starts_with("/v1/batch/objects"));
     let points = |row, moment| sample::of_row(row, EVERY, 1..=requests).map(move |it| (it, moment));
-    let points: Vec<_> = points(0, Moment::Before)
+    let mut points: Vec<_> = points(0, Moment::Before)
         .chain(points(EVERY / 2, Moment::After))
-        .chain(
-            batches
-                .filter(|_| !sample::is_whole())
-                .map(|(number, _)| (number, Moment::After)),
-        )
         .collect();
+    if !sample::is_whole() {
+        points.extend(batches.map(|(number, _)| (number, Moment::After)));
+    }
     for &(number, moment) in &points {
         source.restore(&servers[0]);
         standby.restore(&servers[1]);
