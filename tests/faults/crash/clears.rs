@@ -99,7 +99,8 @@ fn in_two_steps() -> Value {
 }
 
 async fn clears_have_the_same_result(
-    (method, transport): (ClearMethod, Transport),
+    method: ClearMethod,
+    transport: Transport,
     definition: Value,
     store: StoreKind,
     workers: u32,
@@ -149,24 +150,24 @@ use Transport::{Grpc, Rest};
 
 every_crash_of_a! {
     #[ignore = "thorough"]
-    clear_by_creation_with_sled_ends_empty: clears_have_the_same_result((Recreate, Grpc), sample_definition(COLLECTION), Sled, 1);
-    clear_by_creation_with_a_file_ends_empty: clears_have_the_same_result((Recreate, Grpc), sample_definition(COLLECTION), File, 4);
+    clear_by_creation_with_sled_ends_empty: clears_have_the_same_result(Recreate, Grpc, sample_definition(COLLECTION), Sled, 1);
+    clear_by_creation_with_a_file_ends_empty: clears_have_the_same_result(Recreate, Grpc, sample_definition(COLLECTION), File, 4);
     #[ignore = "thorough"]
-    clear_of_tenants_with_sled_ends_empty: clears_have_the_same_result((Recreate, Grpc), with_tenants(), Sled, 4);
+    clear_of_tenants_with_sled_ends_empty: clears_have_the_same_result(Recreate, Grpc, with_tenants(), Sled, 4);
     #[ignore = "thorough"]
-    clear_of_tenants_with_a_file_ends_empty: clears_have_the_same_result((Recreate, Grpc), with_tenants(), File, 1);
+    clear_of_tenants_with_a_file_ends_empty: clears_have_the_same_result(Recreate, Grpc, with_tenants(), File, 1);
     #[ignore = "thorough"]
-    clear_of_two_kinds_of_vectors_ends_empty: clears_have_the_same_result((Recreate, Grpc), in_two_steps(), File, 1);
+    clear_of_two_kinds_of_vectors_ends_empty: clears_have_the_same_result(Recreate, Grpc, in_two_steps(), File, 1);
     #[ignore = "thorough"]
-    clear_by_id_of_one_lane_with_sled_ends_empty: clears_have_the_same_result((ById, Grpc), sample_definition(COLLECTION), Sled, 1);
+    clear_by_id_of_one_lane_with_sled_ends_empty: clears_have_the_same_result(ById, Grpc, sample_definition(COLLECTION), Sled, 1);
     #[ignore = "thorough"]
-    clear_by_id_of_one_lane_with_a_file_ends_empty: clears_have_the_same_result((ById, Grpc), sample_definition(COLLECTION), File, 1);
+    clear_by_id_of_one_lane_with_a_file_ends_empty: clears_have_the_same_result(ById, Grpc, sample_definition(COLLECTION), File, 1);
     #[ignore = "thorough"]
-    clear_by_id_of_four_lanes_with_sled_ends_empty: clears_have_the_same_result((ById, Grpc), sample_definition(COLLECTION), Sled, 4);
+    clear_by_id_of_four_lanes_with_sled_ends_empty: clears_have_the_same_result(ById, Grpc, sample_definition(COLLECTION), Sled, 4);
     #[ignore = "thorough"]
-    clear_by_id_of_four_lanes_with_a_file_ends_empty: clears_have_the_same_result((ById, Grpc), sample_definition(COLLECTION), File, 4);
+    clear_by_id_of_four_lanes_with_a_file_ends_empty: clears_have_the_same_result(ById, Grpc, sample_definition(COLLECTION), File, 4);
     #[ignore = "thorough"]
-    clear_by_id_of_one_lane_over_rest_ends_empty: clears_have_the_same_result((ById, Rest), sample_definition(COLLECTION), File, 1);
+    clear_by_id_of_one_lane_over_rest_ends_empty: clears_have_the_same_result(ById, Rest, sample_definition(COLLECTION), File, 1);
     #[ignore = "thorough"]
-    clear_by_id_of_four_lanes_over_rest_ends_empty: clears_have_the_same_result((ById, Rest), sample_definition(COLLECTION), File, 4);
+    clear_by_id_of_four_lanes_over_rest_ends_empty: clears_have_the_same_result(ById, Rest, sample_definition(COLLECTION), File, 4);
 }

@@ -38,7 +38,8 @@ struct End {
 }
 
 async fn backups_have_the_same_result(
-    (format, codec): (Format, Codec),
+    format: Format,
+    codec: Codec,
     store: StoreKind,
     workers: u32,
     transport: Transport,
@@ -68,7 +69,8 @@ async fn backups_have_the_same_result(
 }
 
 async fn restores_have_the_same_result(
-    (format, frame): (Format, u32),
+    format: Format,
+    frame: u32,
     store: StoreKind,
     workers: u32,
     transport: Transport,
@@ -164,7 +166,8 @@ fn check_outcome(outcome: &Outcome, end: &End, moment: &str) {
 
 /// No batch that was reported as committed is repeated, and at most one applied batch per lane is.
 pub fn check_batches(scene: &Scene, picture: &Picture, ear: &Ear, moment: &str) {
-    let (before, now) = (&picture.told, ear.told.lock().unwrap());
+    let before = &picture.told;
+    let now = ear.told.lock().unwrap();
     if before.is_finished {
         return;
     }
@@ -279,29 +282,29 @@ use Transport::{Grpc, Rest};
 
 every_crash_of_a! {
     #[ignore = "thorough"]
-    backup_of_one_lane_with_sled_comes_to_the_same_end: backups_have_the_same_result((Json, Zstd), Sled, 1, Grpc);
+    backup_of_one_lane_with_sled_comes_to_the_same_end: backups_have_the_same_result(Json, Zstd, Sled, 1, Grpc);
     #[ignore = "thorough"]
-    backup_of_one_lane_with_a_file_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Plain), File, 1, Grpc);
+    backup_of_one_lane_with_a_file_comes_to_the_same_end: backups_have_the_same_result(Jsonl, Plain, File, 1, Grpc);
     #[ignore = "thorough"]
-    backup_of_four_lanes_with_sled_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Zstd), Sled, 4, Grpc);
+    backup_of_four_lanes_with_sled_comes_to_the_same_end: backups_have_the_same_result(Jsonl, Zstd, Sled, 4, Grpc);
     #[ignore = "thorough"]
-    backup_of_four_lanes_with_a_file_comes_to_the_same_end: backups_have_the_same_result((Json, Plain), File, 4, Grpc);
+    backup_of_four_lanes_with_a_file_comes_to_the_same_end: backups_have_the_same_result(Json, Plain, File, 4, Grpc);
     #[ignore = "thorough"]
-    restore_of_one_lane_with_sled_comes_to_the_same_end: restores_have_the_same_result((Json, 8 * BATCH), Sled, 1, Grpc);
+    restore_of_one_lane_with_sled_comes_to_the_same_end: restores_have_the_same_result(Json, 8 * BATCH, Sled, 1, Grpc);
     #[ignore = "thorough"]
-    restore_of_one_lane_with_a_file_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 8 * BATCH), File, 1, Grpc);
+    restore_of_one_lane_with_a_file_comes_to_the_same_end: restores_have_the_same_result(Jsonl, 8 * BATCH, File, 1, Grpc);
     #[ignore = "thorough"]
-    restore_of_four_lanes_with_sled_comes_to_the_same_end: restores_have_the_same_result((Jsonl, BATCH), Sled, 4, Grpc);
+    restore_of_four_lanes_with_sled_comes_to_the_same_end: restores_have_the_same_result(Jsonl, BATCH, Sled, 4, Grpc);
     #[ignore = "thorough"]
-    restore_of_four_lanes_with_a_file_comes_to_the_same_end: restores_have_the_same_result((Json, BATCH), File, 4, Grpc);
+    restore_of_four_lanes_with_a_file_comes_to_the_same_end: restores_have_the_same_result(Json, BATCH, File, 4, Grpc);
     #[ignore = "thorough"]
-    backup_of_one_lane_over_rest_comes_to_the_same_end: backups_have_the_same_result((Json, Zstd), File, 1, Rest);
+    backup_of_one_lane_over_rest_comes_to_the_same_end: backups_have_the_same_result(Json, Zstd, File, 1, Rest);
     #[ignore = "thorough"]
-    backup_of_four_lanes_over_rest_comes_to_the_same_end: backups_have_the_same_result((Jsonl, Plain), File, 4, Rest);
+    backup_of_four_lanes_over_rest_comes_to_the_same_end: backups_have_the_same_result(Jsonl, Plain, File, 4, Rest);
     #[ignore = "thorough"]
-    restore_of_one_lane_over_rest_comes_to_the_same_end: restores_have_the_same_result((Jsonl, 8 * BATCH), File, 1, Rest);
+    restore_of_one_lane_over_rest_comes_to_the_same_end: restores_have_the_same_result(Jsonl, 8 * BATCH, File, 1, Rest);
     #[ignore = "thorough"]
-    restore_of_four_lanes_over_rest_comes_to_the_same_end: restores_have_the_same_result((Json, BATCH), File, 4, Rest);
+    restore_of_four_lanes_over_rest_comes_to_the_same_end: restores_have_the_same_result(Json, BATCH, File, 4, Rest);
     #[ignore = "thorough"]
     copy_of_one_lane_with_sled_comes_to_the_same_end: copies_have_the_same_result(Sled, 1, Grpc);
     #[ignore = "thorough"]

@@ -110,8 +110,9 @@ async fn a_replacement_comes_to_the_same_end() {
 #[ignore = "thorough"]
 async fn a_switch_comes_to_the_same_end() {
     for tenants in [None, Some(Activity::Hot)] {
-        goes_back(tenants, |it| {
-            it.name(CollectionName::parse("Back").unwrap())
+        goes_back(tenants, |options| {
+            options
+                .name(CollectionName::parse("Back").unwrap())
                 .switch_alias(ALIAS.to_owned())
         })
         .await;

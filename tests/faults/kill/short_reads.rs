@@ -40,7 +40,8 @@ impl Site {
         command.envs(self.bucket.environment());
         // Requests wait for this lock until the process id is known.
         let shared = Arc::new(Mutex::new((None::<Pid>, 0)));
-        let (mut holding, seen) = (shared.lock().unwrap(), shared.clone());
+        let mut holding = shared.lock().unwrap();
+        let seen = shared.clone();
         self.bucket.fail(move |method, path| {
             if method.as_str() != "GET" || !path.contains("/part-") {
                 return None;

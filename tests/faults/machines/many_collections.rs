@@ -10,7 +10,9 @@ const COLLECTIONS: u64 = 32;
 /// True if the checkpoint has a record with this version of the format.
 fn has_record_of_version(site: &Site, version: u8) -> bool {
     let start = [b"elysiactl checkpoint\n".as_slice(), &[version]].concat();
-    site.bucket().iter().any(|it| it.1.starts_with(&start))
+    site.bucket()
+        .iter()
+        .any(|(_, bytes)| bytes.starts_with(&start))
 }
 
 #[test]

@@ -64,8 +64,8 @@ fn lines(ended: &Ended, of_type: &str) -> Vec<Value> {
 #[track_caller]
 fn printed(ended: &Ended, start: &str) -> String {
     let mut spans = ended.stderr.split('`');
-    let found = spans.find_map(|it| {
-        it.strip_prefix("elysiactl ")
+    let found = spans.find_map(|span| {
+        span.strip_prefix("elysiactl ")
             .filter(|it| it.starts_with(start))
     });
     found

@@ -45,9 +45,11 @@ impl Site {
         let listener = on_request.clone();
         world.sandbox.on_request(move |request| {
             let action = listener.lock().unwrap().clone();
-            action
-                .filter(|_| request.status.is_none())
-                .inspect(|it| it());
+            if request.status.is_none()
+                && let Some(action) = action
+            {
+                action();
+            }
         });
         Site {
             world,

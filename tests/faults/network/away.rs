@@ -78,8 +78,10 @@ async fn with_a_replica_away(with_tenants: bool) -> Fixture {
     let made = post(address, "/v1/schema", &definition.to_string());
     assert!(made.starts_with("HTTP/1.1 200"), "{made}");
     let store = fixture.sandbox.store();
-    for tenant in ["amber", "blue"].iter().filter(|_| with_tenants) {
-        store.add_tenant("Article", tenant, Activity::Hot);
+    if with_tenants {
+        for tenant in ["amber", "blue"] {
+            store.add_tenant("Article", tenant, Activity::Hot);
+        }
     }
     store.fill("Article", 120, 4, 1);
     fixture

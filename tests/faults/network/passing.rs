@@ -114,11 +114,10 @@ async fn under_each(wire: Wire, is_backup: bool) {
             if *why == Some(TIMED_OUT) {
                 fixture.timeout = SHORT;
             }
-            let strike = (when.clone(), fault());
             if is_backup {
-                back_up_under(&mut fixture, wire, strike, &what).await
+                back_up_under(&mut fixture, wire, when.clone(), fault(), &what).await
             } else {
-                restore_under(&mut fixture, wire, strike, &what).await
+                restore_under(&mut fixture, wire, when.clone(), fault(), &what).await
             }
             assert_told(&fixture, wire, *why, &what);
             fixture.sandbox.stop().await;
@@ -140,12 +139,7 @@ fn assert_told(fixture: &Fixture, wire: Wire, why: Option<&str>, what: &str) {
     }
 }
 
-async fn back_up_under(
-    fixture: &mut Fixture,
-    wire: Wire,
-    (when, fault): (When, Fault),
-    what: &str,
-) {
+async fn back_up_under(fixture: &mut Fixture, wire: Wire, when: When, fault: Fault, what: &str) {
     let rule = fixture.fault(wire.kinds()[0], when, fault);
     let saved = fixture.back_up().await;
     let saved = saved.unwrap_or_else(|error| panic!("{what}: {}", shown(&error)));
@@ -157,12 +151,7 @@ async fn back_up_under(
     fixture.assert_archived(&saved, &[], what).await;
 }
 
-async fn restore_under(
-    fixture: &mut Fixture,
-    wire: Wire,
-    (when, fault): (When, Fault),
-    what: &str,
-) {
+async fn restore_under(fixture: &mut Fixture, wire: Wire, when: When, fault: Fault, what: &str) {
     fixture.batch_size = 20;
     let archive = fixture.archive().await;
     fixture.batch_size = 50;

@@ -47,7 +47,7 @@ fn a_request_that_arrives_too_late_is_sent_again() {
                 store
                     .requests()
                     .iter()
-                    .any(|it| it.0 == late && is_part(&it.1))
+                    .any(|(method, path)| *method == late && is_part(path))
             );
         }
         world.assert_equal("Article", "Copy");

@@ -89,7 +89,10 @@ impl File {
         let end = offset + bytes.len();
         self.cached.resize(self.cached.len().max(end), 0);
         self.cached[offset..end].copy_from_slice(bytes);
-        for sector in (offset / SECTOR..end.div_ceil(SECTOR)).filter(|_| is_kept()) {
+        for sector in offset / SECTOR..end.div_ceil(SECTOR) {
+            if !is_kept() {
+                continue;
+            }
             let range = sector * SECTOR..self.cached.len().min((sector + 1) * SECTOR);
             self.stored.resize(self.stored.len().max(range.end), 0);
             self.stored[range.clone()].copy_from_slice(&self.cached[range]);

@@ -135,9 +135,9 @@ fn without_sync(scenario: Scenario, forgets: fn(&str) -> bool, loss: Loss) -> St
     let (ended, recording) = trial.run(Fault::None);
     let failure = trial.check_end(&ended).err().or_else(|| {
         let mut moments = recording.moments.iter().rev().step_by(5);
-        moments.find_map(|it| {
+        moments.find_map(|moment| {
             trial
-                .recover(&recording.cut(it, loss), Recovery::ById)
+                .recover(&recording.cut(moment, loss), Recovery::ById)
                 .err()
         })
     });

@@ -148,7 +148,11 @@ impl Machine {
             .args(usual.get_args())
             .current_dir(self.world.path())
             .env_clear()
-            .envs(usual.get_envs().filter_map(|it| Some((it.0, it.1?))))
+            .envs(
+                usual
+                    .get_envs()
+                    .filter_map(|(name, value)| Some((name, value?))),
+            )
             .env("ELYSIACTL_TRANSPORT", "auto")
             .envs(self.variables.iter().copied())
             // A space in a path would split `LD_PRELOAD`.
@@ -184,7 +188,8 @@ impl Machine {
         let mut rest = log.as_slice();
         loop {
             let record = read_record(&mut rest, self.world.path());
-            let is_earlier = |it: &Served| record.is_none() || it.0 < log.len() - rest.len();
+            let is_earlier =
+                |(offset, _): &Served| record.is_none() || *offset < log.len() - rest.len();
             while let Some((_, changed)) = served.next_if(is_earlier) {
                 now.server = changed;
                 moments.push(now.clone());

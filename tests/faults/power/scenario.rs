@@ -210,7 +210,7 @@ impl Trial {
         let is_earlier = self
             .earlier
             .as_ref()
-            .is_some_and(|it| it.0 == name && it.1 == restored);
+            .is_some_and(|(archive, objects)| *archive == name && *objects == restored);
         require(is_earlier || is_second && restored.is_empty(), || {
             format!("{name} has other objects than the collection")
         })
