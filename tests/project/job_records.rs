@@ -55,8 +55,9 @@ fn declarations() -> Vec<Declaration> {
     let mut all = Vec::new();
     for (path, text) in product() {
         let constants = text.split("const ").skip(1);
-        let records = constants.filter(|it| {
-            it.split_once(": ")
+        let records = constants.filter(|constant| {
+            constant
+                .split_once(": ")
                 .is_some_and(|(name, rest)| !name.contains(' ') && rest.starts_with("JobRecord<"))
         });
         let before = all.len();

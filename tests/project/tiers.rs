@@ -31,9 +31,12 @@ fn a_sample_of_a_product_has_every_entry_of_both_lists() {
     for (rows, columns) in (1..8).flat_map(|rows| (1..8).map(move |columns| (rows, columns))) {
         for step in 1..10 {
             let table = sample::table(step, 0..rows, 0..columns);
-            assert!(table.iter().map(|it| it.0).eq(0..rows), "{table:?}");
-            assert!(table.iter().all(|it| !it.1.is_empty()), "{table:?}");
-            let is_taken = |column| table.iter().any(|it| it.1.contains(&column));
+            assert!(table.iter().map(|(row, _)| *row).eq(0..rows), "{table:?}");
+            assert!(
+                table.iter().all(|(_, taken)| !taken.is_empty()),
+                "{table:?}"
+            );
+            let is_taken = |column| table.iter().any(|(_, taken)| taken.contains(&column));
             assert!((0..columns).all(is_taken), "{table:?}");
         }
     }

@@ -177,8 +177,10 @@ fn recorded_calls_read_as_their_recorded_form() {
     let canonical = Canonical::new();
     for file in files.map(|file| file.expect("a file").path()) {
         let text = std::fs::read_to_string(&file).expect("a recording can be read");
-        let lines = text.lines().filter(|line| line.contains("\"grpc\""));
-        for line in lines.filter(|_| file.extension().is_some_and(|kind| kind == "jsonl")) {
+        if file.extension().is_none_or(|kind| kind != "jsonl") {
+            continue;
+        }
+        for line in text.lines().filter(|line| line.contains("\"grpc\"")) {
             let exchange: Exchange = serde_json::from_str(line).expect("an exchange");
             let (request, response) = exchange.call();
             let Some(base64) = response["base64"].as_str() else {

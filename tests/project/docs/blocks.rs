@@ -155,10 +155,14 @@ fn lasting(line: &str) -> String {
 /// The shell reports a killed command with the name and the line of the script, which are removed. A page shows
 /// a terminal, where lines have no time, unless it prints a log.
 fn as_shown(output: &str, is_log: bool) -> Vec<String> {
-    let line = |line: &str| match line.contains(" Killed ") && line.contains(": line ") {
-        true => "Killed".to_owned(),
-        false if is_log => line.trim_end().to_owned(),
-        false => undated(line).trim_end().to_owned(),
+    let line = |line: &str| {
+        if line.contains(" Killed ") && line.contains(": line ") {
+            "Killed".to_owned()
+        } else if is_log {
+            line.trim_end().to_owned()
+        } else {
+            undated(line).trim_end().to_owned()
+        }
     };
     // A slow machine prints more progress lines, and announces more stages, such as "checking the archive".
     let is_stage = |line: &str| {
@@ -179,8 +183,8 @@ fn as_shown(output: &str, is_log: bool) -> Vec<String> {
 fn undated(line: &str) -> &str {
     let dated = line
         .split_once(' ')
-        .filter(|it| it.0.parse::<jiff::Timestamp>().is_ok());
-    dated.map_or(line, |it| it.1)
+        .filter(|(time, _)| time.parse::<jiff::Timestamp>().is_ok());
+    dated.map_or(line, |(_, rest)| rest)
 }
 
 fn check(page: &Path) {
@@ -196,7 +200,7 @@ fn check(page: &Path) {
         let expected = step
             .command
             .split_once("# exits with ")
-            .map_or("0", |it| it.1);
+            .map_or("0", |(_, code)| code);
         assert_eq!(code.to_string(), expected, "{place}\n{output}");
         warnings::assert_only(&warnings::expected_on(page), output, &place);
         let Some(shown) = &step.shown else {
@@ -211,7 +215,7 @@ fn check(page: &Path) {
             let printed = outputs[..at]
                 .iter()
                 .rev()
-                .find_map(|it| time_of_archive(&it.0));
+                .find_map(|(output, _)| time_of_archive(output));
             if let (Some(old), Some(new)) = (time_of_archive(&step.command), printed) {
                 written[step.line - 1] = written[step.line - 1].replace(old, new);
             }

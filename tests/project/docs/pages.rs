@@ -17,10 +17,10 @@ pub fn all() -> Vec<PathBuf> {
     while let Some(folder) = open.pop() {
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
-            match path.extension().is_some_and(|ending| ending == "md") {
-                true => pages.push(path),
-                false if path.is_dir() => open.push(path),
-                false => {}
+            if path.extension().is_some_and(|ending| ending == "md") {
+                pages.push(path);
+            } else if path.is_dir() {
+                open.push(path);
             }
         }
     }

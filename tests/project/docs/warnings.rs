@@ -13,8 +13,8 @@ use crate::docs::recipes::{after, read};
 const EXPECTED: &[(&str, &str)] = &[("other-files.md", "has no checksums")];
 
 pub fn expected_on(page: &Path) -> Vec<&'static str> {
-    let own = EXPECTED.iter().filter(|it| page.ends_with(it.0));
-    own.map(|it| it.1).collect()
+    let own = EXPECTED.iter().filter(|(name, _)| page.ends_with(name));
+    own.map(|(_, warning)| *warning).collect()
 }
 
 /// The lines of `output` with a warning, as text or in a JSON summary, that contain none of the `expected` texts.

@@ -77,9 +77,9 @@ impl Source {
     /// Every top-level module that is used, with its line. A `pub use` that keeps an old path of `compat` is no use.
     pub fn top_modules(&self) -> Vec<(usize, String)> {
         let mut names = self.names();
-        names.retain(|it| {
-            it.place != Place::Reexport
-                || it
+        names.retain(|name| {
+            name.place != Place::Reexport
+                || name
                     .path
                     .first()
                     .is_none_or(|top_module| top_module != "compat")

@@ -147,9 +147,11 @@ fn cancel(job: &KilledJob, unidentified: &[&str]) {
     let store = job.world.store();
     let expected = finished.store();
     assert_eq!(store.collections(), expected.collections());
-    for name in expected.collections().iter().filter(|_| job.is_backup()) {
-        assert_eq!(store.definition(name), expected.definition(name));
-        assert_eq!(store.tenants(name), expected.tenants(name));
+    if job.is_backup() {
+        for name in &expected.collections() {
+            assert_eq!(store.definition(name), expected.definition(name));
+            assert_eq!(store.tenants(name), expected.tenants(name));
+        }
     }
 }
 

@@ -89,7 +89,11 @@ fn accepts_flags_of(release: &str) {
                 assert!(help.contains(&pair), "`{words}` lacks `{pair}`");
             }
         }
-        let inherited = everywhere.items.iter().filter(|_| !words.is_empty());
+        let inherited = if words.is_empty() {
+            &[]
+        } else {
+            everywhere.items.as_slice()
+        };
         let flags = command.items.iter().chain(inherited);
         let flags: Vec<Vec<String>> = flags.map(|line| spellings(line)).collect();
         // The parser checks each flag and its value before it reaches --help, and conflicts only after that.

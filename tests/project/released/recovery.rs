@@ -53,8 +53,8 @@ fn backups_and_prunes_keep_the_tenants_that_a_release_has_left() {
     world.run("backups prune --keep-last 1 --force").with(0);
     let status = world.run("status --json").with(13).json();
     let mut problems = status.iter().filter(|it| it["is_problem"] == true);
-    let left = problems.find(|it| {
-        it["message"]
+    let left = problems.find(|problem| {
+        problem["message"]
             .to_string()
             .contains("in other archives: cold")
     });

@@ -27,8 +27,9 @@ fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
     ]
     .map(|it| entries(&released(it).join("jobs")))
     .concat();
-    folders.retain(|it| {
-        it.file_name()
+    folders.retain(|folder| {
+        folder
+            .file_name()
             .unwrap()
             .to_string_lossy()
             .starts_with(prefix)
