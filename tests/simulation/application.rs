@@ -40,8 +40,15 @@ impl Application {
             definition["replicationConfig"] =
                 json!({"factor": 3, "deletionStrategy": cluster.deletion_strategy});
         }
-        let tenants = TENANTS[..3].iter().filter(|_| setup.has_tenants);
-        let tenants: Tenants = tenants.map(|it| (it.to_string(), Activity::Hot)).collect();
+        let tenants = if setup.has_tenants {
+            &TENANTS[..3]
+        } else {
+            &[]
+        };
+        let tenants: Tenants = tenants
+            .iter()
+            .map(|it| (it.to_string(), Activity::Hot))
+            .collect();
         let collection = |name: &str| Collection {
             alias: format!("{name}Live"),
             name: name.to_owned(),
@@ -215,7 +222,7 @@ impl Application {
             .now
             .clone()
             .into_keys()
-            .filter(|it| it.0 == tenant)
+            .filter(|(owner, _)| *owner == tenant)
         {
             collection.ledger.record(Entry::Write(key, None));
         }
@@ -293,7 +300,10 @@ impl Application {
     pub fn import(&mut self, subject: usize) {
         let first = self.active_tenants(subject).remove(0);
         let keys = self.collections[subject].ledger.now.keys();
-        let keys = keys.filter(|it| it.0 == first).cloned().collect();
+        let keys = keys
+            .filter(|(tenant, _)| *tenant == first)
+            .cloned()
+            .collect();
         self.put(subject, keys);
     }
 
@@ -331,7 +341,11 @@ impl Application {
         self.version += writes.len() as u64;
         let alias = &self.collections[subject].alias;
         let name = self.server.store().aliases().remove(alias);
-        let linked = name.as_deref().filter(|_| self.has_references);
+        let linked = if self.has_references {
+            name.as_deref()
+        } else {
+            None
+        };
         let object = |((tenant, id), version): &(Key, u64)| {
             json!({
                 "class": alias, "tenant": tenant, "id": id,

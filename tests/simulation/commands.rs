@@ -276,8 +276,10 @@ impl<'a> Task<'a> {
             line.add(true, &format!("--target-url {}", spare.url()));
             line.add(true, &format!("--target-grpc-url {}", spare.grpc_url()));
         }
-        for node in sites.nodes.iter().filter(|_| command.site() == Site::Main) {
-            line.add(true, &format!("--node-url {}", node.sandbox.url()));
+        if command.site() == Site::Main {
+            for node in &sites.nodes {
+                line.add(true, &format!("--node-url {}", node.sandbox.url()));
+            }
         }
         if command.uses_destination() {
             let writes = matches!(command, Command::Backup(_) | Command::Clear(_));

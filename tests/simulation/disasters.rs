@@ -52,10 +52,10 @@ fn state(world: &World, name: &str) -> Saved {
         .store()
         .aliases()
         .into_iter()
-        .filter(|it| it.1 == name);
+        .filter(|(_, collection)| *collection == name);
     (
         format!("{:?}", world.store().dump(name)),
-        aliases.map(|it| it.0).collect(),
+        aliases.map(|(alias, _)| alias).collect(),
     )
 }
 
@@ -430,11 +430,11 @@ fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
         let mut sleeping = site.tenants.values();
         let sleeping = sleeping.find(|it| it.copies.last() != archives.last());
         let loses_copies = seed % 2 == 0 && sleeping.is_some();
-        for archive in sleeping
-            .iter()
-            .filter(|_| loses_copies)
-            .flat_map(|it| &it.copies)
-        {
+        let lost = match &sleeping {
+            Some(sleeping) if loses_copies => sleeping.copies.as_slice(),
+            _ => &[],
+        };
+        for archive in lost {
             // A lifecycle rule removes the hidden files, too.
             for entry in std::fs::read_dir(site.world.at("out")).unwrap() {
                 let path = entry.unwrap().path();

@@ -327,7 +327,9 @@ impl Judge<'_> {
             _ if self.outcome.is_success => self.check_result(subject)?,
             _ => {}
         }
-        if let Some(site) = command.target_site().filter(|_| self.outcome.is_success) {
+        if self.outcome.is_success
+            && let Some(site) = command.target_site()
+        {
             self.check_target_is_searchable(site)?;
         }
         if let Some(foreign) = &self.outcome.foreign {
@@ -486,7 +488,7 @@ impl Judge<'_> {
         // A replace reads and writes nothing in a tenant that its archive lacks, and names it.
         let mut lines = self.outcome.printed.lines();
         let spared = lines.find_map(|it| it.split_once("did not read are not changed: "));
-        let spared = Vec::from_iter(spared.into_iter().flat_map(|it| it.1.split(", ")));
+        let spared = Vec::from_iter(spared.into_iter().flat_map(|(_, names)| names.split(", ")));
         found.retain(|key, _| !spared.contains(&key.0.as_str()));
         for node in 1..=3 {
             let mut replica = held_with(&store.replica(node), name, is_deleted)?;

@@ -27,7 +27,10 @@ pub fn properties(id: Uuid, version: u64, linked: Option<&str>) -> Value {
     if version >= ADDED_SINCE {
         properties[ADDED] = version.into();
     }
-    if let Some(name) = linked.filter(|_| id != ANCHOR && version.is_multiple_of(3)) {
+    if let Some(name) = linked
+        && id != ANCHOR
+        && version.is_multiple_of(3)
+    {
         properties["parent"] = json!([{"beacon": format!("weaviate://localhost/{name}/{ANCHOR}")}]);
     }
     properties

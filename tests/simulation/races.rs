@@ -103,8 +103,10 @@ fn a_deletion_and_an_insertion_during_the_comparison_of_ids_are_no_unlisted_obje
         } else if has_read.get().is_some()
             && request.status.is_none()
             && (is_listing || request.path == "/v1/graphql")
-            && let Some((_, id, object)) =
-                changes.lock().unwrap().pop_if(|it| it.0 == request.method)
+            && let Some((_, id, object)) = changes
+                .lock()
+                .unwrap()
+                .pop_if(|(method, ..)| *method == request.method)
         {
             store.put(NAME, "", id, object);
         }
@@ -409,7 +411,11 @@ fn an_activated_tenant_of_another_collection_does_not_identify_the_source() {
         world.at_request(1, ACTIVATION, move || {
             for (of, is_new) in [(&store, false), (&other, true)] {
                 for it in of.dump(NAME) {
-                    let object = of.object(NAME, &it.tenant, it.id).filter(|_| is_new);
+                    let object = if is_new {
+                        of.object(NAME, &it.tenant, it.id)
+                    } else {
+                        None
+                    };
                     store.put(NAME, &it.tenant, it.id, object.map(|it| (*it).clone()));
                 }
             }

@@ -173,7 +173,7 @@ impl Disturber {
             self.signal(Signal::KILL);
         }
         let store = self.sites.store(Site::Main);
-        if let Some((node, _)) = self.node_down.take_if(|it| it.1 <= self.requests) {
+        if let Some((node, _)) = self.node_down.take_if(|(_, until)| *until <= self.requests) {
             store.set_down(node, false);
         }
         if self.repairs && self.requests.is_multiple_of(8) {

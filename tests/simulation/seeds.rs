@@ -71,8 +71,8 @@ fn a_seed_runs_alone_and_a_duration_gives_more_seeds_than_usual() {
         let variable = |name: &str| {
             variables
                 .iter()
-                .find(|it| it.0 == name)
-                .map(|it| it.1.to_owned())
+                .find(|(key, _)| *key == name)
+                .map(|&(_, value)| value.to_owned())
         };
         Vec::from_iter(Seeds::chosen_by(2, variable).take(6))
     };

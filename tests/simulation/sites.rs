@@ -59,8 +59,8 @@ impl Sites {
             Some(cluster) if cluster.is_balanced => store.balancer(),
             Some(_) => store.node(3),
         };
-        let nodes = (1..=3).filter(|_| setup.names_nodes());
-        let nodes = nodes.map(|node| World::over(settings(), store.node(node)));
+        let named_nodes = if setup.names_nodes() { 3 } else { 0 };
+        let nodes = (1..=named_nodes).map(|node| World::over(settings(), store.node(node)));
         let sites = Sites {
             setup: setup.clone(),
             main: World::over(settings(), front),

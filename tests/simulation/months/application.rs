@@ -105,9 +105,10 @@ impl Month {
                     server.delete_object(place, *number);
                 }
                 new.retain(|number, object| old.get(number) != Some(object));
-                let users = contents.get(&("User", tenant)).filter(|_| place.0 == "Doc");
+                let users = contents.get(&("User", tenant));
                 for (number, object) in &mut new {
-                    object.has_reference = users.is_some_and(|it| it.contains_key(number));
+                    object.has_reference =
+                        place.0 == "Doc" && users.is_some_and(|it| it.contains_key(number));
                 }
                 server.write(place, &new);
                 self.ledger

@@ -24,9 +24,12 @@ pub fn script(seed: u64, has_old_program: bool) -> Vec<String> {
     let treatment =
         ["every=7", "skip", "every=4", "activate", "every=7", "skip"][seed as usize % 6];
     let is_upgraded = random.u8(..5) == 0;
-    let recording = random
-        .choice(["restored", "awaited", "encrypted"])
-        .filter(|_| is_upgraded && !has_old_program);
+    let recording = random.choice(["restored", "awaited", "encrypted"]);
+    let recording = if is_upgraded && !has_old_program {
+        recording
+    } else {
+        None
+    };
     // Most months have a backup every third day, which costs a third and has the same cases.
     let period = if random.u8(..10) == 0 { 1 } else { 3 };
     let mut setup = format!("{treatment} keep={} period={period}", random.u8(1..4));

@@ -32,9 +32,9 @@ fn assert_all_end_right(prefix: &str, real: Option<&Connection>) {
     files.retain(|it| name(it).starts_with(prefix));
     assert!(!files.is_empty(), "no history starts with `{prefix}`");
     files.sort();
-    files.retain(|it| {
-        name(it).contains(&only)
-            && !ends_right(&name(it), &std::fs::read_to_string(it).unwrap(), real)
+    files.retain(|file| {
+        name(file).contains(&only)
+            && !ends_right(&name(file), &std::fs::read_to_string(file).unwrap(), real)
     });
     assert!(
         files.is_empty(),

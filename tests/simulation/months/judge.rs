@@ -81,17 +81,18 @@ impl Month {
         let mut objects = self.ledger.saved_objects();
         let left = self.ledger.contents();
         for (place, saved) in &mut objects {
-            if let Some((before, left)) = before
-                .get(place)
-                .zip(left.get(place))
-                .filter(|it| !it.1.is_empty())
+            if let Some(before) = before.get(place)
+                && let Some(left) = left.get(place)
+                && !left.is_empty()
             {
                 saved.retain(|number, _| before.contains_key(number) && !left.contains_key(number));
             }
         }
         objects.retain(|_, lost| !lost.is_empty());
-        let damaged = before.iter().filter(|it| left.get(it.0) != Some(it.1));
-        let damaged = BTreeSet::from_iter(damaged.map(|it| *it.0));
+        let damaged = before
+            .iter()
+            .filter(|&(place, held)| left.get(place) != Some(held));
+        let damaged = BTreeSet::from_iter(damaged.map(|(place, _)| *place));
         let activities = self.site.home.activities();
         let unsaved = self.ledger.unsaved_tenants();
         let is_asleep = |it: &&Place| activities.get(it).is_some_and(|it| *it != Activity::Hot);
@@ -110,7 +111,7 @@ impl Month {
             is_visible: self.site.setup.current_treatment() != Treatment::Skip
                 || !damaged.iter().all(|it| is_asleep(&it)),
             must_return: is_of_server,
-            has_unsaved_tenants: damaged.iter().any(|it| unsaved.contains(&it.1)),
+            has_unsaved_tenants: damaged.iter().any(|(_, tenant)| unsaved.contains(tenant)),
         });
         self.is_troubled = true;
     }
@@ -123,7 +124,8 @@ impl Month {
             unseen.filter(|it| self.site.setup.is_encrypted || !it.asleep.is_empty())
         {
             let lost = writes_in(&loss.objects).into_iter();
-            self.hidden_losses.extend(lost.map(|it| (it.0, it.1)));
+            self.hidden_losses
+                .extend(lost.map(|(place, number, _)| (place, number)));
             self.has_hidden_unsaved_tenants |= loss.has_unsaved_tenants;
         }
     }
@@ -131,7 +133,7 @@ impl Month {
     /// True if an earlier accident that nothing has shown can still cause an alarm, because an archive has its objects.
     pub fn has_hidden_loss(&self) -> bool {
         let mut stored = self.site.vault.objects().into_iter();
-        stored.any(|it| self.hidden_losses.contains(&(it.0, it.1)))
+        stored.any(|(place, number, _)| self.hidden_losses.contains(&(place, number)))
     }
 
     /// The saved objects of the tenants that a lost server lacks, or of which it has half the number or fewer.
@@ -148,7 +150,7 @@ impl Month {
     pub fn check_deletions(&self, stored_before: &BTreeSet<Stored>) -> Judged {
         let deleted = stored_before - &self.site.vault.objects();
         let needed = &writes_in(&self.ledger.contents()) | &writes_in(&self.awaited_objects());
-        let places = BTreeSet::from_iter(deleted.intersection(&needed).map(|it| it.0));
+        let places = BTreeSet::from_iter(deleted.intersection(&needed).map(|(place, ..)| *place));
         require(
             places.is_empty(),
             "the last copy of a tenant is deleted",
@@ -165,7 +167,7 @@ impl Month {
     /// `status` is not 0 while the server lacks a tenant that a recovery has left in the archives.
     pub fn check_no_tenant_awaited(&self) -> Judged {
         let awaited = &writes_in(&self.awaited_objects()) & &self.site.vault.objects();
-        let places = BTreeSet::from_iter(awaited.iter().map(|it| it.0));
+        let places = BTreeSet::from_iter(awaited.iter().map(|(place, ..)| *place));
         require(
             places.is_empty(),
             "`status` is 0 while tenants are awaited",
@@ -188,7 +190,7 @@ impl Month {
         for (place, objects) in &loss.objects {
             for (number, saved) in objects
                 .iter()
-                .filter(|it| stored.contains(&(*place, *it.0, it.1.title)))
+                .filter(|&(number, object)| stored.contains(&(*place, *number, object.title)))
             {
                 let needs_reference =
                     saved.has_reference && object(("User", place.1), number).is_some();
@@ -291,7 +293,7 @@ impl Month {
                 Some(objects) => {
                     self.ledger.had_before(place, objects) || self.lacks_targets(&present, tenant)
                 }
-                None => !stored.iter().any(|it| it.0 == place),
+                None => !stored.iter().any(|(saved, ..)| *saved == place),
             };
             let found = present.get(&place).map(shown);
             require(

@@ -134,7 +134,11 @@ impl Ledger {
 
     /// Notes the tenants of a collection that a finished backup had to read.
     fn record_readings(&mut self, collection: &str, attempt: &Attempt<'_>) {
-        for (place, versions) in self.versions.iter().filter(|it| it.0.0 == collection) {
+        for (place, versions) in self
+            .versions
+            .iter()
+            .filter(|((name, _), _)| *name == collection)
+        {
             let is_read = match (attempt.after.get(place), attempt.treatment) {
                 (None | Some(Activity::Hot), _) => true,
                 (Some(Activity::Cold), Treatment::Activate) => true,
@@ -157,7 +161,7 @@ impl Ledger {
     }
 
     pub fn record_backup(&mut self, collection: &'static str, attempt: &Attempt<'_>) {
-        let places = self.versions.keys().filter(|it| it.0 == collection);
+        let places = self.versions.keys().filter(|(name, _)| *name == collection);
         let spans = places
             .map(|place| (place.1, self.span_of(*place, attempt)))
             .collect();
@@ -196,7 +200,10 @@ impl Ledger {
 
     /// True if a restore has changed the collection of a backup after that attempt.
     fn is_restored_since(&self, point: &Point) -> bool {
-        let mut own = self.restored.iter().filter(|it| it.0.0 == point.collection);
+        let mut own = self
+            .restored
+            .iter()
+            .filter(|((name, _), _)| *name == point.collection);
         own.any(|(place, version)| *version > point.span(place.1).end)
     }
 
@@ -232,8 +239,9 @@ impl Ledger {
                 let overdue = versions.iter().rposition(|it| it.since < started - time);
                 // A killed attempt may have finished an archive, which then has made the reading that was due.
                 let next_reading = killed.first().map_or(start, |it| it.span(place.1).end);
-                let was_inactive = previous.is_some_and(|it| {
-                    it.activities
+                let was_inactive = previous.is_some_and(|point| {
+                    point
+                        .activities
                         .get(&place)
                         .is_some_and(|it| *it != Activity::Hot)
                 });
@@ -268,15 +276,17 @@ impl Ledger {
                 .read
                 .get(place)
                 .filter(|at| versions[**at].objects.is_some());
-            if let Some(read) = read.filter(|_| self.unread.contains(place)) {
+            if let Some(read) = read
+                && self.unread.contains(place)
+            {
                 oldest = oldest.min(*read);
             }
             let later = &versions[oldest..=points.last()?.span(place.1).end];
             let mut objects = versions[oldest].objects.clone()?;
             objects.retain(|number, object| {
-                later
-                    .iter()
-                    .all(|it| it.objects.as_ref().and_then(|it| it.get(number)) == Some(object))
+                later.iter().all(|version| {
+                    version.objects.as_ref().and_then(|it| it.get(number)) == Some(object)
+                })
             });
             Some((*place, objects))
         };
@@ -291,7 +301,7 @@ impl Ledger {
                 versions[span.oldest].objects.is_none() && versions[span.end].objects.is_some()
             })
         });
-        unsaved.map(|it| it.0.1).collect()
+        unsaved.map(|((_, tenant), _)| *tenant).collect()
     }
 
     /// True if the tenant had exactly these objects before its present state.
@@ -311,7 +321,7 @@ impl Ledger {
         let of_point = |point: &&Point| {
             let places = places
                 .iter()
-                .filter(|it| it.0 == point.collection && !ignored.contains(&it.1));
+                .filter(|(name, tenant)| *name == point.collection && !ignored.contains(tenant));
             let differences =
                 places.filter_map(|it| self.difference(point, **it, recovered, points));
             Vec::from_iter(differences)

@@ -50,7 +50,7 @@ fn assert_no_failure(usual_count: u64, real: Option<&Connection>) {
     let only = std::env::var("ELYSIACTL_TEST_SETUP").unwrap_or_default();
     let scripts =
         seeds(usual_count).map(|seed| (seed, draw::script(seed, site::old_program().is_some())));
-    let scripts = Mutex::new(scripts.filter(|it| it.1[0].contains(&only)));
+    let scripts = Mutex::new(scripts.filter(|(_, script)| script[0].contains(&only)));
     let endings = Mutex::new(BTreeMap::<&str, Vec<u64>>::new());
     let next = || scripts.lock().unwrap().next();
     let work = || {
@@ -85,20 +85,21 @@ fn assert_no_failure(usual_count: u64, real: Option<&Connection>) {
 /// Describes a failure. With `ELYSIACTL_TEST_REDUCE`, it first drops every step without which the same rule breaks.
 fn report(mut script: Vec<String>, mut failure: Failure, real: Option<&Connection>) -> String {
     script.truncate(failure.lines);
-    let reduces = std::env::var_os("ELYSIACTL_TEST_REDUCE").is_some();
-    for at in (2..script.len() - 1).rev().filter(|_| reduces) {
-        if at >= script.len() || script[at].starts_with("moment") {
-            continue;
-        }
-        let mut shorter = script.clone();
-        shorter.remove(at);
-        if let Some(again) = play(&shorter, real)
-            .err()
-            .filter(|it| it.finding.rule == failure.finding.rule)
-        {
-            shorter.truncate(again.lines);
-            script = shorter;
-            failure = again;
+    if std::env::var_os("ELYSIACTL_TEST_REDUCE").is_some() {
+        for at in (2..script.len() - 1).rev() {
+            if at >= script.len() || script[at].starts_with("moment") {
+                continue;
+            }
+            let mut shorter = script.clone();
+            shorter.remove(at);
+            if let Some(again) = play(&shorter, real)
+                .err()
+                .filter(|it| it.finding.rule == failure.finding.rule)
+            {
+                shorter.truncate(again.lines);
+                script = shorter;
+                failure = again;
+            }
         }
     }
     let Failure {

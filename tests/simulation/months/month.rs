@@ -175,9 +175,9 @@ impl Month {
             ["drop", name] => {
                 self.site.home.delete_collection(name);
                 let mut left = self.ledger.contents();
-                left.retain(|it, _| it.0 != name);
+                left.retain(|(collection, _), _| *collection != name);
                 self.ledger.record_all(self.site.now(), &left);
-                self.sleeping.retain(|it| it.0 != name);
+                self.sleeping.retain(|(collection, _)| *collection != name);
                 self.is_troubled = true;
             }
             ["lose-server"] => {
@@ -264,7 +264,10 @@ impl Month {
                     } else {
                         &self.site.home
                     };
-                    let found = server.contents().into_iter().filter(|it| is_named(&it.0));
+                    let found = server
+                        .contents()
+                        .into_iter()
+                        .filter(|(place, _)| is_named(place));
                     Contents::from_iter(found) == expected
                 }
             }

@@ -34,8 +34,8 @@ fn has_orphans(stored: &BTreeSet<Stored>) -> bool {
         BTreeSet::from_iter(
             stored
                 .iter()
-                .filter(|it| it.0.0 == name)
-                .map(|it| (it.0.1, it.1)),
+                .filter(|((collection, _), ..)| *collection == name)
+                .map(|&((_, tenant), number, _)| (tenant, number)),
         )
     };
     !keys("Doc").is_subset(&keys("User"))
@@ -83,8 +83,8 @@ impl Month {
             let contents = self.site.home.contents();
             self.ledger
                 .record_restore(time, &contents, ended.code != Some(0));
-            for (key, _) in ended.stderr.lines().filter_map(|it| {
-                it.strip_prefix("rejected: ")?
+            for (key, _) in ended.stderr.lines().filter_map(|line| {
+                line.strip_prefix("rejected: ")?
                     .split_once(": the server refuses")
             }) {
                 self.ledger
@@ -103,7 +103,7 @@ impl Month {
         if is_at_home && ended.code == Some(15) && self.has_hidden_loss() {
             self.loss = None;
         }
-        if let Some(loss) = self.loss.as_mut().filter(|_| is_at_home) {
+        if is_at_home && let Some(loss) = &mut self.loss {
             loss.is_awaited &= !has(words, "--accept-loss");
             loss.is_visible |= before.as_ref().is_some_and(|found| {
                 let is_awake = |it: &Place| found.get(it) == Some(&Activity::Hot);
@@ -141,8 +141,11 @@ impl Month {
         {
             self.ledger.record_backup(name, attempt);
         }
-        let inactive = attempt.before.iter().filter(|it| *it.1 != Activity::Hot);
-        self.sleeping.extend(inactive.map(|it| *it.0));
+        let inactive = attempt
+            .before
+            .iter()
+            .filter(|(_, activity)| **activity != Activity::Hot);
+        self.sleeping.extend(inactive.map(|(place, _)| *place));
         if !(attempt.is_finished && is_of_all) {
             return Ok(());
         }
@@ -241,7 +244,7 @@ impl Month {
             .ledger
             .contents()
             .keys()
-            .any(|it| tenant.contains(it.1));
+            .any(|(_, letter)| tenant.contains(*letter));
         self.run_line(&format!(
             "col restore --all --tenant {tenant} --merge --force --resume"
         ))?;
@@ -262,8 +265,11 @@ impl Month {
     /// Runs the commands that `ended` has printed, and their hints down to this depth.
     pub fn follow(&mut self, ended: &Ended, depth: usize) -> Judged<bool> {
         let commands = printed::hinted_commands(ended);
-        let mut is_done = depth > 0 && !commands.is_empty();
-        for words in commands.iter().filter(|_| depth > 0) {
+        if depth == 0 {
+            return Ok(false);
+        }
+        let mut is_done = !commands.is_empty();
+        for words in &commands {
             is_done &= self.run_printed(words, depth - 1)?;
         }
         Ok(is_done)

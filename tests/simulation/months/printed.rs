@@ -56,7 +56,7 @@ pub fn fixes(status: &Ended, gives_up: bool) -> Vec<Vec<Words>> {
         for commands in &mut fixes {
             if let Some(at) = commands
                 .iter()
-                .position(|it| it.iter().any(|it| it == "--accept-loss"))
+                .position(|words| words.iter().any(|it| it == "--accept-loss"))
             {
                 commands.drain(..at);
             }

@@ -94,7 +94,7 @@ impl Month {
         copy_folder(&folder.join("files/vault"), &self.site.vault.folder);
         for path in entries(&self.site.vault.folder)
             .iter()
-            .filter(|it| it.extension().is_some_and(|it| it == "awaited"))
+            .filter(|path| path.extension().is_some_and(|it| it == "awaited"))
         {
             let text = std::fs::read_to_string(path).unwrap();
             self.is_troubled |= text.contains("{url}");

@@ -102,8 +102,8 @@ impl Site {
         };
         let home = real.map_or_else(
             || sandbox(&world),
-            |it| Server {
-                connection: it.clone(),
+            |connection| Server {
+                connection: connection.clone(),
                 store: None,
             },
         );
@@ -189,9 +189,9 @@ impl Site {
     }
 
     fn command(&self, seat: Seat, words: &[String]) -> Command {
-        let mut command = match old_program().filter(|_| self.setup.is_old) {
-            Some(program) => self.world.command_of(program),
-            None => self.world.command(""),
+        let mut command = match old_program() {
+            Some(program) if self.setup.is_old => self.world.command_of(program),
+            _ => self.world.command(""),
         };
         let spare = &self.spare.connection;
         let (url, grpc_url) = match seat {

@@ -90,7 +90,12 @@ pub fn full(draw: &Draw) -> String {
     let mut words = vec![bare(draw)];
     words.extend(flags.tenant.map(|it| format!("--tenant {it}")));
     words.extend(flags.least_rank.map(|it| format!("--where 'rank >= {it}'")));
-    words.extend(switches.iter().filter(|it| it.1).map(|it| it.0.to_owned()));
+    words.extend(
+        switches
+            .iter()
+            .filter(|(_, is_set)| *is_set)
+            .map(|&(flag, _)| flag.to_owned()),
+    );
     words.extend(flags.neutral.iter().map(|it| it.to_string()));
     words.extend(
         (draw.encryption == Encryption::BothKeys).then(|| format!("--decrypt-with '{KEY_FILE}'")),

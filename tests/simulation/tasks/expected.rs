@@ -44,7 +44,12 @@ pub fn selected(draw: &Draw, before: &Model, name: &str) -> Collection {
 pub fn after(draw: &Draw, before: &Model) -> Expected {
     let mut model = before.clone();
     let mut keeps_unlinked = false;
-    for name in draw.sources().iter().filter(|_| draw.verb.has_target()) {
+    let sources = if draw.verb.has_target() {
+        draw.sources()
+    } else {
+        &[]
+    };
+    for name in sources {
         let part = selected(draw, before, name);
         let empty = Collection {
             tenants: [].into(),
@@ -190,7 +195,11 @@ fn wins(policy: Policy, object: &Object, there: &Object) -> bool {
 fn drop_refused_references(model: &mut Model, before: &Model) -> Vec<(String, Reference)> {
     let whole = model.clone();
     let mut refused = Vec::new();
-    for (name, collection) in model.collections.iter_mut().filter(|it| it.1.has_tenants) {
+    for (name, collection) in model
+        .collections
+        .iter_mut()
+        .filter(|(_, collection)| collection.has_tenants)
+    {
         for (tenant, Tenant { objects, .. }) in &mut collection.tenants {
             for (rank, object) in objects {
                 if before.object(name, tenant, *rank) != Some(object) {

@@ -84,7 +84,7 @@ fn assert_no_failure(seeds: Seeds, real: Option<&Connection>) {
     let has_aliases = has_aliases(real);
     let possible = |seed| Draw::new(seed).for_server(has_aliases);
     let draws = (seeds.first()..).filter_map(possible).zip(seeds);
-    assert_all_get_through(draws.map(|it| it.0), real);
+    assert_all_get_through(draws.map(|(draw, _)| draw), real);
 }
 
 fn assert_all_get_through(draws: impl Iterator<Item = Draw> + Send, real: Option<&Connection>) {

@@ -105,13 +105,15 @@ impl Operator<'_> {
             return self.shell.run(&format!("{command} --restart"));
         }
         // `jobs resume` with the id of one job does not start the other jobs of a command.
-        let job = self.shell.unfinished().pop().filter(|_| is_one_job);
+        let unfinished = self.shell.unfinished().pop();
+        let job = if is_one_job { unfinished } else { None };
         let by_id = printed(&stopped.stderr, "jobs resume ")
             .pop()
             .or(job.map(|it| format!("jobs resume {it}")));
-        let by_id = by_id.filter(|_| recovery == Recovery::Printed);
-        self.shell
-            .run(&by_id.unwrap_or_else(|| format!("{command} --resume")))
+        match by_id {
+            Some(words) if recovery == Recovery::Printed => self.shell.run(&words),
+            _ => self.shell.run(&format!("{command} --resume")),
+        }
     }
 
     /// A clear that was started over has printed two commands, and the first one has all objects.

@@ -120,9 +120,13 @@ impl<'a> Server<'a> {
     /// Gives this status to the tenants that are inactive in the model.
     fn set_inactive(&self, model: &Model, status: &str) {
         for (name, collection) in &model.collections {
-            let inactive = collection.tenants.iter().filter(|it| !it.1.is_active);
-            let states =
-                Vec::from_iter(inactive.map(|it| json!({"name": it.0, "activityStatus": status})));
+            let inactive = collection
+                .tenants
+                .iter()
+                .filter(|(_, tenant)| !tenant.is_active);
+            let states = Vec::from_iter(
+                inactive.map(|(tenant, _)| json!({"name": tenant, "activityStatus": status})),
+            );
             if !states.is_empty() {
                 self.send("PUT", &format!("schema/@{name}/tenants"), &states.into());
             }
@@ -196,7 +200,7 @@ impl<'a> Server<'a> {
         let schema = &self.draw.schema;
         let mut definition = json!({
             "class": format!("@{name}"),
-            "properties": Vec::from_iter(collection.properties.iter().map(property)),
+            "properties": Vec::from_iter(collection.properties.iter().map(|(name, of)| property(name, of))),
             "multiTenancyConfig": {
                 "enabled": collection.has_tenants,
                 "autoTenantActivation": collection.activates_automatically,
@@ -214,15 +218,15 @@ impl<'a> Server<'a> {
     }
 
     fn change_collection(&self, name: &str, old: &Collection, new: &Collection) {
-        for added in new
+        for (added, of) in new
             .properties
             .iter()
-            .filter(|it| !old.properties.contains_key(it.0))
+            .filter(|&(key, _)| !old.properties.contains_key(key))
         {
             self.send(
                 "POST",
                 &format!("schema/@{name}/properties"),
-                &property(added),
+                &property(added, of),
             );
         }
         let tenants = format!("schema/@{name}/tenants");
@@ -252,7 +256,10 @@ impl<'a> Server<'a> {
                     in_tenant(tenant)
                 ));
             }
-            for (rank, object) in objects.iter().filter(|it| old.get(it.0) != Some(it.1)) {
+            for (rank, object) in objects
+                .iter()
+                .filter(|&(rank, object)| old.get(rank) != Some(object))
+            {
                 batches[usize::from(*rank > 0)].push(encode(name, tenant, *rank, object));
             }
         }
@@ -282,7 +289,11 @@ impl<'a> Server<'a> {
         let mut model = self.read_active();
         self.set_inactive(&model, "HOT");
         for (name, collection) in &mut model.collections {
-            for (tenant, it) in collection.tenants.iter_mut().filter(|it| !it.1.is_active) {
+            for (tenant, it) in collection
+                .tenants
+                .iter_mut()
+                .filter(|(_, tenant)| !tenant.is_active)
+            {
                 it.objects = self.read_tenant(name, tenant).objects;
             }
         }
@@ -345,8 +356,8 @@ impl Drop for Server<'_> {
 }
 
 /// Only the title has an inverted index, because each index makes a real server slower to open a tenant.
-fn property((name, of): (&String, &String)) -> Value {
-    if COLLECTIONS.contains(&of.as_str()) {
+fn property(name: &str, of: &str) -> Value {
+    if COLLECTIONS.contains(&of) {
         return json!({"name": name, "dataType": [format!("@{of}")]});
     }
     json!({"name": name, "dataType": [of], "indexFilterable": false, "indexSearchable": name == "title"})

@@ -349,13 +349,14 @@ impl Serve for Scene {
             let accesses =
                 request.accesses(&reply, keys.filter(|_| !request.path.contains("Source")));
             if !accesses.is_empty() {
-                self.hot = Vec::from_iter(accesses.iter().map(|it| it.0.clone()));
+                self.hot = Vec::from_iter(accesses.iter().map(|(key, _)| key.clone()));
             }
             self.has_written |= !request.written().is_empty();
             // The comparison of a replace comes before its first write.
-            let start = request
-                .listing_start()
-                .filter(|_| self.command != Command::Replace || !self.has_written);
+            let start = match request.listing_start() {
+                Some(_) if self.command == Command::Replace && self.has_written => None,
+                start => start,
+            };
             for (key, access) in accesses {
                 let is_found = access == Access::Found;
                 if let Some(after) = start {

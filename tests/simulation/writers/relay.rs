@@ -114,7 +114,7 @@ impl Request {
             .path
             .split(['?', '&'])
             .filter_map(|it| it.split_once('='));
-        pairs.find(|it| it.0 == name).map(|it| it.1)
+        pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
     }
 
     /// The id in the path of a single object.
@@ -137,7 +137,10 @@ impl Request {
         let is_write = !matches!(self.method.as_str(), "GET" | "HEAD");
         if self.path.starts_with("/v1/objects/") || !is_write || !self.path.starts_with("/v1/batch")
         {
-            return self.id().filter(|_| is_write).into_iter().collect();
+            return match self.id() {
+                Some(id) if is_write => vec![id],
+                _ => Vec::new(),
+            };
         }
         let body: Value = serde_json::from_str(&self.body).unwrap();
         if self.method == "DELETE" {

@@ -195,7 +195,7 @@ impl Archive {
                 .unwrap_or_default();
             let values = properties
                 .into_iter()
-                .filter(|it| !it.1.is_array() && !it.1.is_null());
+                .filter(|(_, value)| !value.is_array() && !value.is_null());
             (
                 (tenant, rank(object["id"].as_str().unwrap())),
                 Values::from_iter(values),

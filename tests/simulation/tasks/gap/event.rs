@@ -77,7 +77,7 @@ impl Actor<'_, '_> {
         self.stop
             .jobs
             .iter()
-            .any(|it| !it.is_done && it.archives.iter().any(|it| it.contains("Doc_")))
+            .any(|job| !job.is_done && job.archives.iter().any(|it| it.contains("Doc_")))
     }
 
     /// Cancels the job if it fails, so that only the watched one is unfinished.

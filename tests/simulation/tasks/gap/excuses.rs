@@ -254,7 +254,10 @@ impl History<'_> {
             && self.task.verb == Verb::Copy
             && self.is_held
             && self.exit_codes.len() == 1;
-        self.requests.iter().position(unblocks).filter(|_| applies)
+        if !applies {
+            return None;
+        }
+        self.requests.iter().position(unblocks)
     }
 
     /// True if the job could not yet tell its new collection from another one with the same name. Only objects identify a
@@ -333,11 +336,12 @@ impl History<'_> {
 
     /// The request with which the job has first switched its alias.
     pub fn switch(&self) -> Option<usize> {
-        let switch = self
-            .requests
+        if !self.task.verb.switches_alias() {
+            return None;
+        }
+        self.requests
             .iter()
-            .position(|it| it.kind == Kind::SetAlias);
-        switch.filter(|_| self.task.verb.switches_alias())
+            .position(|it| it.kind == Kind::SetAlias)
     }
 
     fn has(&self, range: Range<usize>, is_wanted: impl Fn(&Request) -> bool) -> bool {
@@ -348,10 +352,11 @@ impl History<'_> {
 
     /// True if a check has begun before the change. A count beside a test of use may have been one.
     fn may_have_begun(&self, begins_check: impl Fn(&Request) -> bool) -> bool {
-        self.has(0..self.gap, |it| {
-            let mut count = it.clone();
+        self.has(0..self.gap, |request| {
+            let mut count = request.clone();
             count.kind = Kind::Count;
-            begins_check(it) || it.kind == Kind::CountBesideTestOfUse && begins_check(&count)
+            begins_check(request)
+                || request.kind == Kind::CountBesideTestOfUse && begins_check(&count)
         })
     }
 

@@ -139,13 +139,11 @@ impl History<'_> {
 
     /// The archive that the change has damaged or removed, as it was before.
     pub fn harmed_archive(&self) -> Option<&Archive> {
+        if !matches!(self.event, Some(Event::Archive(..))) {
+            return None;
+        }
         let is_harmed = |it: &&Archive| self.changed.archive(it).is_none_or(|it| !it.is_intact);
-        let is_harm = matches!(self.event, Some(Event::Archive(..)));
-        self.stop
-            .archives
-            .iter()
-            .find(is_harmed)
-            .filter(|_| is_harm)
+        self.stop.archives.iter().find(is_harmed)
     }
 
     /// What the job would have found if the change had come before it. A deleted collection counts as empty.

@@ -75,9 +75,11 @@ fn require_none<'a>(what: &str, places: impl IntoIterator<Item = Place<'a>>) -> 
 
 impl Judge<'_> {
     fn targets(&self) -> Vec<String> {
+        if !self.verb.has_target() {
+            return Vec::new();
+        }
         let task = self.history.task;
-        let sources = task.sources().iter().filter(|_| self.verb.has_target());
-        sources.map(|it| task.target_of(it)).collect()
+        task.sources().iter().map(|it| task.target_of(it)).collect()
     }
 
     fn check_objects_survive(&self) -> Judged {
@@ -108,9 +110,10 @@ impl Judge<'_> {
                 let early = place
                     .values(start)
                     .filter(|it| place.values(stop) != Some(*it));
-                let late = place
-                    .values(changed)
-                    .filter(|_| !history.may_destroy_unseen(place));
+                let late = match place.values(changed) {
+                    Some(_) if history.may_destroy_unseen(place) => None,
+                    values => values,
+                };
                 for (version, is_late) in [(early, false), (late, true)] {
                     let Some(version) = version.filter(|it| place.values(end) != Some(*it)) else {
                         continue;
@@ -157,7 +160,7 @@ impl Judge<'_> {
             .changed
             .archives
             .iter()
-            .any(|it| it.verified.is_some_and(|it| !it.is_good));
+            .any(|archive| archive.verified.is_some_and(|it| !it.is_good));
         require(
             !is_lost || history.may_miss_harm_to_archive() && !is_known,
             "the last good archive is pruned",
@@ -239,8 +242,8 @@ impl Judge<'_> {
                 "a damaged archive passes --verify",
             );
         }
-        let [old, new] = [&history.start.server, &self.early].map(|it| Model {
-            collections: [("Doc".to_owned(), expected::selected(task, it, "Doc"))].into(),
+        let [old, new] = [&history.start.server, &self.early].map(|model| Model {
+            collections: [("Doc".to_owned(), expected::selected(task, model, "Doc"))].into(),
             alias: None,
         });
         let saved = archive.objects();
@@ -397,11 +400,10 @@ impl Judge<'_> {
         for (name, collection) in &history.end.server.collections {
             let is_unfinished =
                 !history.start.server.collections.contains_key(name) && !history.is_success();
-            for (tenant, found) in collection
-                .tenants
-                .iter()
-                .filter(|_| !is_unfinished && !history.is_replaced(name))
-            {
+            if is_unfinished || history.is_replaced(name) {
+                continue;
+            }
+            for (tenant, found) in &collection.tenants {
                 let place = Place {
                     collection: name,
                     tenant,

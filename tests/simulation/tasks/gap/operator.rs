@@ -203,12 +203,12 @@ impl<'a> Operator<'a> {
         let requests_before = self.watch.requests().len();
         let differences = changed.server.differences(&[&stop.server]);
         let places = Vec::from_iter(differences.iter().filter_map(|it| it.split(':').next()));
-        let archives = changed.archives.iter().map(|it| {
-            let marks = [it.verified, it.drilled].map(|it| it.map(|it| it.is_good));
+        let archives = changed.archives.iter().map(|archive| {
+            let marks = [archive.verified, archive.drilled].map(|mark| mark.map(|it| it.is_good));
             format!(
                 "{} (intact: {}, verified and drilled: {marks:?})",
-                it.name(),
-                it.is_intact
+                archive.name(),
+                archive.is_intact
             )
         });
         self.shell.transcript += &format!(
@@ -228,11 +228,10 @@ impl<'a> Operator<'a> {
     /// `jobs resume` with the id of one job does not start the other jobs of a command.
     fn resume_command(&self) -> String {
         let is_by_id = !self.gap.repeats_command && self.shell.draw.sources().len() == 1;
-        let job = self.shell.unfinished().pop().filter(|_| is_by_id);
-        job.map_or_else(
-            || format!("{} --resume", self.command),
-            |it| format!("jobs resume {it}"),
-        )
+        match self.shell.unfinished().pop() {
+            Some(job) if is_by_id => format!("jobs resume {job}"),
+            _ => format!("{} --resume", self.command),
+        }
     }
 
     /// Runs the commands that the attempts name, each once, until no job is unfinished. True if it has cancelled one.
@@ -244,17 +243,22 @@ impl<'a> Operator<'a> {
             let mut hints =
                 Vec::from_iter(self.attempts.iter().flat_map(|it| self.hints(it, &job)));
             hints.retain(|it| !tried.contains(it));
-            let Some(words) = random.choice(hints).filter(|_| tried.len() < PATIENCE) else {
+            let Some(words) = random.choice(hints) else {
                 break;
             };
+            if tried.len() >= PATIENCE {
+                break;
+            }
             let ended = self.shell.run(&words);
             if words.starts_with("jobs cancel") {
                 // The operator vouches only for a collection that is gone.
                 let is_gone = !self.has_same_collections();
-                let vouch = printed(&ended.stderr, "jobs cancel ")
-                    .pop()
-                    .filter(|_| is_gone);
-                let ended = vouch.map_or(ended, |it| self.shell.run(&format!("{it} --force")));
+                let ended =
+                    if is_gone && let Some(cancel) = printed(&ended.stderr, "jobs cancel ").pop() {
+                        self.shell.run(&format!("{cancel} --force"))
+                    } else {
+                        ended
+                    };
                 is_cancelled |= ended.code == Some(0);
             } else {
                 self.attempts.push(ended);
@@ -271,10 +275,8 @@ impl<'a> Operator<'a> {
             return Ok(());
         }
         let said = String::from_iter(self.attempts.iter().map(|it| it.stderr.as_str()));
-        if let Some(damage) = self
-            .damage
-            .take()
-            .filter(|_| said.contains("undamaged copy"))
+        if let Some(damage) = self.damage.take()
+            && said.contains("undamaged copy")
         {
             damage.undo(&history.end.archives);
             if let Some(verify) = printed(&said, "col verify ")
@@ -324,7 +326,12 @@ impl<'a> Operator<'a> {
             (says("--restart"), format!("{} --restart", self.command)),
             (says("jobs cancel"), format!("jobs cancel {job} --force")),
         ];
-        hints.extend(named.into_iter().filter(|it| it.0).map(|it| it.1));
+        hints.extend(
+            named
+                .into_iter()
+                .filter(|(applies, _)| *applies)
+                .map(|(_, hint)| hint),
+        );
         hints
     }
 

@@ -144,7 +144,7 @@ fn word(text: &str) -> &str {
 /// The word after `key`, or an empty one.
 fn word_after<'a>(text: &'a str, key: &str) -> &'a str {
     text.split_once(key)
-        .map_or("", |it| word(it.1.trim_start_matches([' ', '"'])))
+        .map_or("", |(_, rest)| word(rest.trim_start_matches([' ', '"'])))
 }
 
 impl Request {
@@ -156,7 +156,10 @@ impl Request {
             Some(query) => {
                 Vec::from_iter(query.split(prefix).skip(1).map(|it| place(it, "tenant:")))
             }
-            None => Vec::from_iter(path.split_once(prefix).map(|it| place(it.1, "tenant="))),
+            None => Vec::from_iter(
+                path.split_once(prefix)
+                    .map(|(_, rest)| place(rest, "tenant=")),
+            ),
         };
         let is_read = matches!(method, "GET" | "HEAD");
         let has = |part: &str| path.contains(part);
@@ -235,11 +238,11 @@ impl Request {
     pub fn concerns(&self, collection: &str, tenant: &str) -> bool {
         self.places
             .iter()
-            .any(|it| it.0 == collection && it.1 == tenant)
+            .any(|(name, owner)| name == collection && owner == tenant)
     }
 
     pub fn concerns_collection(&self, collection: &str) -> bool {
-        self.places.iter().any(|it| it.0 == collection)
+        self.places.iter().any(|(name, _)| name == collection)
     }
 
     pub fn names(&self, id: Uuid) -> bool {
@@ -256,9 +259,10 @@ impl Request {
 
     /// The full name of the scratch collection that it mentions.
     pub fn scratch(&self) -> Option<&str> {
-        self.text
-            .find("ELYSIACTL_drill_")
-            .map(|at| word(&self.text[at..]))
-            .filter(|_| self.kind == Kind::Other)
+        if self.kind != Kind::Other {
+            return None;
+        }
+        let at = self.text.find("ELYSIACTL_drill_")?;
+        Some(word(&self.text[at..]))
     }
 }

@@ -52,7 +52,8 @@ pub fn check_nothing_begins(before: &[Request], after: &[Request]) -> Judged {
 /// Compares the last words of the stopped job with the server, which held `start` when the job began.
 pub fn check_exit(shell: &Shell<'_>, start: &Model, ended: &Ended) -> Judged {
     exits("the stopped job", ended, &[0, 4])?;
-    let (task, now) = (shell.draw, shell.server.read());
+    let task = shell.draw;
+    let now = shell.server.read();
     let last_words = ended.stderr.rsplit("stopping").next().unwrap_or_default();
     let application = shell.server.for_application();
     if task.flags.has("--block-writes") && !application.blocked_shards("Doc").is_empty() {
@@ -95,8 +96,12 @@ fn check_kept(said: &str, gone: usize, left: usize) -> Judged {
     let Some(kept) = said.lines().find_map(|it| it.strip_prefix("  kept: ")) else {
         return Ok(());
     };
-    let number = kept.split(' ').find_map(|it| it.parse::<usize>().ok());
-    let is_true = match number.filter(|_| kept.ends_with("deleted so far")) {
+    let number = if kept.ends_with("deleted so far") {
+        kept.split(' ').find_map(|it| it.parse::<usize>().ok())
+    } else {
+        None
+    };
+    let is_true = match number {
         Some(least) if kept.starts_with("at least") => least <= gone,
         Some(number) => number == gone,
         None if kept.contains("was deleted with all its objects") => left == 0,

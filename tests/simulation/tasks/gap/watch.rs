@@ -109,8 +109,8 @@ impl Watch {
 
     /// Closes all connections, with the requests that wait in them.
     pub fn cut_connections(&self) {
-        self.update(|it| {
-            for client in std::mem::take(&mut it.clients).values() {
+        self.update(|state| {
+            for client in std::mem::take(&mut state.clients).values() {
                 // The client may have closed it already.
                 let _ = client.shutdown(Shutdown::Both);
             }
@@ -128,7 +128,7 @@ impl Watch {
         let count = state.requests.len();
         let stop = state
             .armed
-            .take_if(|it| it.1 == count)
+            .take_if(|(_, at, _)| *at == count)
             .map(|(job, _, stop)| {
                 match stop {
                     Stop::Hold => state.phase = Phase::Held,
@@ -229,12 +229,19 @@ impl Watch {
             if is_last {
                 let frames = calls.remove(&stream).unwrap();
                 // Five bytes precede the message of a call.
-                let message =
-                    Vec::from_iter(frames.iter().flat_map(|it| &it.0[HEAD..]).skip(5).copied());
+                let message = Vec::from_iter(
+                    frames
+                        .iter()
+                        .flat_map(|Frame(bytes)| &bytes[HEAD..])
+                        .skip(5)
+                        .copied(),
+                );
                 self.admit(connection, stream, |prefix| {
                     Request::of_grpc(prefix, &message)
                 })?;
-                server.write_all(&Vec::from_iter(frames.into_iter().flat_map(|it| it.0)))?;
+                server.write_all(&Vec::from_iter(
+                    frames.into_iter().flat_map(|Frame(bytes)| bytes),
+                ))?;
             }
         }
     }
@@ -262,9 +269,9 @@ struct Release<'a>(&'a Watch);
 
 impl Drop for Release<'_> {
     fn drop(&mut self) {
-        self.0.update(|it| {
-            if it.phase == Phase::Held {
-                it.phase = Phase::Running;
+        self.0.update(|state| {
+            if state.phase == Phase::Held {
+                state.phase = Phase::Running;
             }
         });
     }
@@ -274,10 +281,12 @@ impl Gate for Watch {
     /// An error of either side only ends the connection.
     fn serve(&self, client: &TcpStream, server: &str) {
         let mut connection = 0;
-        self.update(|it| {
-            it.connections += 1;
-            connection = it.connections;
-            it.clients.insert(connection, client.try_clone().unwrap());
+        self.update(|state| {
+            state.connections += 1;
+            connection = state.connections;
+            state
+                .clients
+                .insert(connection, client.try_clone().unwrap());
         });
         let server = &TcpStream::connect(server).unwrap();
         let _ = (client.set_nodelay(true), server.set_nodelay(true));
@@ -291,9 +300,9 @@ impl Gate for Watch {
                     self.pass_rest_replies(connection, server, client)
                 };
                 let _ = client.shutdown(Shutdown::Both);
-                self.update(|it| {
-                    it.unanswered.retain(|it| it.0 != connection);
-                    it.clients.remove(&connection);
+                self.update(|state| {
+                    state.unanswered.retain(|(id, _)| *id != connection);
+                    state.clients.remove(&connection);
                 });
             });
             let _ = if is_grpc {
@@ -301,7 +310,7 @@ impl Gate for Watch {
             } else {
                 self.pass_rest_requests(connection, &mut requests, server)
             };
-            drop(self.wait_until(|it| it.unanswered.iter().all(|it| it.0 != connection)));
+            drop(self.wait_until(|state| state.unanswered.iter().all(|(id, _)| *id != connection)));
             let _ = server.shutdown(Shutdown::Both);
         });
     }
