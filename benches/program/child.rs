@@ -69,8 +69,16 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             let (format, codec) = format.split_once('/').ok_or("no compression")?;
             let format = (Format::parse(format)?, Codec::parse(codec)?);
             let output = folder.path().join("out");
-            let how = (None, *how == "verified");
-            let work = ours::backup(&session, &connection, collection, &output, format, how);
+            let verify = *how == "verified";
+            let work = ours::backup(
+                &session,
+                &connection,
+                collection,
+                &output,
+                format,
+                None,
+                verify,
+            );
             report_with(work, Some(&output)).await;
         }
         ("select", [filter, objects]) => {
@@ -83,7 +91,8 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
                 collection,
                 &output,
                 JSON_LINES,
-                (Some(filter), false),
+                Some(filter),
+                false,
             );
             // The rate counts the objects that are read.
             report_with(async { work.await.map(|_| objects) }, Some(&output)).await;
@@ -100,8 +109,10 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             let session = ours::session(folder.path(), None, true)?;
             report(ours::copy(
                 &session,
-                (&from.connection(), source),
-                (&connection, collection),
+                &from.connection(),
+                source,
+                &connection,
+                collection,
                 patch,
             ))
             .await;
@@ -111,7 +122,8 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             report(ours::restore(
                 &session,
                 &connection,
-                (Path::new(archive), false),
+                Path::new(archive),
+                false,
                 collection,
             ))
             .await;
@@ -127,8 +139,9 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             });
             let mut session = ours::session(folder.path(), None, true)?;
             session.reporter = heard.clone();
-            let archive = (Path::new(archive), *merge == "merge");
-            let objects = ours::restore(&session, &connection, archive, collection).await?;
+            let archive = Path::new(archive);
+            let merge = *merge == "merge";
+            let objects = ours::restore(&session, &connection, archive, merge, collection).await?;
             let began = heard.began.get().ok_or("no second pass was seen")?;
             began.report(objects);
         }

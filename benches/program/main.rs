@@ -280,7 +280,9 @@ impl Run {
                 self.save_in_turns(table, round)?;
                 self.check_archives(table).await?;
                 // It takes as long as all the others together.
-                if let Some(python) = self.args.python.as_ref().filter(|_| round % 3 == 1) {
+                if round % 3 == 1
+                    && let Some(python) = &self.args.python
+                {
                     self.iterate(table, python);
                 }
             }
@@ -319,7 +321,8 @@ impl Run {
                 self.write(
                     table,
                     "index skipped",
-                    ("BenchLoad", "BenchCopy"),
+                    "BenchLoad",
+                    "BenchCopy",
                     "BenchD1",
                     round,
                 )
@@ -341,7 +344,8 @@ impl Run {
         &self,
         table: &mut Table,
         what: &str,
-        (by_hand, by_us): (&str, &str),
+        by_hand: &str,
+        by_us: &str,
         from: &str,
         round: usize,
     ) -> Result<(), Failure> {
@@ -425,7 +429,8 @@ impl Run {
             collection,
             &output,
             format,
-            (None, false),
+            None,
+            false,
         )
         .await?;
         let mut entries = std::fs::read_dir(output)?

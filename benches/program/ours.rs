@@ -62,7 +62,8 @@ pub async fn backup(
     collection: &str,
     folder: &Path,
     (format, codec): (Format, Codec),
-    (filter, verify): (Option<&str>, bool),
+    filter: Option<&str>,
+    verify: bool,
 ) -> Result<u64> {
     let request = BackupRequest {
         connection: connection.clone(),
@@ -94,7 +95,8 @@ pub async fn backup(
 pub async fn restore(
     session: &Session,
     connection: &Connection,
-    (archive, merge): (&Path, bool),
+    archive: &Path,
+    merge: bool,
     name: &str,
 ) -> Result<u64> {
     let request = RestoreRequest {
@@ -122,8 +124,10 @@ pub async fn restore(
 
 pub async fn copy(
     session: &Session,
-    (source, from): (&Connection, &str),
-    (target, to): (&Connection, &str),
+    source: &Connection,
+    from: &str,
+    target: &Connection,
+    to: &str,
     patch: Option<serde_json::Value>,
 ) -> Result<u64> {
     let mut request = support::copy_request(source, target, to);

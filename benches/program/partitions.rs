@@ -164,7 +164,7 @@ impl Run {
         for (job, own) in jobs.iter().zip(&costs) {
             let cells = (0..COSTS.len()).map(|column| {
                 let [own, first] =
-                    [own, &costs[0]].map(|it| median(it.iter().map(|it| it[column])));
+                    [own, &costs[0]].map(|rounds| median(rounds.iter().map(|it| it[column])));
                 format!("{own:.2} ({:.2})", own / first)
             });
             println!("| {} | {} |", job.name, Vec::from_iter(cells).join(" | "));
