@@ -129,6 +129,13 @@ impl KillAtRequest {
     }
 }
 
+/// The request at which a child is killed: the `nth` that the sandbox receives with this method and path.
+struct KillPoint {
+    method: &'static str,
+    path: &'static str,
+    nth: usize,
+}
+
 /// The exit code and output of a child.
 struct ChildOutput {
     code: Option<i32>,
@@ -137,12 +144,12 @@ struct ChildOutput {
 }
 
 impl ChildEnvironment {
-    /// Runs elysiactl as a child process with the arguments `words`, and returns its exit code and output. `kill_at` is
-    /// a method, a path and a number: the child is killed when the sandbox has received that many such requests.
+    /// Runs elysiactl as a child process with the arguments `words`, and returns its exit code and output. The child is
+    /// killed when the sandbox receives the request `kill_at`.
     async fn run_until_exit_or_kill(
         &self,
         words: &[&str],
-        kill_at: Option<(&'static str, &'static str, usize)>,
+        kill_at: Option<KillPoint>,
     ) -> Result<ChildOutput> {
         let mut command = Command::new(&self.program);
         command
@@ -169,12 +176,12 @@ impl ChildEnvironment {
         let stdout = child.stdout.take();
         let stderr = child.stderr.take();
         let child = Arc::new(Mutex::new(child));
-        if let Some((method, path, left)) = kill_at {
+        if let Some(KillPoint { method, path, nth }) = kill_at {
             let pending = PendingKill {
                 child: child.clone(),
                 method,
                 path,
-                left,
+                left: nth,
             };
             *self.kill.0.lock() = Some(pending);
         }
@@ -203,11 +210,7 @@ impl ChildEnvironment {
 
     /// Runs elysiactl as a child process, and kills it at the request that `at` describes. Fails if the child exits
     /// before that.
-    async fn run_expecting_kill(
-        &self,
-        words: &[&str],
-        at: (&'static str, &'static str, usize),
-    ) -> Result<()> {
+    async fn run_expecting_kill(&self, words: &[&str], at: KillPoint) -> Result<()> {
         let ended = self.run_until_exit_or_kill(words, Some(at)).await?;
         match ended.code {
             None => Ok(()),
@@ -274,9 +277,12 @@ async fn kill_and_resume_backup(
     ];
     // Several pages make one batch of the archive, and a kill loses the open batch. So the kill comes late.
     let pages = objects / BATCH;
-    stage
-        .run_expecting_kill(&words, ("POST", READ, pages.max(2)))
-        .await?;
+    let kill_at = KillPoint {
+        method: "POST",
+        path: READ,
+        nth: pages.max(2),
+    };
+    stage.run_expecting_kill(&words, kill_at).await?;
     let ended = stage.run_expecting_success(&words).await?;
     let archive = PathBuf::from(ended.stdout.trim());
     let saved = objects_saved_by_first_attempt(&StateDir::look(&stage.folder.join("state")))?;
@@ -350,9 +356,12 @@ async fn restore_with_faults(
         When::Nth(last as u64..=u64::MAX),
         Fault::ResetAfter,
     ));
-    stage
-        .run_expecting_kill(&words, ("POST", path, last))
-        .await?;
+    let kill_at = KillPoint {
+        method: "POST",
+        path,
+        nth: last,
+    };
+    stage.run_expecting_kill(&words, kill_at).await?;
     while !sandbox.is_idle() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }

@@ -162,40 +162,49 @@ impl<K> TrainingSink<K> {
     }
 }
 
+/// A batch of the inner sink, with the number of its objects in each tenant.
+pub(crate) struct CountedBatch<B> {
+    inner: B,
+    counts: Vec<(Tenant, u64)>,
+}
+
 impl<K: Sink> Sink for TrainingSink<K> {
-    /// A batch of the inner sink, with the number of its objects in each tenant.
-    type Batch = (K::Batch, Vec<(Tenant, u64)>);
+    type Batch = CountedBatch<K::Batch>;
     const NEEDS_INTENT: bool = K::NEEDS_INTENT;
     const WORKERS: u32 = K::WORKERS;
     const MAX_PAGE_OBJECTS: u32 = K::MAX_PAGE_OBJECTS;
     const PAGES_PER_LANE: usize = K::PAGES_PER_LANE;
 
     fn begin(&self, lane: &Lane) -> Self::Batch {
-        (self.sink.begin(lane), Vec::new())
+        CountedBatch {
+            inner: self.sink.begin(lane),
+            counts: Vec::new(),
+        }
     }
 
-    fn append(&self, (batch, counts): &mut Self::Batch, page: &Page) -> Result<Appetite> {
+    fn append(&self, batch: &mut Self::Batch, page: &Page) -> Result<Appetite> {
         if self.early.is_some() {
             let runs = page.keys.chunk_by(|one, two| one.tenant == two.tenant);
-            counts.extend(runs.map(|run| (run[0].tenant.clone(), run.len() as u64)));
+            let counts = runs.map(|run| (run[0].tenant.clone(), run.len() as u64));
+            batch.counts.extend(counts);
         }
-        self.sink.append(batch, page)
+        self.sink.append(&mut batch.inner, page)
     }
 
-    async fn apply(&self, (batch, counts): &mut Self::Batch) -> Result<Applied> {
+    async fn apply(&self, batch: &mut Self::Batch) -> Result<Applied> {
         let _writing = match &self.early {
             Some(early) => Some(early.write_guard_after_training().await?),
             None => None,
         };
-        let applied = self.sink.apply(batch).await?;
+        let applied = self.sink.apply(&mut batch.inner).await?;
         if let Some(early) = &self.early {
-            early.add_written_object_counts(std::mem::take(counts));
+            early.add_written_object_counts(std::mem::take(&mut batch.counts));
         }
         Ok(applied)
     }
 
-    fn done((batch, _): &Self::Batch) -> usize {
-        K::done(batch)
+    fn done(batch: &Self::Batch) -> usize {
+        K::done(&batch.inner)
     }
 
     fn barrier(&self) -> Result<()> {
