@@ -138,7 +138,7 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
         cluster: args.scope.cluster_label.clone(),
     };
     let rekeyed =
-        run_on_blocking_thread(move || commands::rekey(&session, (&from, &scope), &recipients))
+        run_on_blocking_thread(move || commands::rekey(&session, &from, &scope, &recipients))
             .await?;
     let mut all = Outcomes::default();
     let mut added = 0;

@@ -79,7 +79,8 @@ impl Lineage {
 
     pub fn choose_base_and_keys(
         session: &Session,
-        (request, storage): (&BackupOptions, &Arc<dyn Storage>),
+        request: &BackupOptions,
+        storage: &Arc<dyn Storage>,
         origin: &BaseRequirements<'_>,
         shared: &NewArchives,
     ) -> Result<Self> {
@@ -99,7 +100,7 @@ impl Lineage {
         let archives = &mut earlier.archives;
         archives.retain(|it| it.entry.cluster == origin.cluster);
         if let Some(wanted) = &request.encrypt_to {
-            lineage.recipients = Some(choose_recipients(session, wanted, (&earlier, storage))?);
+            lineage.recipients = Some(choose_recipients(session, wanted, &earlier, storage)?);
         }
         if let Some(differential) = &request.differential {
             let series = differential_series_hash(request, origin, lineage.recipients.as_ref());
@@ -204,7 +205,8 @@ pub(super) fn open_base(
 fn choose_recipients(
     session: &Session,
     wanted: &EncryptTo,
-    (earlier, storage): (&Listing, &Arc<dyn Storage>),
+    earlier: &Listing,
+    storage: &Arc<dyn Storage>,
 ) -> Result<Recipients> {
     let encrypted = |it: &Archived| {
         let outline = earlier.outline_of_archive(it);

@@ -194,7 +194,8 @@ pub(super) async fn is_still_blocked(
 pub(super) async fn check_and_plan_write_block(
     session: &Session,
     request: &BackupOptions,
-    (client, version): (&Arc<Client>, &str),
+    client: &Arc<Client>,
+    version: &str,
     seen: &InspectedSource,
     plan: &mut Plan,
 ) -> Result<()> {

@@ -132,7 +132,7 @@ pub(in crate::commands) async fn cancel_unfinished_backup(
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
         check_server_address_unchanged(session, state, &client)?;
-        obligations::undo_cancelled_job_changes(session, (&folder, state), &client).await?;
+        obligations::undo_cancelled_job_changes(session, &folder, state, &client).await?;
     }
     drop_obligations_and_delete_job(Arc::new(folder), state, |folder| {
         discard_backup_and_notify(session, folder, state)

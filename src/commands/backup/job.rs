@@ -159,7 +159,7 @@ impl FinishedBackup<'_> {
         let name = recorded_archive_name(self.folder)?;
         let state = self.folder.state()?;
         let put = |what, bytes: &[u8]| {
-            write_sidecar_file(self.storage.as_ref(), &state, (&name, what), bytes)
+            write_sidecar_file(self.storage.as_ref(), &state, &name, what, bytes)
         };
         if let Some(report) = self.folder.report()? {
             put(REPORT.suffix, report.as_bytes())?;
@@ -282,8 +282,14 @@ impl Backup<'_> {
         &self,
         outcome: &Result<Option<Summary>>,
     ) -> Result<()> {
-        let ends = (&*self.folder, &*self.client);
-        obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.guard).await
+        obligations::undo_changes_after_attempt(
+            outcome,
+            self.session,
+            &self.folder,
+            &self.client,
+            &self.guard,
+        )
+        .await
     }
 }
 

@@ -118,7 +118,7 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
     if !storage.exists(name)? && !storage.is_folder(name)? {
         return Ok(None);
     }
-    write_sidecar_file(&*storage, state, (name, what), bytes).map(Some)
+    write_sidecar_file(&*storage, state, name, what, bytes).map(Some)
 }
 
 impl EncryptTo {

@@ -55,11 +55,17 @@ impl BackupOperation<'_> {
         let request = self.request;
         let client = &self.client;
         let BackupPlan { found, seen, .. } = planned;
-        let mut plan = build_backup_plan(request, client, found, (seen, selected));
+        let mut plan = build_backup_plan(request, client, found, seen, selected);
         planned.lineage.add_to_plan(&mut plan);
-        let server = (client, found.version.as_str());
-        blocked_writes::check_and_plan_write_block(session, request, server, seen, &mut plan)
-            .await?;
+        blocked_writes::check_and_plan_write_block(
+            session,
+            request,
+            client,
+            &found.version,
+            seen,
+            &mut plan,
+        )
+        .await?;
         Ok(plan)
     }
 
@@ -143,7 +149,7 @@ impl BackupOperation<'_> {
         };
         let own = NewArchives::default();
         let shared = self.new_archives.unwrap_or(&own);
-        Lineage::choose_base_and_keys(self.session, (self.request, &self.storage), &origin, shared)
+        Lineage::choose_base_and_keys(self.session, self.request, &self.storage, &origin, shared)
     }
 
     /// The guard that stops the `claimed` job if its collection is replaced. The plan has just checked the collection.
@@ -315,8 +321,15 @@ impl Operation for BackupOperation<'_> {
         let fate = "named in the archive";
         add_aliases_to_plan(session, client, name, fate, &mut plan).await?;
         let stored = differential::add_changes_to_plan(self, planned, &mut plan).await?;
-        let sampled = (stored.or(selected), selection.of_each_object());
-        add_size_estimate(session, request, seen, sampled, &mut plan).await;
+        add_size_estimate(
+            session,
+            request,
+            seen,
+            stored.or(selected),
+            selection.of_each_object(),
+            &mut plan,
+        )
+        .await;
         session.show_plan(&plan);
         map_destination_error(self.storage.check_permitted(), self.destination_flag)
     }

@@ -24,7 +24,8 @@ pub(super) fn build_backup_plan(
     request: &BackupOptions,
     client: &Client,
     found: &LiveCollection,
-    (seen, selected): (&InspectedSource, Option<u64>),
+    seen: &InspectedSource,
+    selected: Option<u64>,
 ) -> Plan {
     let mut plan = Plan::new(format!("back up collection `{}`", request.collection));
     plan.flag("exists", true)
@@ -164,7 +165,8 @@ pub(super) async fn add_size_estimate(
     session: &Session,
     request: &BackupOptions,
     seen: &InspectedSource,
-    (selected, parts): (Option<u64>, Selection),
+    selected: Option<u64>,
+    parts: Selection,
     plan: &mut Plan,
 ) {
     let some = seen
@@ -191,6 +193,5 @@ pub(super) async fn add_size_estimate(
         per_tenant: 3,
     };
     let tenants = seen.chosen.len() as u64;
-    estimate::add_estimates_to_plan(session, plan, (&source, spelling), (objects, tenants), cost)
-        .await;
+    estimate::add_estimates_to_plan(session, plan, &source, spelling, objects, tenants, cost).await;
 }

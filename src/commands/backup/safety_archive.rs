@@ -130,7 +130,8 @@ impl SafetyCheck {
     /// `made` is the safety archive of the collection, if this attempt has made it.
     pub fn new(
         session: &Session,
-        (state, member): (&State, Member),
+        state: &State,
+        member: Member,
         made: Option<Arc<SafetyArchive>>,
     ) -> Result<Arc<Self>> {
         let promise = SafetyPromise::of_job(state, member)?;

@@ -135,7 +135,8 @@ impl SafetyBackup {
     pub fn with_way_to_end_unfinished(
         error: Error,
         session: &Session,
-        (collection, destination): (&str, Option<&Path>),
+        collection: &str,
+        destination: Option<&Path>,
     ) -> Error {
         let state = &session.state;
         let find = || {

@@ -15,7 +15,8 @@ use crate::storage::Storage;
 pub(super) fn write_sidecar_file(
     storage: &dyn Storage,
     state: &State,
-    (archive, what): (&str, &str),
+    archive: &str,
+    what: &str,
     bytes: &[u8],
 ) -> Result<PathBuf> {
     let mut name = hidden_file_name(archive, what);

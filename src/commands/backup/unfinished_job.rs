@@ -77,7 +77,7 @@ impl BackupOperation<'_> {
                 {
                     Resumption::PlanAgain
                 }
-                same => decide_whether_job_resumes(session, (state, client), same, true)
+                same => decide_whether_job_resumes(session, state, client, same, true)
                     .map_err(|error| mention_only_copy(session, error, earlier))?,
             };
             if next == Resumption::PlanAgain {
@@ -268,10 +268,7 @@ impl BackupOperation<'_> {
         }
         if moved_flag_vouches(session, state, client, same)
             || obligations::identity_allows_undoing_changes(
-                session,
-                (folder, state),
-                (client, name),
-                same,
+                session, folder, state, client, name, same,
             )
             .await?
         {

@@ -97,8 +97,7 @@ pub(super) async fn unblock_writes_after_failure(
     let unblock = async || {
         for folder in open_still_blocking_backups(session, &plan.client, &request.collection)? {
             let state = folder.state()?;
-            obligations::undo_cancelled_job_changes(session, (&folder, &state), &plan.client)
-                .await?;
+            obligations::undo_cancelled_job_changes(session, &folder, &state, &plan.client).await?;
         }
         Ok::<_, Error>(())
     };

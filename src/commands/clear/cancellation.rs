@@ -18,7 +18,8 @@ use crate::weaviate::{Client, Role};
 /// that it has deleted, because only the job has that schema.
 pub(super) async fn delete_scratch_and_recreate_collection(
     session: &Session,
-    (folder, state): (&Arc<JobFolder>, &State),
+    folder: &Arc<JobFolder>,
+    state: &State,
     client: &Arc<Client>,
 ) -> Result<UndoOutcome> {
     let name = CollectionName::parse(&state.spec.identity.source)?;
@@ -65,8 +66,8 @@ pub(in crate::commands) async fn cancel_unfinished_clear(
         let client = server.new_client(Role::Target)?;
         check_server_address_unchanged(session, state, &client)?;
         let undone =
-            delete_scratch_and_recreate_collection(session, (&folder, state), &client).await?;
-        obligations::undo_cancelled_job_changes(session, (&folder, state), &client).await?;
+            delete_scratch_and_recreate_collection(session, &folder, state, &client).await?;
+        obligations::undo_cancelled_job_changes(session, &folder, state, &client).await?;
         if undone == UndoOutcome::Replaced {
             close_job_keeping_schema(session, &folder)?;
         }

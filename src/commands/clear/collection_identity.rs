@@ -17,7 +17,8 @@ pub(super) async fn identify_cleared_collection(
     session: &Session,
     request: &ClearOptions,
     client: &Client,
-    (folder, state): (&JobFolder, &State),
+    folder: &JobFolder,
+    state: &State,
 ) -> Result<IsSameCollection> {
     let policy = session.context().policy;
     let name = &request.collection;

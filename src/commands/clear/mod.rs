@@ -197,11 +197,12 @@ impl Operation for ClearOperation<'_> {
         if !earlier.will_be_resumed() {
             return Ok(());
         }
-        let collection = (&*self.client, &self.request.collection);
         unfinished_job::undo_activation_for_count(
             self.session,
-            collection,
-            earlier.folder_and_state(),
+            &self.client,
+            &self.request.collection,
+            &earlier.folder,
+            &earlier.state,
         )
         .await
     }
@@ -224,11 +225,12 @@ impl Operation for ClearOperation<'_> {
                     }
                     plan => plan.map_err(|error| {
                         let error = mention_earlier_deletions(error, earlier);
-                        let saved = (
+                        SafetyBackup::with_way_to_end_unfinished(
+                            error,
+                            self.session,
                             self.request.collection.as_str(),
                             self.request.backup_to.as_deref(),
-                        );
-                        SafetyBackup::with_way_to_end_unfinished(error, self.session, saved)
+                        )
                     })?,
                 };
                 self.session.show_plan(&plan.plan);
@@ -369,7 +371,7 @@ impl Operation for ClearOperation<'_> {
         }
         let made = plan.archived.as_ref().and_then(|it| it.made.clone());
         // This value outlives the verb, so that it frees the archive of a job that is discarded below.
-        let safety = SafetyCheck::new(session, (&claimed.state, 0), made)?;
+        let safety = SafetyCheck::new(session, &claimed.state, 0, made)?;
         let mut verb = build_clear_verb(session, request, plan, &claimed, safety.clone())?;
         verb.is_unloaded = self.is_unloaded;
         let outcome = session

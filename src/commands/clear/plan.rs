@@ -27,7 +27,7 @@ use crate::event::Plan;
 use crate::model::Tenant;
 use crate::pipe::Sink;
 use crate::weaviate::{
-    Client, Collection, CollectionEraser, CollectionSource, ReadPlan, TenantState, TenantStatus,
+    Client, Collection, CollectionEraser, CollectionSource, TenantState, TenantStatus,
 };
 
 /// The plan for clearing one collection: the chosen method, the tenants and objects to delete, and what identifies the
@@ -134,7 +134,7 @@ pub(in crate::commands) async fn plan_clear(
         }
         _ => BTreeSet::new(),
     };
-    let (shards, counts) = if &found.is_there {
+    let (shards, counts) = if found.is_there {
         (
             lookup::wait_for_shard_names(session, &client, name, &found.definition)
                 .await?
@@ -145,9 +145,15 @@ pub(in crate::commands) async fn plan_clear(
         (Vec::new(), Vec::new())
     };
     let live = CollectionHandle::new(session, &client, name, &found.definition);
-    let seen = (&live, &found);
-    let selected =
-        CountedSelection::by_counting_matches(session, request, seen, &counts, server_time).await?;
+    let selected = CountedSelection::by_counting_matches(
+        session,
+        request,
+        &live,
+        &found,
+        &counts,
+        server_time,
+    )
+    .await?;
     let count = selected.count.unwrap_or_else(|| sum_object_counts(&counts));
     let first = active_selected_tenants(request, &found, &tenants)?
         .into_iter()
@@ -155,23 +161,28 @@ pub(in crate::commands) async fn plan_clear(
     if let (true, ClearMethod::ById, Some(tenant)) = (found.is_there, method, first) {
         lookup::check_grpc_is_same_server(session, &client, name, &tenant).await?;
     }
-    let looked = (&*client, &found, live.choose_read_plan(Fields::Keys));
-    let objects = (sum_object_counts(&counts), selected.count);
     let mut plan = build_displayed_plan(
         request,
-        looked,
-        (method, why),
-        (&tenants, &inactive),
-        objects,
+        &live,
+        &found,
+        &tenants,
+        &inactive,
+        sum_object_counts(&counts),
+        selected.count,
     );
+    add_method_to_plan(&mut plan, request, method, why, tenants.len() as u64);
     lookup::add_referring_collections(session, &client, name, &mut plan).await?;
     if request.delete_schema && found.is_there {
         let fate = "will lead to no collection";
         source::add_aliases_to_plan(session, &client, name, fate, &mut plan).await?;
     }
     if session.is_dry_run {
-        let what = (&live, &found, method);
-        add_dry_run_estimates(session, request, what, &tenants, count, &mut plan).await?;
+        if is_size_unknown(request, &tenants, count) {
+            estimate::add_unknown_size_line(&mut plan);
+        } else {
+            let chosen = active_selected_tenants(request, &found, &tenants)?;
+            add_dry_run_estimates(session, request, &live, method, &chosen, count, &mut plan).await;
+        }
     }
     let mut marks = IdentityMarks::from_shard_names(shards);
     if selected.count.is_some() && marks.relies_on_witnesses() {
@@ -251,13 +262,15 @@ async fn check_permissions(
 /// CPU time for 1,000 tenants.
 const DOWNTIME_OF_TENANT_MS: u64 = 5;
 
-/// Builds the plan of a clear as the user sees it.
+/// Builds the part of the displayed plan that says what a clear deletes. [`add_method_to_plan`] adds how.
 fn build_displayed_plan(
     request: &ClearOptions,
-    (client, found, read_plan): (&Client, &LiveCollection, ReadPlan),
-    (method, why): (ClearMethod, &str),
-    (tenants, inactive): (&[TenantState], &[String]),
-    (all, selected): (u64, Option<u64>),
+    live: &CollectionHandle,
+    found: &LiveCollection,
+    tenants: &[TenantState],
+    inactive: &[String],
+    all_objects: u64,
+    selected_objects: Option<u64>,
 ) -> Plan {
     let name = &request.collection;
     let verb = if request.is_removal {
@@ -272,7 +285,7 @@ fn build_displayed_plan(
         "no: an earlier attempt deleted it, and this command re-creates it"
     };
     plan.typed("exists", exists, found.is_there)
-        .server(client.address(), &found.version);
+        .server(live.client.address(), &found.version);
     // The JSON member keeps its released words.
     let (words, member) = if request.delete_schema {
         ("objects and schema", "objects and definition")
@@ -290,7 +303,7 @@ fn build_displayed_plan(
     };
     request
         .subset
-        .add_count_to_plan(&mut plan, all, selected, uncounted);
+        .add_count_to_plan(&mut plan, all_objects, selected_objects, uncounted);
     lookup::add_schema_summary(&mut plan, &found.definition);
     plan.typed(
         "tenants",
@@ -301,7 +314,7 @@ fn build_displayed_plan(
         },
         tenants.len(),
     )
-    .field("protocol", read_plan);
+    .field("protocol", live.choose_read_plan(Fields::Keys));
     plan.member("deletes_collection", request.delete_schema);
     if let Some(folder) = &request.backup_to {
         plan.field("backup to", folder.display());
@@ -320,6 +333,17 @@ fn build_displayed_plan(
         let words = format!("{}, {fate}", grouped(count));
         plan.typed("inactive tenants", words, count);
     }
+    plan
+}
+
+/// Adds to the displayed plan the `method` of the clear, `why` it was chosen, and what it means for other writers.
+fn add_method_to_plan(
+    plan: &mut Plan,
+    request: &ClearOptions,
+    method: ClearMethod,
+    why: &str,
+    tenant_count: u64,
+) {
     plan.field(
         "method",
         if request.delete_schema {
@@ -340,30 +364,30 @@ fn build_displayed_plan(
         );
     }
     if method == ClearMethod::Recreate && !request.delete_schema {
-        let tenths = 2 + tenants.len() as u64 * DOWNTIME_OF_TENANT_MS / 100;
+        let tenths = 2 + tenant_count * DOWNTIME_OF_TENANT_MS / 100;
         let seconds = tenths as f64 / 10.0;
         let words = format!("about {seconds} s, while the collection is re-created");
         plan.words("downtime", words)
             .member("downtime_seconds_estimate", seconds);
     }
-    plan
+}
+
+/// True if no object was counted, but the clear covers inactive tenants, whose objects the server does not count.
+fn is_size_unknown(request: &ClearOptions, tenants: &[TenantState], count: u64) -> bool {
+    let is_inactive = |it: &TenantState| it.status != TenantStatus::Hot;
+    count == 0 && request.inactive != ClearInactive::Skip && tenants.iter().any(is_inactive)
 }
 
 /// Adds to the plan of a dry run the estimated size of the objects to delete, and the estimated duration of the clear.
 async fn add_dry_run_estimates(
     session: &Session,
     request: &ClearOptions,
-    (live, found, method): (&CollectionHandle, &LiveCollection, ClearMethod),
-    tenants: &[TenantState],
+    live: &CollectionHandle,
+    method: ClearMethod,
+    chosen: &[Tenant],
     count: u64,
     plan: &mut Plan,
-) -> Result<()> {
-    let is_inactive = |it: &TenantState| it.status != TenantStatus::Hot;
-    if count == 0 && request.inactive != ClearInactive::Skip && tenants.iter().any(is_inactive) {
-        estimate::add_unknown_size_line(plan);
-        return Ok(());
-    }
-    let chosen = active_selected_tenants(request, found, tenants)?;
+) {
     let some = chosen.iter().take(estimate::SAMPLED_TENANTS).cloned();
     let source = live.new_object_source(Fields::All, some);
     let is_by_id = method == ClearMethod::ById && !request.delete_schema;
@@ -373,16 +397,16 @@ async fn add_dry_run_estimates(
         most_in_page: CollectionEraser::MAX_PAGE_OBJECTS,
         per_tenant: 2,
     };
-    let amount = (count, chosen.len() as u64);
     estimate::add_estimates_to_plan(
         session,
         plan,
-        (&source, estimate::UNCOMPRESSED_JSON),
-        amount,
+        &source,
+        estimate::UNCOMPRESSED_JSON,
+        count,
+        chosen.len() as u64,
         cost,
     )
     .await;
-    Ok(())
 }
 
 /// Turns a permanent `error` into an empty list of tenants. A transient error is returned, so that it can be retried.
@@ -598,7 +622,7 @@ async fn is_already_confirmed(
     if !found.is_there {
         return Ok(true);
     }
-    let same = identify_cleared_collection(session, request, client, (folder, state)).await?;
+    let same = identify_cleared_collection(session, request, client, folder, state).await?;
     // The job may already have re-created the collection, unless it is certain that nothing was deleted.
     if recreate::may_have_deleted_collection(folder)? && !same.is_proven() {
         return Ok(true);

@@ -34,7 +34,8 @@ impl CountedSelection {
     pub async fn by_counting_matches(
         session: &Session,
         request: &ClearOptions,
-        (live, found): (&CollectionHandle, &LiveCollection),
+        live: &CollectionHandle,
+        found: &LiveCollection,
         counts: &[(Tenant, u64)],
         server_time: Option<i64>,
     ) -> Result<Self> {

@@ -39,17 +39,12 @@ pub(super) async fn undo_unfinished_clear(
     let folder = &earlier.folder;
     let state = &earlier.state;
     let name = &request.collection;
-    let undone = delete_scratch_and_recreate_collection(session, (folder, state), client).await?;
+    let undone = delete_scratch_and_recreate_collection(session, folder, state, client).await?;
     if !folder.obligations()?.is_empty() {
         let marks = IdentityMarks::read(folder, state, name)?;
         let same = identify_collection(&session.context().policy, client, name, &marks).await?;
-        obligations::undo_changes_if_identified(
-            session,
-            earlier.folder_and_state(),
-            (client, name),
-            &same,
-        )
-        .await?;
+        obligations::undo_changes_if_identified(session, folder, state, client, name, &same)
+            .await?;
     }
     if undone == UndoOutcome::Replaced {
         close_job_keeping_schema(session, folder)?;
@@ -61,8 +56,10 @@ pub(super) async fn undo_unfinished_clear(
 /// user has confirmed them. A clear by id continues with its activated tenants.
 pub(super) async fn undo_activation_for_count(
     session: &Session,
-    (client, name): (&Client, &CollectionName),
-    (folder, state): (&JobFolder, &State),
+    client: &Client,
+    name: &CollectionName,
+    folder: &JobFolder,
+    state: &State,
 ) -> Result<()> {
     let is_woken = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
     let is_by_id = RecordedJob::of(state).settings().clears_by_id();
@@ -74,7 +71,7 @@ pub(super) async fn undo_activation_for_count(
     }
     let marks = IdentityMarks::read(folder, state, name)?;
     let same = identify_collection(&session.context().policy, client, name, &marks).await?;
-    if obligations::identity_allows_undoing_changes(session, (folder, state), (client, name), &same)
+    if obligations::identity_allows_undoing_changes(session, folder, state, client, name, &same)
         .await?
     {
         obligations::undo_changes_without_identity_check(session, folder, client, name).await?;
@@ -163,7 +160,7 @@ pub(super) async fn decide_earlier_job_fate(
         // The collection may be the old or the new one; the re-creation checks that itself.
         return Ok(Fate::Continues);
     }
-    let same = identify_cleared_collection(session, request, client, (folder, state)).await?;
+    let same = identify_cleared_collection(session, request, client, folder, state).await?;
     let has_committed = match &same {
         IsSameCollection::Unknown(_) => {
             let job = folder.open_store()?.job;
@@ -179,7 +176,7 @@ pub(super) async fn decide_earlier_job_fate(
         }
         _ => true,
     };
-    match decide_whether_job_resumes(session, (state, client), &same, has_committed)? {
+    match decide_whether_job_resumes(session, state, client, &same, has_committed)? {
         Resumption::AsItIs => {
             record_moved_server_address(session, folder, state, client, name, &same).await?;
             Ok(Fate::Continues)

@@ -198,14 +198,14 @@ impl Clear<'_> {
             // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
             let source = self.deletion_source(Some(&proof), Fields::KeysOverRest);
             self.wait_until_replicas_agree(&proof).await?;
-            let times = (began, self.updated_until);
             let progress = self.open_final_count_progress(all).await?;
             let remains = reconcile::retry_deletes_and_count_remaining(
                 &policy,
                 &self.client,
                 name,
                 &source,
-                times,
+                began,
+                self.updated_until,
                 &progress,
             );
             let remains = remains.await?;
@@ -402,8 +402,14 @@ impl Clear<'_> {
         if !self.folder.obligations()?.iter().any(is_owed) {
             return Ok(());
         }
-        let ends = (&*self.folder, &*self.client);
-        obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.guard).await
+        obligations::undo_changes_after_attempt(
+            outcome,
+            self.session,
+            &self.folder,
+            &self.client,
+            &self.guard,
+        )
+        .await
     }
 
     /// The note for a selection that has deleted most objects, but not all. Until the server's cleanup, searches reach

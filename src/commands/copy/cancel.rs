@@ -27,7 +27,7 @@ pub(in crate::commands) async fn cancel(
         check_server_address_unchanged(session, &state_with_source_as_target(&state)?, &source)?;
         receiver::check_cancellable_and_create_client(session, target, &folder, remove_target)
             .await?;
-        obligations::undo_cancelled_job_changes(session, (&folder, &state), &source).await?;
+        obligations::undo_cancelled_job_changes(session, &folder, &state, &source).await?;
     }
     receiver::cancel_restore_or_copy(session, target, folder, remove_target).await
 }

@@ -255,8 +255,10 @@ impl Comparison {
         session: &Session,
         request: &CopyOptions,
         source: CollectionHandle,
-        (target, made): (&Arc<Client>, &Definition),
-        (tenants, renames): (&[Tenant], Renames),
+        target: &Arc<Client>,
+        made: &Definition,
+        tenants: &[Tenant],
+        renames: Renames,
     ) -> Result<Self> {
         let with_vectors = !request.skip_vectors;
         let definition = &source.definition;

@@ -434,8 +434,10 @@ impl CollectionCopy<'_> {
             self.session,
             &self.request,
             self.seen.live.clone_with_schema(&now.source),
-            (&self.target.client, &now.target),
-            (tenants, self.target.renames.clone()),
+            &self.target.client,
+            &now.target,
+            tenants,
+            self.target.renames.clone(),
         )?
         .with_selection(&self.selection);
         Ok(Comparison {
@@ -492,8 +494,13 @@ impl CollectionCopy<'_> {
     /// Deactivates the source's tenants that the job has activated and allows writes again, whether the attempt
     /// succeeded or not. What fails now stays recorded for the next attempt or for `jobs cancel`.
     pub async fn undo_temporary_changes(&self, outcome: &Result<Summary>) -> Result<()> {
-        let ends = (&*self.target.folder, &*self.source);
-        obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.source_guard)
-            .await
+        obligations::undo_changes_after_attempt(
+            outcome,
+            self.session,
+            &self.target.folder,
+            &self.source,
+            &self.source_guard,
+        )
+        .await
     }
 }

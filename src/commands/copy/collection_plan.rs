@@ -253,8 +253,10 @@ impl CollectionPlan {
             session,
             &self.request,
             self.seen.live.clone(),
-            (&self.ends.target, found),
-            (tenants, self.target.renames.clone()),
+            &self.ends.target,
+            found,
+            tenants,
+            self.target.renames.clone(),
         )
     }
 

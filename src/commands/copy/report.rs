@@ -103,7 +103,7 @@ impl CollectionCopy<'_> {
                     .collect()
             }
         };
-        Ok((self.summarise_copy((job, tally), facts, &rejects)?, rejects))
+        Ok((self.summarise_copy(job, tally, facts, &rejects)?, rejects))
     }
 
     fn summarise_deleted_source(&self, job: &Job) -> Summary {
@@ -169,7 +169,8 @@ impl CollectionCopy<'_> {
 
     fn summarise_copy(
         &self,
-        (job, tally): (&Job, Tally),
+        job: &Job,
+        tally: Tally,
         facts: &MemberFacts,
         rejects: &[Reject],
     ) -> Result<Summary> {

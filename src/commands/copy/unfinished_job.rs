@@ -90,10 +90,17 @@ impl CopyOperation<'_> {
                 }
                 _ => true,
             };
-            match decide_whether_job_resumes(session, (&at_source, client), &same, has_committed)? {
+            match decide_whether_job_resumes(session, &at_source, client, &same, has_committed)? {
                 Resumption::AsItIs => {
-                    let end = (&**client, self.source.reached.as_ref());
-                    record_moved_source_address(session, folder, end, name, &same).await?;
+                    record_moved_source_address(
+                        session,
+                        folder,
+                        client,
+                        self.source.reached.as_ref(),
+                        name,
+                        &same,
+                    )
+                    .await?;
                 }
                 // Nothing was copied, so everything is read from the collection that is there now.
                 Resumption::PlanAgain => {}
@@ -101,10 +108,7 @@ impl CopyOperation<'_> {
         }
         if moved_flag_vouches(session, &at_source, client, &same)
             || obligations::identity_allows_undoing_changes(
-                session,
-                (folder, &at_source),
-                (client, name),
-                &same,
+                session, folder, &at_source, client, name, &same,
             )
             .await?
         {

@@ -263,7 +263,8 @@ impl<'a> PartitionedJobShares<'a> {
                 let client = server.new_client(Role::Target)?;
                 obligations::undo_cancelled_job_changes(
                     session,
-                    (&folder, &folder.state()?),
+                    &folder,
+                    &folder.state()?,
                     &client,
                 )
                 .await?;

@@ -46,7 +46,7 @@ impl ArchivesInUse {
     ) -> Result<Self> {
         let reader = format!("a restore by {}", Holder::this());
         let mut in_use =
-            ArchivesInUse::mark_as_being_read(archives, (&identity.key(), &reader), FOR_RESTORES)?;
+            ArchivesInUse::mark_as_being_read(archives, &identity.key(), &reader, FOR_RESTORES)?;
         in_use.is_kept = true;
         Ok(in_use)
     }
@@ -74,7 +74,7 @@ impl ArchivesInUse {
         let reader = format!("a job with --backup-to by {}", Holder::this());
         let mut in_use = ArchivesInUse::default();
         in_use.is_kept = true;
-        in_use.begin_reading(storage, name, (SAFETY_READER, &reader), FOR_RESTORES)?;
+        in_use.begin_reading(storage, name, SAFETY_READER, &reader, FOR_RESTORES)?;
         Ok(in_use)
     }
 
@@ -85,12 +85,13 @@ impl ArchivesInUse {
     ) -> Result<Self> {
         let reader = format!("a comparison by {}", Holder::this());
         let id = JobId::random();
-        ArchivesInUse::mark_as_being_read(archives, (id.as_str(), &reader), FOR_COMPARISONS)
+        ArchivesInUse::mark_as_being_read(archives, id.as_str(), &reader, FOR_COMPARISONS)
     }
 
     fn mark_as_being_read<'a>(
         archives: impl IntoIterator<Item = &'a Archive>,
-        reader: (&str, &str),
+        id: &str,
+        reader: &str,
         kept: SignedDuration,
     ) -> Result<Self> {
         let mut in_use = ArchivesInUse::default();
@@ -99,7 +100,7 @@ impl ArchivesInUse {
             in_use.archives.push(archive.clone());
             let (storage, own) = archive.place();
             for name in [own].into_iter().chain(archive.holder_names()) {
-                if !in_use.begin_reading(storage, name, reader, kept)? {
+                if !in_use.begin_reading(storage, name, id, reader, kept)? {
                     // The holders lie at the same destination, so marking them would fail, too.
                     break;
                 }
@@ -113,10 +114,11 @@ impl ArchivesInUse {
         &mut self,
         storage: &Arc<dyn Storage>,
         name: &str,
-        reader: (&str, &str),
+        id: &str,
+        reader: &str,
         kept: SignedDuration,
     ) -> Result<bool> {
-        match Reading::begin(storage, name, reader, kept) {
+        match Reading::begin(storage, name, (id, reader), kept) {
             Ok(reading) => self.readings.push(reading),
             Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Interrupted) => {
                 return Err(error);

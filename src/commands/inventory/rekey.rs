@@ -19,7 +19,8 @@ pub(crate) type Rekeyed = (PathBuf, Result<bool>);
 /// Adds a key file for `recipients` to the encrypted archives in the scope. A dry run only opens their keys.
 pub(crate) fn rekey(
     session: &Session,
-    (from, scope): (&Path, &Scope),
+    from: &Path,
+    scope: &Scope,
     recipients: &Recipients,
 ) -> Result<Vec<Rekeyed>> {
     let storage = open_existing_destination(from, &session.context().policy)?;

@@ -137,7 +137,8 @@ pub(crate) async fn retry_deletes_and_count_remaining(
     client: &Client,
     name: &CollectionName,
     live: &CollectionSource,
-    (began, updated_until): (i64, Option<i64>),
+    began: i64,
+    updated_until: Option<i64>,
     progress: &StageProgress,
 ) -> Result<RemainingObjects> {
     let mut found = RemainingObjects::default();

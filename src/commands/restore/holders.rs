@@ -256,11 +256,17 @@ impl RestoreOperation<'_> {
                 let listed =
                     BTreeSet::from_iter(listed.filter(request.tenant_filter()).map(str::to_owned));
                 let present = server.clone().states_among(name, &listed).await?;
-                let numbers = (listed.len() as u64, present.len() as u64);
+                let present_count = present.len() as u64;
                 let unnamed = present.into_iter().filter(|it| !agreed.contains(&*it.name));
                 let states = unnamed.filter_map(|it| Some((wanted.take(&it.name)?, it.status)));
                 let is_return = request.restores_tenants_in_place(&archive, name);
-                existing = ExistingTenants::new(request, is_return, states.collect(), numbers);
+                existing = ExistingTenants::new(
+                    request,
+                    is_return,
+                    states.collect(),
+                    listed.len() as u64,
+                    present_count,
+                );
                 self.client.address().clone_into(&mut existing.address);
             }
             if request.replace && !earlier.is_some_and(Earlier::blocks_new_command) {

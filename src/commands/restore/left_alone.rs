@@ -46,7 +46,8 @@ impl ExistingTenants {
         request: &RestoreOptions,
         is_return: bool,
         states: BTreeMap<String, TenantStatus>,
-        (listed, present): (u64, u64),
+        listed: u64,
+        present: u64,
     ) -> Self {
         let policy = Some(request.on_conflict).filter(|_| is_return && !request.replace);
         ExistingTenants {

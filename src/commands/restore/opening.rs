@@ -152,7 +152,7 @@ impl CommonRestoreOptions<'_> {
         };
         let whole = self
             .open_one_collection(session, request.clone())
-            .and_then(|it| self.leave_out_unchosen(session, it));
+            .and_then(|(name, opened)| self.leave_out_unchosen(session, name, opened));
         let is_incompatible = whole
             .as_ref()
             .is_err_and(|it| it.kind() == Kind::Incompatible);
@@ -182,9 +182,9 @@ impl CommonRestoreOptions<'_> {
     fn leave_out_unchosen(
         &self,
         session: &Session,
-        opened: (CollectionName, RestoreOptions),
+        name: CollectionName,
+        mut request: RestoreOptions,
     ) -> OpenedArchive {
-        let (name, mut request) = opened;
         let may_have_others = |it: &Archive| !it.is_ours() && it.doubt().is_some();
         if !request.reading.collections.contains(&name)
             || !request.opened.as_ref().is_some_and(may_have_others)

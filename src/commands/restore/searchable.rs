@@ -254,7 +254,7 @@ impl IndexStageJob for RestoredObjects<'_> {
                     }
                     let left = member
                         .target
-                        .write_objects_and_references(&policy, (&objects, references), &page)
+                        .write_objects_and_references(&policy, &objects, references, &page)
                         .await?;
                     if let Some(reject) = left.refused.iter().chain(&left.unlinked).next() {
                         // An object without its references is deleted, so that the next attempt finds it missing and

@@ -83,7 +83,7 @@ pub(super) async fn apply_retention(
         let asked = request.clone();
         match run_on_blocking_thread(move || plan_prune(&own, &asked, Timestamp::now())).await {
             Ok(mut plan) => {
-                if prune_proven_groups(session, (&request, &mut plan), &proofs, outcomes).await {
+                if prune_proven_groups(session, &request, &mut plan, &proofs, outcomes).await {
                     waiting.push((request, plan));
                 }
             }
@@ -101,7 +101,7 @@ pub(super) async fn apply_retention(
             }
             match check_new_archive(session, &request, name).await {
                 Ok(proof) => {
-                    prune_proven_groups(session, (&request, &mut plan), &[proof], outcomes).await;
+                    prune_proven_groups(session, &request, &mut plan, &[proof], outcomes).await;
                 }
                 Err(error) if matches!(error.kind(), Kind::Difference | Kind::Interrupted) => {
                     add_failure(session, error, outcomes);
@@ -136,7 +136,8 @@ async fn check_new_archive(
 /// false after a failure.
 async fn prune_proven_groups(
     session: &Session,
-    (request, plan): (&PruneRequest, &mut PrunePlan),
+    request: &PruneRequest,
+    plan: &mut PrunePlan,
     proofs: &[IntactArchive],
     outcomes: &mut Outcomes,
 ) -> bool {

@@ -71,8 +71,10 @@ pub(in crate::commands) struct RequestCost {
 pub(in crate::commands) async fn add_estimates_to_plan<S: Source>(
     session: &Session,
     plan: &mut Plan,
-    (source, spelling): (&S, SampleEncoding),
-    (objects, tenants): (u64, u64),
+    source: &S,
+    spelling: SampleEncoding,
+    objects: u64,
+    tenants: u64,
     cost: RequestCost,
 ) {
     let sample = match objects {
@@ -168,8 +170,10 @@ pub(in crate::commands) async fn add_restore_estimate(
     add_estimates_to_plan(
         session,
         plan,
-        (&source, UNCOMPRESSED_JSON),
-        (objects, tenants),
+        &source,
+        UNCOMPRESSED_JSON,
+        objects,
+        tenants,
         cost,
     )
     .await;

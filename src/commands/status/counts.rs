@@ -35,7 +35,8 @@ pub(super) async fn compare_count_with_archive(
     client: &Client,
     name: &CollectionName,
     tenants: Option<&TenantStates>,
-    (stock, place): (&DestinationContents, usize),
+    stock: &DestinationContents,
+    place: usize,
 ) -> Result<LiveCount> {
     let point = stock.holdings.point_size(place);
     let size = match tenants {

@@ -185,7 +185,7 @@ impl ServerState {
         all.retain(|it| self.has_collection_or_alias(it.0) && !is_unloaded(it.0));
         let requests = Vec::from_iter(
             all.iter()
-                .map(|(name, last)| self.read_count_and_tenants(client, name, (stock, *last))),
+                .map(|(name, last)| self.read_count_and_tenants(client, name, stock, *last)),
         );
         let found: Vec<Result<_>> = stream::iter(requests)
             .buffered(COLLECTIONS_AT_ONCE)
@@ -208,17 +208,19 @@ impl ServerState {
     }
 
     /// Counts the objects of the collection or alias `name`, and compares the count with its newest restore point. Also
-    /// returns the collection's tenants, if it is multi-tenant. `last` is the destination with the index of the
-    /// collection's newest archive.
+    /// returns the collection's tenants, if it is multi-tenant. `place` is the index of the collection's newest
+    /// archive in `stock`.
     async fn read_count_and_tenants(
         &self,
         client: &Client,
         name: &str,
-        last: (&DestinationContents, usize),
+        stock: &DestinationContents,
+        place: usize,
     ) -> Result<(LiveCount, Option<TenantStates>)> {
         let name = CollectionName::parse(self.resolve_alias(name))?;
         let tenants = self.read_tenant_states(client, &name).await?;
-        let count = compare_count_with_archive(client, &name, tenants.as_ref(), last).await?;
+        let count =
+            compare_count_with_archive(client, &name, tenants.as_ref(), stock, place).await?;
         Ok((count, tenants))
     }
 

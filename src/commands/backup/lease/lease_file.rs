@@ -61,7 +61,8 @@ pub(super) struct LeaseContent {
 impl LeaseContent {
     pub fn of_this_process(
         collection: &CollectionName,
-        (job, folder): (&JobId, Option<PathBuf>),
+        job: &JobId,
+        folder: Option<PathBuf>,
         archive: Option<String>,
     ) -> LeaseContent {
         let holder = Holder::this();

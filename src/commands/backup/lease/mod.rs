@@ -94,7 +94,7 @@ impl Lease {
             .doing(|| "cannot find the state directory".to_owned())?;
         // The folder of a job with a checkpoint lasts only as long as its process.
         let folder = session.state.checkpoint().is_none().then_some(folder);
-        let mut own = LeaseContent::of_this_process(collection, (job, folder), archive.cloned());
+        let mut own = LeaseContent::of_this_process(collection, job, folder, archive.cloned());
         own.checkpoint = session
             .state
             .checkpoint()

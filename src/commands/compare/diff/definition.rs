@@ -16,7 +16,8 @@ use crate::weaviate::{
 /// Compares the schemas, tenants and aliases of two ends, and adds the differences to `found`. All differences are
 /// counted, and at most `limit` are listed.
 pub(super) fn compare_schemas_tenants_and_aliases(
-    (one, two): (&InspectedEnd, &InspectedEnd),
+    one: &InspectedEnd,
+    two: &InspectedEnd,
     names: &Renames,
     scope: &Scope,
     limit: usize,

@@ -194,7 +194,8 @@ async fn show_plan_and_compare(
         )?);
     if wanted.is_definition_compared {
         definition::compare_schemas_tenants_and_aliases(
-            (&one, &two),
+            &one,
+            &two,
             &names,
             &scope,
             wanted.limit,

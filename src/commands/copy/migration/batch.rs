@@ -76,13 +76,12 @@ impl Copier {
     ) -> Result<BatchOutcome> {
         let policy = &self.comparison.policy;
         let mut written = page.times()?;
-        let sinks = (&self.objects, self.references.as_ref());
         let IncompleteObjects {
             mut refused,
             unlinked,
         } = member
             .target
-            .write_objects_and_references(policy, sinks, &page)
+            .write_objects_and_references(policy, &self.objects, self.references.as_ref(), &page)
             .await?;
         let rejected: BTreeSet<&Key> = refused.iter().chain(&unlinked).map(|it| &it.key).collect();
         written.retain(|(key, _)| !rejected.contains(key));

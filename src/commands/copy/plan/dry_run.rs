@@ -70,15 +70,16 @@ pub(in crate::commands::copy) async fn dry_run(
         most_in_page: CollectionSink::MAX_PAGE_OBJECTS,
         per_tenant: 4,
     };
-    let size = (selected.unwrap_or(seen.count), seen.chosen.len() as u64);
     if seen.is_size_unknown() {
         estimate::add_unknown_size_line(&mut plan);
     } else {
         estimate::add_estimates_to_plan(
             session,
             &mut plan,
-            (&source, UNCOMPRESSED_JSON),
-            size,
+            &source,
+            UNCOMPRESSED_JSON,
+            selected.unwrap_or(seen.count),
+            seen.chosen.len() as u64,
             cost,
         )
         .await;

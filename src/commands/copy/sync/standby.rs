@@ -350,9 +350,15 @@ impl<'a> Standby<'a> {
     pub fn build_comparison(&self, tenants: &[Tenant]) -> Result<Comparison> {
         let name = &self.request.collection;
         let source = CollectionHandle::new(self.session, self.source, name, &self.now.source);
-        let target = (self.target, &self.now.target);
-        let tenants = (tenants, self.renames.clone());
-        let comparison = Comparison::new(self.session, self.request, source, target, tenants)?;
+        let comparison = Comparison::new(
+            self.session,
+            self.request,
+            source,
+            self.target,
+            &self.now.target,
+            tenants,
+            self.renames.clone(),
+        )?;
         Ok(comparison.with_selection(&self.selection))
     }
 

@@ -80,7 +80,8 @@ pub(crate) fn plan_single_archive_removal(
         session,
         &*storage,
         Some(&request.policy),
-        (&listing, &needed),
+        &listing,
+        &needed,
         now,
     );
     for (archived, fate) in listing.archives.iter().zip(&mut fates) {
@@ -145,7 +146,7 @@ fn plan_prune_with_policy(
     }
     let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
     check_keep_tags_exist(session, request, &listing)?;
-    let mut fates = fates_by_policy(session, &*storage, policy, (&listing, &needed), now);
+    let mut fates = fates_by_policy(session, &*storage, policy, &listing, &needed, now);
     keep_needed_holders(&stock, &listing, &mut fates)?;
     let verdicts = decide_final_fates(session, &*storage, request, fates, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
@@ -197,7 +198,8 @@ fn fates_by_policy(
     session: &Session,
     storage: &dyn Storage,
     policy: Option<&Policy>,
-    (listing, needed): (&Listing, &BTreeMap<String, String>),
+    listing: &Listing,
+    needed: &BTreeMap<String, String>,
     now: Timestamp,
 ) -> Vec<Fate> {
     let unjudged = |it: &Archived| {

@@ -36,7 +36,8 @@ pub fn state_with_source_as_target(state: &State) -> Result<State> {
 pub(crate) async fn record_moved_source_address(
     session: &Session,
     folder: &JobFolder,
-    (client, reached): (&Client, Option<&Reached>),
+    client: &Client,
+    reached: Option<&Reached>,
     name: &CollectionName,
     same: &IsSameCollection,
 ) -> Result<()> {

@@ -335,7 +335,8 @@ pub(crate) fn user_vouches_at_job_address(
 /// error. `has_committed` is true if the journal already records work of the job.
 pub(crate) fn decide_whether_job_resumes(
     session: &Session,
-    (state, client): (&State, &Client),
+    state: &State,
+    client: &Client,
     same: &IsSameCollection,
     has_committed: bool,
 ) -> Result<Resumption> {

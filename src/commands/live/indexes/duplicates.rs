@@ -30,7 +30,8 @@ impl IndexCheck<'_> {
     /// False for other indexes.
     pub(super) fn duplicates_fill_results(
         &self,
-        (index, vector): (&Index, &Embedding),
+        index: &Index,
+        vector: &Embedding,
         own: f32,
         hits: &[Hit],
     ) -> bool {
@@ -56,16 +57,17 @@ impl IndexCheck<'_> {
         &self,
         node: &Client,
         key: &Key,
-        by: (&Index, &Embedding),
+        index: &Index,
+        near: &Embedding,
     ) -> Result<usize> {
-        let place = (key.tenant.clone(), by.0.clone());
+        let place = (key.tenant.clone(), index.clone());
         let known = self.duplicates.lock().get(&place).copied();
         if let Some(count) = known {
             return Ok(count);
         }
         let wide = Query {
             with_distances: true,
-            ..self.build_unfiltered_search_query(key, by)
+            ..self.build_unfiltered_search_query(key, index, near)
         };
         let hits = self
             .send_search_to_node(node, wide)
@@ -84,7 +86,7 @@ impl IndexCheck<'_> {
                 values.extend(
                     objects
                         .into_iter()
-                        .filter_map(|mut it| it.values.remove(by.0)),
+                        .filter_map(|mut it| it.values.remove(index)),
                 );
             }
             if matches!(&values[..], [one, two] if one.numbers == two.numbers) {

@@ -217,7 +217,7 @@ impl IndexCheck<'_> {
         for node in self.live.client.clients_to_search(&self.live.name) {
             for (index, probe) in &probes {
                 open.extend(
-                    self.keys_missed_by_id_filter(node, (index, probe), page.to_vec())
+                    self.keys_missed_by_id_filter(node, index, probe, page.to_vec())
                         .await?,
                 );
             }
@@ -245,7 +245,7 @@ impl IndexCheck<'_> {
                     self.probes.lock().insert(place, (*probe).clone());
                     let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
                     not_by_id.retain(|key| keys.binary_search(key).is_err());
-                    self.keys_missed_by_id_filter(node, (&index, probe), keys)
+                    self.keys_missed_by_id_filter(node, &index, probe, keys)
                         .await?
                 }
                 _ => {
@@ -266,11 +266,8 @@ impl IndexCheck<'_> {
         if expires {
             not_by_id = lacked.iter().flat_map(|it| it.1.clone()).collect();
         }
-        let hidden = self.keys_missed_by_id_filter(
-            node,
-            (&Index::Ids, &no_value),
-            Vec::from_iter(not_by_id),
-        );
+        let hidden =
+            self.keys_missed_by_id_filter(node, &Index::Ids, &no_value, Vec::from_iter(not_by_id));
         let hidden = hidden.await?;
         if expires {
             // Every search leaves out an object that has expired.
@@ -297,7 +294,7 @@ impl IndexCheck<'_> {
     ) -> Result<Vec<Key>> {
         let values = objects_with_searchable_values(objects, index);
         let finds = map_concurrently(&values, |(it, value)| {
-            self.own_vector_finds_object(node, &it.key, (index, value), trusts_ids)
+            self.own_vector_finds_object(node, &it.key, index, value, trusts_ids)
         });
         let finds = finds.await?;
         let missed = values.iter().zip(finds).filter(|(_, is_found)| !is_found);
@@ -359,11 +356,9 @@ impl IndexCheck<'_> {
                     let Some(&(first, value)) = missed.first() else {
                         continue;
                     };
-                    let duplicates = Box::pin(self.count_largest_duplicate_group(
-                        node,
-                        &first.key,
-                        (index, value),
-                    ))
+                    let duplicates = Box::pin(
+                        self.count_largest_duplicate_group(node, &first.key, index, value),
+                    )
                     .await?;
                     misses.extend(
                         build_misses_for_keys(&objects, index, &keys)

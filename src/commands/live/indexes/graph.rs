@@ -118,9 +118,10 @@ impl IndexCheck<'_> {
         &self,
         node: &Client,
         key: &Key,
-        by: (&Index, &Embedding),
+        index: &Index,
+        near: &Embedding,
     ) -> Result<Option<HashSet<ObjectId>>> {
-        let query = self.build_unfiltered_search_query(key, by);
+        let query = self.build_unfiltered_search_query(key, index, near);
         let hits = self.send_search_to_node(node, query).await?;
         Ok(hits.map(|hits| hits.iter().map(|it| it.id).collect()))
     }
@@ -133,7 +134,7 @@ impl IndexCheck<'_> {
                 continue;
             };
             for node in self.live.client.clients_to_search(&self.live.name) {
-                match self.ids_reached(node, key, (&index, &probe)).await? {
+                match self.ids_reached(node, key, &index, &probe).await? {
                     Some(ids) if ids.len() >= self.large_graph_size() => {
                         reached.has_large = true;
                         self.note_large_graph(&index);

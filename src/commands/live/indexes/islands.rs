@@ -126,7 +126,7 @@ impl IndexCheck<'_> {
                 for node in self.live.client.clients_to_search(&self.live.name) {
                     let mut reached = Vec::new();
                     for vector in &vectors {
-                        reached.extend(self.ids_reached(node, &keys[0], (&index, vector)).await?);
+                        reached.extend(self.ids_reached(node, &keys[0], &index, vector).await?);
                     }
                     let ids = objects_on_islands(&reached, self.large_graph_size());
                     found.extend(

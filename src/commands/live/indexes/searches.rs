@@ -30,7 +30,8 @@ impl IndexCheck<'_> {
     pub(super) fn build_unfiltered_search_query<'q>(
         &'q self,
         key: &'q Key,
-        (index, near): (&'q Index, &'q Embedding),
+        index: &'q Index,
+        near: &'q Embedding,
     ) -> Query<'q> {
         Query {
             collection: &self.live.name,
@@ -48,7 +49,8 @@ impl IndexCheck<'_> {
     pub(super) async fn keys_missed_by_id_filter(
         &self,
         node: &Client,
-        by: (&Index, &Embedding),
+        index: &Index,
+        near: &Embedding,
         mut keys: Vec<Key>,
     ) -> Result<Vec<Key>> {
         let mut is_first = true;
@@ -63,7 +65,7 @@ impl IndexCheck<'_> {
             let query = Query {
                 among: &among,
                 limit,
-                ..self.build_unfiltered_search_query(key, by)
+                ..self.build_unfiltered_search_query(key, index, near)
             };
             let Some(hits) = self.send_search_to_node(node, query).await? else {
                 return Ok(Vec::new());
@@ -85,15 +87,16 @@ impl IndexCheck<'_> {
         &self,
         node: &Client,
         key: &Key,
-        by: (&Index, &Embedding),
+        index: &Index,
+        near: &Embedding,
         trusts_ids: bool,
     ) -> Result<bool> {
-        let is_vector = matches!(by.0, Index::Vector(_));
+        let is_vector = matches!(index, Index::Vector(_));
         let without_it =
             |hits: Option<Vec<Hit>>| hits.filter(|all| all.iter().all(|it| it.id != key.id));
         let few = Query {
             limit: FIRST_SEARCH_LIMIT,
-            ..self.build_unfiltered_search_query(key, by)
+            ..self.build_unfiltered_search_query(key, index, near)
         };
         if is_vector && without_it(self.send_search_to_node(node, few).await?).is_none() {
             return Ok(true);
@@ -101,7 +104,7 @@ impl IndexCheck<'_> {
         let many = Query {
             limit: IDS_PER_SEARCH as u32,
             with_distances: is_vector,
-            ..self.build_unfiltered_search_query(key, by)
+            ..self.build_unfiltered_search_query(key, index, near)
         };
         let Some(others) = without_it(self.send_search_to_node(node, many).await?) else {
             return Ok(true);
@@ -132,12 +135,11 @@ impl IndexCheck<'_> {
         let twins = nearer.clone().filter(|it| it.distance >= own - tolerance);
         let is_hidden = twins.count() >= HARMFUL_DUPLICATE_COUNT
             || nearer.count() >= self.max_search_results().min(IDS_PER_SEARCH)
-            || self.duplicates_fill_results(by, own, &others);
+            || self.duplicates_fill_results(index, near, own, &others);
         if is_hidden {
             self.record_unchecked_part(format!(
                 "some objects could not be checked, because near-duplicates fill the results of \
-                 searches by {}",
-                by.0
+                 searches by {index}"
             ));
         }
         Ok(is_hidden)

@@ -221,8 +221,7 @@ pub(crate) async fn check_identity_and_undo_changes(
         same if same.has_no_comparable_witness() => {}
         same => {
             let state = state_for_identity_check(&folder.state()?, client)?;
-            return undo_changes_if_identified(session, (folder, &state), (client, name), &same)
-                .await;
+            return undo_changes_if_identified(session, folder, &state, client, name, &same).await;
         }
     }
     undo_changes_without_identity_check(session, folder, client, name).await
@@ -248,7 +247,8 @@ fn is_source_of_copy(state: &State, client: &Client) -> bool {
 pub(crate) async fn undo_changes_after_attempt<T>(
     outcome: &Result<T>,
     session: &Session,
-    (folder, client): (&JobFolder, &Client),
+    folder: &JobFolder,
+    client: &Client,
     guard: &IdentityGuard,
 ) -> Result<()> {
     match (
@@ -271,8 +271,10 @@ pub(crate) async fn undo_changes_after_attempt<T>(
 /// writes no objects there and finds only new ones in those tenants, as in a re-created collection.
 pub(crate) async fn identity_allows_undoing_changes(
     session: &Session,
-    (folder, state): (&JobFolder, &State),
-    (client, name): (&Client, &CollectionName),
+    folder: &JobFolder,
+    state: &State,
+    client: &Client,
+    name: &CollectionName,
     same: &IsSameCollection,
 ) -> Result<bool> {
     if same.is_proven() || user_vouches_at_job_address(session, state, client, same) {
@@ -312,11 +314,13 @@ pub(crate) async fn identity_allows_undoing_changes(
 /// with `--moved`, the obligations are discharged without any change on the server.
 pub(crate) async fn undo_changes_if_identified(
     session: &Session,
-    (folder, state): (&JobFolder, &State),
-    (client, name): (&Client, &CollectionName),
+    folder: &JobFolder,
+    state: &State,
+    client: &Client,
+    name: &CollectionName,
     same: &IsSameCollection,
 ) -> Result<()> {
-    if identity_allows_undoing_changes(session, (folder, state), (client, name), same).await? {
+    if identity_allows_undoing_changes(session, folder, state, client, name, same).await? {
         return undo_changes_without_identity_check(session, folder, client, name).await;
     }
     let is_home = is_at_job_address(state, client);
@@ -344,10 +348,11 @@ pub(crate) async fn undo_changes_if_identified(
 /// meant to outlast the job. A change is undone only in the collection in which it was made.
 pub(crate) async fn undo_cancelled_job_changes(
     session: &Session,
-    job: (&JobFolder, &State),
+    folder: &JobFolder,
+    state: &State,
     client: &Client,
 ) -> Result<()> {
-    undo_changes_except_in(session, job, client, &[]).await
+    undo_changes_except_in(session, folder, state, client, &[]).await
 }
 
 /// Undoes the temporary changes of a cancelled job like [`undo_cancelled_job_changes`], but in the collections
@@ -355,7 +360,8 @@ pub(crate) async fn undo_cancelled_job_changes(
 /// the work on the others.
 pub(crate) async fn undo_changes_except_in(
     session: &Session,
-    (folder, state): (&JobFolder, &State),
+    folder: &JobFolder,
+    state: &State,
     client: &Client,
     except: &[&CollectionName],
 ) -> Result<()> {
@@ -378,9 +384,8 @@ pub(crate) async fn undo_changes_except_in(
         };
         let same = identify_collection(&session.first_contact_retry_policy(), client, name, &marks)
             .await?;
-        outcome = outcome.and(
-            undo_changes_if_identified(session, (folder, &at_end), (client, name), &same).await,
-        );
+        outcome = outcome
+            .and(undo_changes_if_identified(session, folder, &at_end, client, name, &same).await);
     }
     outcome
 }
@@ -460,7 +465,8 @@ async fn undo_one_change(
             unblock::unblock_shards_and_restore_settings(
                 folder,
                 client,
-                (&name, &found),
+                &name,
+                &found,
                 shards,
                 flags,
                 found_blocked,

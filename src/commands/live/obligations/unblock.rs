@@ -74,7 +74,8 @@ async fn read_only_shards_among(
 pub(super) async fn unblock_shards_and_restore_settings(
     folder: &JobFolder,
     client: &Client,
-    (name, found): (&CollectionName, &Definition),
+    name: &CollectionName,
+    found: &Definition,
     shards: &[String],
     flags: &[(String, bool)],
     found_blocked: Option<Vec<ShardState>>,

@@ -58,9 +58,7 @@ pub(crate) async fn restore_tenant_states(
     for name in targets_with_tenant_changes(folder, state)? {
         let marks = IdentityMarks::read(folder, state, &name)?;
         let same = identify_collection(&policy, client, &name, &marks).await?;
-        if !identity_allows_undoing_changes(session, (folder, state), (client, &name), &same)
-            .await?
-        {
+        if !identity_allows_undoing_changes(session, folder, state, client, &name, &same).await? {
             continue;
         }
         let end_pause = || Box::pin(paused::activate_paused_tenants(folder, client, &name));

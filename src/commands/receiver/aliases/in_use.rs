@@ -124,7 +124,8 @@ async fn list_aliases_if_permitted(
 pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
     session: &Session,
     client: &Client,
-    (folder, state): (&JobFolder, &State),
+    folder: &JobFolder,
+    state: &State,
     action: JobAction,
 ) -> Result<()> {
     let job = &state.spec.identity;

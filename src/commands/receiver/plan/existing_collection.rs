@@ -54,12 +54,12 @@ impl TargetPlan {
     /// Refuses the merge if the schema `found` of the existing collection is not compatible with the schema that the
     /// job wants.
     pub fn check_schema_allows_merge(&self, session: &Session, found: &Definition) -> Result<()> {
-        let definitions = (&self.fitted.definition, found);
         check_schemas_can_merge(
             session,
             self.rules,
             &self.name,
-            definitions,
+            &self.fitted.definition,
+            found,
             &self.absent_columns,
         )
         .map(drop)
@@ -363,7 +363,7 @@ impl TargetPlan {
                 cannot_continue_error(state, why).with_hint(hint_for_replaced_collection(state))
             );
         }
-        match decide_whether_job_resumes(session, (state, client), &same, has_committed)? {
+        match decide_whether_job_resumes(session, state, client, &same, has_committed)? {
             Resumption::AsItIs => {
                 Box::pin(self.renew_witnesses_of_merge(session, earlier, &same)).await?;
                 record_moved_server_address(session, folder, state, client, name, &same).await?;

@@ -108,10 +108,11 @@ pub(in crate::commands) fn check_schemas_can_merge(
     session: &Session,
     rules: TargetRules,
     name: &CollectionName,
-    (wanted, found): (&Definition, &Definition),
+    wanted: &Definition,
+    found: &Definition,
     absent: &AbsentColumns,
 ) -> Result<MissingProperties> {
-    check_same_multi_tenancy(rules.words, name, (wanted, found))?;
+    check_same_multi_tenancy(rules.words, name, wanted, found)?;
     let without = rules.skip_references.then(|| without_references(found));
     let without = without.transpose()?;
     let found = without.as_ref().unwrap_or(found);
@@ -259,7 +260,8 @@ fn describe_all_schema_differences(differences: &[SettingDifference]) -> String 
 fn check_same_multi_tenancy(
     words: RestoreOrCopyWording,
     name: &CollectionName,
-    (wanted, found): (&Definition, &Definition),
+    wanted: &Definition,
+    found: &Definition,
 ) -> Result<()> {
     let origin = words.origin;
     let (has, lacks) = match (wanted.has_tenants()?, found.has_tenants()?) {
@@ -281,11 +283,16 @@ impl Target<'_> {
         found: Definition,
     ) -> Result<Definition> {
         self.check_added_property_types(&found)?;
-        let definitions = (&self.definition, &found);
         // The plan has already checked a file that lacks columns.
         let absent = AbsentColumns::default();
-        let additions =
-            check_schemas_can_merge(self.session, self.rules, &self.name, definitions, &absent)?;
+        let additions = check_schemas_can_merge(
+            self.session,
+            self.rules,
+            &self.name,
+            &self.definition,
+            &found,
+            &absent,
+        )?;
         if let Some(settings) = describe_tolerated_schema_differences(&self.definition, &found)? {
             let name = &self.name;
             let origin = self.rules.words.origin;

@@ -201,7 +201,8 @@ pub(super) async fn delete_created_collections(
     session: &Session,
     client: &Arc<Client>,
     all: &[CreatedCollection],
-    (folder, state): (&JobFolder, &State),
+    folder: &JobFolder,
+    state: &State,
     is_restart: bool,
 ) -> Result<bool> {
     let mut found = Vec::new();

@@ -67,12 +67,12 @@ pub(in crate::commands) async fn refuse_targets_used_through_alias(
     client: &Client,
     earlier: Option<&Earlier>,
 ) -> Result<()> {
-    let (job, action) = match earlier {
-        Some(it) if it.will_be_resumed() => (it.folder_and_state(), JobAction::Resume),
-        Some(it) if it.fate == Fate::Restarts => (it.folder_and_state(), JobAction::Restart),
+    let (earlier, action) = match earlier {
+        Some(it) if it.will_be_resumed() => (it, JobAction::Resume),
+        Some(it) if it.fate == Fate::Restarts => (it, JobAction::Restart),
         _ => return Ok(()),
     };
-    refuse_if_used_through_alias(session, client, job, action).await
+    refuse_if_used_through_alias(session, client, &earlier.folder, &earlier.state, action).await
 }
 
 /// Builds the questions that the user must confirm before a restart: one for each collection that the restart would
@@ -131,9 +131,9 @@ pub(in crate::commands) async fn delete_created_targets_on_restart(
     let (folder, state) = earlier.folder_and_state();
     let all = CreatedCollection::all_of_job(folder, state)?;
     let owed = obligations::obligations_at_server(folder, client)?;
-    let has_bare = delete_created_collections(session, client, &all, (folder, state), true).await?;
+    let has_bare = delete_created_collections(session, client, &all, folder, state, true).await?;
     let created = Vec::from_iter(all.iter().map(|it| &it.name));
-    obligations::undo_changes_except_in(session, (folder, state), client, &created).await?;
+    obligations::undo_changes_except_in(session, folder, state, client, &created).await?;
     if has_bare {
         return Ok(Some(owed));
     }
@@ -326,7 +326,7 @@ pub(in crate::commands) async fn check_cancellable_and_create_client(
     check_server_address_unchanged(session, state, &client)?;
     if remove_target {
         lookup::connect_and_check_version(session, &client).await?;
-        refuse_if_used_through_alias(session, &client, (folder, state), JobAction::RemoveTarget)
+        refuse_if_used_through_alias(session, &client, folder, state, JobAction::RemoveTarget)
             .await?;
     }
     Ok(client)
@@ -355,7 +355,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         indexes::undo_nudges(session, client, &folder).await?;
         let all = CreatedCollection::all_of_job(&folder, state)?;
         if remove_target {
-            delete_created_collections(session, client, &all, (&folder, state), false).await?;
+            delete_created_collections(session, client, &all, &folder, state, false).await?;
         }
         for name in state.spec.identity.targets().filter(|_| !remove_target) {
             let name = CollectionName::parse(name)?;
@@ -373,7 +373,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
             remove_target || missing.contains(&it.name) && !it.marks.has_any_mark()
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
-        obligations::undo_changes_except_in(session, (&folder, state), client, &gone).await?;
+        obligations::undo_changes_except_in(session, &folder, state, client, &gone).await?;
         // Tenants are deactivated last, because only active tenants identify a collection.
         undo::restore_tenant_states(session, client, &folder, state).await?;
     }

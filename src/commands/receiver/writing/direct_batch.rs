@@ -31,7 +31,8 @@ impl Target<'_> {
     pub async fn write_objects_and_references(
         &self,
         policy: &Policy,
-        (objects, references): (&CollectionSink, Option<&ReferenceSink>),
+        objects: &CollectionSink,
+        references: Option<&ReferenceSink>,
         page: &Page,
     ) -> Result<IncompleteObjects> {
         let batch = batch_from_page(objects, page)?;

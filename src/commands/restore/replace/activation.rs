@@ -40,7 +40,8 @@ impl<'a> Activation<'a> {
         tenants: &'a [Tenant],
         active: &[Tenant],
         earlier: Option<&Earlier>,
-        (new, job): (NewJob<'_>, Identity),
+        new: NewJob<'_>,
+        job: Identity,
     ) -> Result<Self> {
         let (folder, marks) = if let Some(earlier) = earlier {
             (earlier.folder.clone(), None)

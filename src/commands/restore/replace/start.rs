@@ -212,7 +212,7 @@ impl ArchivePlan {
                 state = &completed;
             }
         }
-        SafetyCheck::new(session, (state, member), self.safety_archive.clone())
+        SafetyCheck::new(session, state, member, self.safety_archive.clone())
     }
 
     /// The path of the safety archive that a `job` of release 0.1.6 or earlier has made without recording it. That is the

@@ -72,17 +72,17 @@ impl StatusContext<'_> {
             }
         }
         let time = format_rough_duration(length);
-        let note = |tenants, words| {
+        let note = |tenants, fact, condition| {
             let merges = self.onset_merges(tenants, &repaired, &references);
-            self.optional_merges_note(tenants, &merges, words)
+            self.optional_merges_note(tenants, &merges, fact, condition)
         };
         let had_shrunk = format!(
             "had already shrunk in the {time} before the loss, which its merge does not undo"
         );
         let have_grown = "may be part of the loss, and had more objects than its merge brings back";
         let notes = [
-            note(&shrunk, (had_shrunk.as_str(), "that was not intended")),
-            note(&grown, (have_grown, "they have lost objects too")),
+            note(&shrunk, had_shrunk.as_str(), "that was not intended"),
+            note(&grown, have_grown, "they have lost objects too"),
             self.hidden_counts_note(&Vec::from_iter(hidden), &time),
         ];
         let unread = unread.into_iter().map(|at| self.unread_tenants_note(at));
@@ -180,7 +180,8 @@ impl StatusContext<'_> {
         &self,
         shrunk: &TenantsByArchive,
         restores: &[Vec<TenantRestore>],
-        (fact, condition): (&str, &str),
+        fact: &str,
+        condition: &str,
     ) -> Option<Finding> {
         let all = BTreeSet::from_iter(shrunk.values().flatten()).len();
         let entries = shrunk.keys().map(|at| self.catalog_entry_at(*at));
