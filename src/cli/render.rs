@@ -172,13 +172,12 @@ pub fn render_summary(
     took: Duration,
     paint: Paint,
 ) -> String {
+    let objects = objects_of_result(summary.tally.accepted, kept);
     render_result(
         &kind.to_string(),
         &format!("`{subject}`"),
-        objects_of_result(summary.tally.accepted, kept),
-        size_of_result(kind, summary.tally.bytes),
+        &figures_of_result(kind, objects, &summary.tally, took),
         summary,
-        (took, &[]),
         paint,
     )
 }
@@ -198,15 +197,28 @@ pub(crate) fn objects_of_result(objects: u64, kept: &Tally) -> String {
     }
 }
 
-/// Like [`render_summary`], with any words for the kind of the job, its subject and its objects, and with remarks after
-/// the time.
+/// The figures in the summary line of a finished job: its `objects`, any rejects, the size of a backup, and the time.
+pub(crate) fn figures_of_result(
+    kind: JobKind,
+    objects: String,
+    tally: &Tally,
+    took: Duration,
+) -> Vec<String> {
+    let mut figures = vec![objects];
+    if tally.rejected > 0 {
+        figures.push(format!("{} rejected", grouped(tally.rejected)));
+    }
+    figures.extend(size_of_result(kind, tally.bytes));
+    figures.push(numbers::duration(took));
+    figures
+}
+
+/// Like [`render_summary`], with any words for the kind of the job, its subject, and the `details` that follow them.
 pub(crate) fn render_result(
     kind: &str,
     subject: &str,
-    objects: String,
-    size: Option<String>,
+    details: &[String],
     summary: &Summary,
-    (took, remarks): (Duration, &[String]),
     paint: Paint,
 ) -> String {
     let word = match summary.verdict {
@@ -216,17 +228,10 @@ pub(crate) fn render_result(
         Verdict::Different if matches!(kind, "drill" | "repair") => paint.bad("failed:"),
         Verdict::Different => paint.bad("difference found:"),
     };
-    let mut parts = vec![objects];
-    if summary.tally.rejected > 0 {
-        parts.push(format!("{} rejected", grouped(summary.tally.rejected)));
-    }
-    parts.extend(size);
-    parts.push(numbers::duration(took));
-    parts.extend_from_slice(remarks);
     let mut lines = vec![format!(
         "{word} {kind} of {}: {}",
         clean(subject),
-        parts.join(", ")
+        details.join(", ")
     )];
     lines.extend(
         summary

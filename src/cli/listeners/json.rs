@@ -274,7 +274,10 @@ impl Progress {
                 self.warnings.push((*text).to_owned())
             }
             Event::Differences(differences) => {
-                self.differences = differences.iter().map(Difference::of).collect()
+                self.differences = differences
+                    .iter()
+                    .map(|(name, then, now)| Difference::new(name, then, now))
+                    .collect()
             }
             _ => {}
         }

@@ -119,11 +119,11 @@ pub(super) struct Difference {
 }
 
 impl Difference {
-    pub(super) fn of((name, then, now): &(String, String, String)) -> Self {
+    pub(super) fn new(name: &str, then: &str, now: &str) -> Self {
         Difference {
-            name: name.clone(),
-            then: then.clone(),
-            now: now.clone(),
+            name: name.to_owned(),
+            then: then.to_owned(),
+            now: now.to_owned(),
         }
     }
 }

@@ -6,8 +6,8 @@ use crate::cli::listeners::{Ending, RunState, SHOWN_REJECTS};
 use crate::cli::numbers;
 use crate::cli::output::Paint;
 use crate::cli::render::{
-    clean, objects_of_result, render_error, render_plan, render_result, render_table,
-    size_of_result,
+    clean, figures_of_result, objects_of_result, render_error, render_plan, render_result,
+    render_table,
 };
 use crate::cli::report::{News, account};
 use crate::count::{self, counted, counted_of, grouped};
@@ -159,13 +159,13 @@ impl Detail {
                     counted(run.uncounted_tenants, "inactive tenant")
                 );
             }
+            let mut details = figures_of_result(kind, objects, &summary.tally, took);
+            details.extend(remarks);
             lines.push(render_result(
                 &run.job_noun(kind),
                 &run.shown_subject(),
-                objects,
-                size_of_result(kind, summary.tally.bytes),
+                &details,
                 summary,
-                (took, &remarks),
                 self.paint,
             ));
         }

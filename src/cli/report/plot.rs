@@ -142,7 +142,7 @@ fn round_up(value: f64) -> f64 {
 }
 
 /// An area below steps, one step for each value.
-fn step_area_path(span: &Span<'_>, values: &[f64], top: f64, (y, height): (f64, f64)) -> String {
+fn step_area_path(span: &Span<'_>, values: &[f64], top: f64, y: f64, height: f64) -> String {
     let width = span.width / values.len().max(1) as f64;
     let bottom = y + height;
     let mut path = format!("M{:.1} {bottom:.1}", span.left);
@@ -178,7 +178,7 @@ impl Panel {
                 }
             }
             @for (span, values) in spans.iter().zip(&self.values) {
-                path class=(self.class) d=(step_area_path(span, values, top, self.place)) {}
+                path class=(self.class) d=(step_area_path(span, values, top, y, height)) {}
             }
 
         }

@@ -113,7 +113,7 @@ pub fn run() -> ExitCode {
         surroundings::apply_recorded_surroundings(&words, line, &place, &mut environment)
     });
     let code = match recalled {
-        Ok((line, resumed)) => run_line(line, environment, from_profile, (resumed, place.clone())),
+        Ok((line, resumed)) => run_line(line, environment, from_profile, resumed, place.clone()),
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
             let settings = Settings {
@@ -145,7 +145,8 @@ fn run_line(
     line: CommandLine,
     environment: Environment,
     from_profile: FromProfile,
-    (resumed, place): (Resumed, JobPlace),
+    resumed: Resumed,
+    place: JobPlace,
 ) -> ExitCode {
     let settings = line.output.settings(line.command.is_dry_run());
     let color = settings.color;
@@ -169,7 +170,7 @@ fn run_line(
         .as_ref()
         .filter(|_| environment.get("ELYSIACTL_HOOK").is_none());
     let hooks = hooks.map(|it| it.hooks.clone()).unwrap_or_default();
-    let monitor = match Monitor::start(&line.command, hooks, (&resumed, state_dir), &mut screen) {
+    let monitor = match Monitor::start(&line.command, hooks, &resumed, state_dir, &mut screen) {
         Ok(monitor) => monitor,
         Err(error) => return screen.end(&Ending::of(&error)),
     };
@@ -178,7 +179,7 @@ fn run_line(
         Ok(runtime) => runtime,
         Err(error) => {
             let code = screen.end(&Ending::of(&error));
-            monitor.finish((code, false), &screen);
+            monitor.finish(code, false, &screen);
             return code;
         }
     };
@@ -228,7 +229,7 @@ fn run_line(
         let files = rejects.iter().chain(&reports).map(Into::into);
         checkpoint.keep_scratch_if_containing(files.chain(owing.iter().map(|id| state.folder(id))));
     }
-    monitor.finish((code, done.is_step), &screen);
+    monitor.finish(code, done.is_step, &screen);
     code
 }
 

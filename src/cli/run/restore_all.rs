@@ -66,7 +66,8 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
             .collect();
         (requests, is_incomplete) = triage(
             run,
-            (&session, &ends),
+            &session,
+            &ends,
             args,
             requests,
             &mut held,
@@ -156,7 +157,8 @@ async fn archives_of_unfinished_job(
 /// flawed archive or is not wholly verified. Adds those that need a decision to the `held` collections.
 async fn triage(
     run: &Run,
-    (session, ends): (&Session, &Connections),
+    session: &Session,
+    ends: &Connections,
     args: &RestoreArgs,
     requests: Vec<RestoreOptions>,
     held: &mut Vec<LeftOut>,

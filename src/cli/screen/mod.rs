@@ -247,7 +247,8 @@ impl Screen {
     pub(crate) fn before_question(&self, plan: &Plan) -> Plan {
         let mut plan = self.with_origin(plan);
         if self.settings.verbosity == 0 {
-            plan.fields.retain(bears_on_answer);
+            plan.fields
+                .retain(|(name, value)| bears_on_answer(name, value));
         }
         plan
     }

@@ -19,8 +19,8 @@ const DETAIL_FIELDS: [&str; 3] = ["properties", "vectors", "requests"];
 type Field = (String, String);
 
 /// False for a field that only `--dry-run` and `-v` show. An unusual value stays, such as an address from a variable.
-pub(super) fn bears_on_answer((name, value): &Field) -> bool {
-    match name.as_str() {
+pub(super) fn bears_on_answer(name: &str, value: &str) -> bool {
+    match name {
         "protocol" | "vectors" | "reason" | "other writers" => false,
         "exists" => value != "yes",
         name => !(name.starts_with("address ") && value == "default"),
@@ -53,15 +53,16 @@ pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
     lines
 }
 
-fn is_listed((name, _): &&Field) -> bool {
-    name != OBJECTS && name != SIZE && !DETAIL_FIELDS.contains(&name.as_str())
+fn is_listed(name: &str) -> bool {
+    name != OBJECTS && name != SIZE && !DETAIL_FIELDS.contains(&name)
 }
 
 /// The fields whose name is in every plan, and whose value is in more than half of them.
 fn usual_fields(plans: &[Plan]) -> Vec<Field> {
     let mut counts: BTreeMap<&Field, usize> = BTreeMap::new();
     let mut usual = Vec::new();
-    for field in plans.iter().flat_map(|it| &it.fields).filter(is_listed) {
+    let fields = plans.iter().flat_map(|it| &it.fields);
+    for field in fields.filter(|(name, _)| is_listed(name)) {
         let count = counts.entry(field).or_default();
         *count += 1;
         if *count == plans.len() / 2 + 1 && plans.iter().all(|it| value(it, &field.0).is_some()) {
@@ -87,7 +88,7 @@ fn shortened(plan: &Plan, usual: &[Field]) -> Plan {
     } else {
         format!("{}: {}", plan.title, amounts.join(", "))
     });
-    let own = plan.fields.iter().filter(is_listed);
+    let own = plan.fields.iter().filter(|(name, _)| is_listed(name));
     short.fields = own.filter(|it| !usual.contains(it)).cloned().collect();
     short
 }
@@ -106,8 +107,7 @@ mod tests {
             ("vectors of objects", "left out", true),
             ("downtime", "about 0.2 s", true),
         ] {
-            let field = (name.to_owned(), value.to_owned());
-            assert_eq!(bears_on_answer(&field), is_shown, "{field:?}");
+            assert_eq!(bears_on_answer(name, value), is_shown, "{name}: {value}");
         }
     }
 

@@ -47,7 +47,8 @@ impl Monitor {
     pub(super) fn start(
         command: &Command,
         of_profile: HookSettings,
-        (resumed, state_dir): (&Resumed, Option<PathBuf>),
+        resumed: &Resumed,
+        state_dir: Option<PathBuf>,
         screen: &mut Screen,
     ) -> Result<Monitor> {
         let Some(args) = &command.monitoring() else {
@@ -88,7 +89,7 @@ impl Monitor {
 
     /// Runs the hook and sends the ping. `code` is the exit code of the process, whatever happens here. A step of a
     /// partitioned job only runs the hook for its own failure.
-    pub(super) fn finish(mut self, (code, is_step): (ExitCode, bool), screen: &Screen) {
+    pub(super) fn finish(mut self, code: ExitCode, is_step: bool, screen: &Screen) {
         if is_step {
             self.on_success = None;
             self.ping = None;
