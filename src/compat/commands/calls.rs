@@ -342,7 +342,8 @@ pub async fn resume_copy(
 ) -> Result<Outcome> {
     let job = jobs::state_of_job(&session.state, id)?;
     check_resumable(&job)?;
-    resume(session, &job, &two_servers(&job, ends)).await
+    let (source, target) = ends;
+    resume(session, &job, &two_servers(&job, source, target)).await
 }
 
 /// Continues this job alone, also if it is a part of a run or of a clear.
@@ -420,7 +421,8 @@ pub async fn cancel_copy(
     ends: (&Connection, &Connection),
     remove_target: bool,
 ) -> Result<()> {
-    let servers = two_servers(&jobs::state_of_job(&session.state, id)?, ends);
+    let (source, target) = ends;
+    let servers = two_servers(&jobs::state_of_job(&session.state, id)?, source, target);
     jobs::cancel::cancel_and_undo_job(session, &servers, id, remove_target).await
 }
 
@@ -435,7 +437,7 @@ fn one_server(job: &State, connection: &Connection) -> Result<Servers> {
     })
 }
 
-fn two_servers(job: &State, (source, target): (&Connection, &Connection)) -> Servers {
+fn two_servers(job: &State, source: &Connection, target: &Connection) -> Servers {
     Servers {
         main: Server::from_connection(target),
         source: Some(Server {
