@@ -8,7 +8,7 @@ use std::str::FromStr;
 /// What a read of a replicated collection has shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Assurance {
-    /// It has every write that a quorum acknowledged before its start.
+    /// The read has seen every write that a quorum acknowledged before its start.
     Proven,
     /// No replica was seen to be stale, but the one that answered may lack objects.
     Unproven,
@@ -31,7 +31,7 @@ impl Assurance {
         }
     }
 
-    /// The mark among the notes of an archive or a job.
+    /// Finds the assurance that the notes of an archive or a job record.
     pub fn among(notes: &[String]) -> Option<Self> {
         let is_there = |mark: &Assurance| notes.iter().any(|note| note.ends_with(mark.note()));
         Assurance::ALL.into_iter().find(is_there)

@@ -1,4 +1,5 @@
-//! What an archive of version 2.0 is besides a full backup in the clear. Anybody can read this, without a key.
+//! The features of an archive of version 2.0: whether it is encrypted, a base or a differential. Anybody can read this,
+//! without a key.
 //!
 //! The *outline* is what a finished archive shows without a key, besides its header.
 
@@ -10,10 +11,11 @@ use super::encryption::Encryption;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Features {
-    /// Equal for bases and differentials that were made with the same flags; `None` for other archives.
+    /// Identifies a series of backups. It is equal for bases and differentials that were made with the same flags;
+    /// `None` for other archives.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub series: Option<String>,
-    /// Set for a differential.
+    /// The archive that a differential builds on; `None` for other archives.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base: Option<Base>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -34,11 +36,11 @@ pub(crate) struct Base {
     pub seal: String,
     pub objects: u64,
     pub bytes: u64,
-    /// The number of its files.
+    /// The number of files in the base.
     pub files: u64,
 }
 
-/// What a differential holds itself.
+/// The numbers of objects that a differential stores, deletes and takes from its base.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Changes {
     /// The objects that are new or have changed.
@@ -56,7 +58,7 @@ impl Base {
         (self.bytes as f64 * share) as u64
     }
 
-    /// A differential with these changes, for reports and JSON output.
+    /// Describes a differential with this base and these changes as a JSON object, for reports and JSON output.
     pub fn members(&self, changes: &Changes) -> serde_json::Value {
         serde_json::json!({
             "base": self.name,
@@ -72,8 +74,8 @@ impl Base {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outline {
     pub features: Features,
-    /// Set for a differential.
+    /// How a differential differs from its base; `None` for other archives.
     pub changes: Option<Changes>,
-    /// The files that hold its private key.
+    /// The files that hold the archive's private key.
     pub key_files: Vec<String>,
 }

@@ -135,11 +135,11 @@ pub struct Header {
     pub started: Timestamp,
     /// The end of the backup.
     pub finished: Option<Timestamp>,
-    /// How often it was resumed.
+    /// How often the backup was resumed.
     pub resumed: u32,
     /// True for a document of version 1.1, which has `object_count` and `finished` in its trailer.
     pub is_streamed: bool,
-    /// The definition.
+    /// The definition of the collection.
     pub definition: Definition,
 }
 
@@ -210,7 +210,7 @@ impl Header {
         )
     }
 
-    /// Metadata that are never written again, and so lack what is known only at the end.
+    /// The metadata text of version 2.0. It is never written again, and so lacks what is known only at the end.
     pub(super) fn lasting_metadata(&self) -> String {
         let lasting = Header {
             is_streamed: true,
@@ -254,7 +254,7 @@ impl Header {
         )
     }
 
-    /// The start of a document; with a closing brace, the metadata file of a folder.
+    /// The header as JSON text: the start of a document; with a closing brace, the metadata file of a folder.
     pub(crate) fn text(&self, is_sealed: bool) -> String {
         format!(
             r#"{{"metadata":{},"schema":{}"#,
@@ -438,7 +438,7 @@ fn parse_contents(name: Option<&str>) -> Result<Contents> {
     }
 }
 
-/// A time without a zone is UTC.
+/// Parses a time in the metadata. A time without a zone is UTC.
 fn parse_time(text: &str) -> Result<Timestamp> {
     text.parse::<Timestamp>()
         .or_else(|_| {

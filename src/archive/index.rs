@@ -20,9 +20,9 @@ const ENTRIES_PER_FILE: usize = 20_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Indexed {
     pub key: Key,
-    /// Its update time in Unix milliseconds.
+    /// The object's update time in Unix milliseconds.
     pub updated: i64,
-    /// Its share of the digest.
+    /// The object's hash, which is its share of the archive's digest.
     pub hash: [u8; 32],
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct IndexFile {
 /// Returns the content of the file with a name.
 type Load = Arc<dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync>;
 
-/// Files in the order of their keys. Cheap to clone.
+/// The keys, update times and hashes of objects, in files that are sorted by key. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Index {
     files: Arc<[IndexFile]>,

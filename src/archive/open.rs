@@ -43,7 +43,7 @@ pub(crate) struct Opened {
     pub(crate) units: Box<dyn Units>,
     header: Header,
     trailer: Option<Arc<Trailer>>,
-    /// `None` if all tenants were selected.
+    /// The names of the tenants that the backup selected; `None` if it selected all.
     selected_tenants: Option<BTreeSet<String>>,
     hash: String,
     object_count: u64,
@@ -113,12 +113,12 @@ impl Archive {
         Archive::open_as_told(path, policy, &Reading::default())
     }
 
-    /// The same; a file of another program is read as the user says.
+    /// Like [`Archive::open_by`]; a file of another program is read as the user says.
     pub fn open_as_told(path: &Path, policy: &Policy, reading: &Reading) -> Result<Self> {
         Archive::open_with(path, policy, &reading.into())
     }
 
-    /// The same, with everything that the user says.
+    /// Like [`Archive::open_as_told`], with all of the user's options for a file of another program.
     pub(crate) fn open_with(
         path: &Path,
         policy: &Policy,
@@ -144,7 +144,7 @@ impl Archive {
         self
     }
 
-    /// A file of another program of which only the definition, the tenants and the aliases are wanted.
+    /// Marks a file of another program as one of which only the definition, the tenants and the aliases are wanted.
     pub(crate) fn without_objects(mut self) -> Self {
         self.1.skips_objects = !self.is_ours();
         self
@@ -161,7 +161,7 @@ impl Archive {
         self
     }
 
-    /// What its sources do to the selected objects.
+    /// The conversion that the archive's sources apply to the selected objects.
     pub(crate) fn conversion(&self) -> Option<&Conversion> {
         self.1.conversion.as_deref()
     }
@@ -171,7 +171,8 @@ impl Archive {
         self.0.units.columns()
     }
 
-    /// A file of another program with other definitions and names than it was opened with. It is not read again.
+    /// Reinterprets a file of another program with other definitions and names than it was opened with. It is not read
+    /// again.
     pub(crate) fn defined_by(&self, file_options: &FileOptions) -> Result<Self> {
         match self.0.units.defined_by(file_options) {
             Some(found) => Archive::of(&self.0.at, found),
@@ -207,7 +208,7 @@ impl Archive {
         names
     }
 
-    /// For a file that cannot be opened because it has several collections: all of them. Otherwise none.
+    /// Lists the collections of a file that cannot be opened because it has several. Empty for any other file.
     pub(crate) fn collections_at(
         path: &Path,
         policy: &Policy,
@@ -280,7 +281,7 @@ impl Archive {
             .map_err(|error| with_hint_for_path(error, path, policy))
     }
 
-    /// The same for the archive `key` of a storage.
+    /// Like [`Archive::open_to_check`], for the archive `key` of a storage.
     pub(crate) fn open_to_check_in(storage: &Arc<dyn Storage>, key: &str) -> Result<Self> {
         match Archive::open_in(storage.clone(), key) {
             Err(error) if error.kind() == Kind::Unauthorised && !keyring::has_secrets() => {
@@ -291,7 +292,7 @@ impl Archive {
         }
     }
 
-    /// What it shows without a key; `None` before version 2.0.
+    /// What the archive shows without a key; `None` before version 2.0.
     pub(crate) fn envelope(&self) -> Option<&Arc<Envelope>> {
         self.0.units.envelope()
     }
@@ -306,7 +307,7 @@ impl Archive {
         envelope.is_some_and(|it| it.outline.features.encryption.is_some())
     }
 
-    /// False if only its envelope was opened.
+    /// True if the objects can be read; false if only the archive's envelope was opened.
     pub(crate) fn is_readable(&self) -> bool {
         self.0.units.is_readable()
     }
@@ -443,7 +444,7 @@ impl Archive {
         moved.unwrap_or(self.0.object_count)
     }
 
-    /// Its size on storage.
+    /// The archive's size on storage, in bytes.
     pub fn bytes(&self) -> u64 {
         self.0.bytes
     }
@@ -463,7 +464,7 @@ impl Archive {
         self.trailer().map_or(0, |trailer| trailer.lost)
     }
 
-    /// False if it lacks objects that the backup was to read, or if another program wrote it.
+    /// False if the archive lacks objects that the backup was to read, or if another program wrote it.
     pub fn is_complete(&self) -> bool {
         self.trailer().is_some_and(Trailer::is_complete)
     }
@@ -512,7 +513,7 @@ fn exists(at: &Location) -> Result<bool> {
     Ok(at.storage.exists(&at.key)? || formats::is_export(at)?)
 }
 
-/// A message may quote a file, whose values have any length.
+/// Cuts a text after 3,000 characters. A message may quote a file, whose values have any length.
 fn shortened(text: &str) -> String {
     match text.char_indices().nth(3_000) {
         Some((end, _)) => format!("{}...", &text[..end]),
@@ -560,7 +561,7 @@ fn is_archive(storage: &dyn Storage) -> bool {
     has("manifest.json") && has("metadata.json")
 }
 
-/// An error about a file of a folder archive points to the folder, and one about a pipe to standard input.
+/// Adds a hint to an error: for a file of a folder archive it points to the folder, and for a pipe to standard input.
 fn with_hint_for_path(error: Error, path: &Path, policy: &Policy) -> Error {
     if std::fs::metadata(path).is_ok_and(|it| !it.is_file() && !it.is_dir()) {
         return error.with_hint("`col restore` and `col verify` read a pipe from standard input: pass `-` in the place of the path; \

@@ -103,7 +103,7 @@ async fn replace_document(
     Ok(sealed)
 }
 
-/// Objects on their way into a new archive.
+/// Copies objects into a new archive, and keeps the receipts.
 pub(super) struct Copy {
     sink: ArchiveSink,
     receipts: Vec<Receipt>,

@@ -24,7 +24,8 @@ use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::Selection;
 use crate::sync::Mutex;
 
-/// The number of holders that stay open between two of their units. Each keeps the buffers of its last unit.
+/// The number of holders (older archives that supply tenants) that stay open between two of their units. Each keeps the
+/// buffers of its last unit.
 const MOST_OPEN: usize = 3;
 
 /// The state in which a tenant from an older archive is restored.
@@ -212,16 +213,16 @@ fn describe_parts(trailer: &mut Trailer, parts: &mut [HeldTenants]) -> Vec<Store
 /// Where a unit of a restore point is stored.
 struct StoredUnit {
     part: usize,
-    /// Its number in the archive of that part.
+    /// The unit's number in the archive that stores it.
     index: u64,
-    /// The number of its objects, including those that it does not show.
+    /// The number of the unit's objects, including those that it does not show.
     objects: u64,
 }
 
 /// The units of a restore point.
 struct PointUnits {
     newest: Archive,
-    /// The first entry is that of the newest archive.
+    /// The tenants that each archive supplies. The first entry is that of the newest archive.
     tenants_by_archive: Vec<HeldTenants>,
     places: Vec<StoredUnit>,
     /// The holders that were read last, each with the number of its part.

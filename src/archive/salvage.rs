@@ -43,7 +43,7 @@ const BUDGET: Budget = Budget::of(1000, 2 << 20);
 pub struct Salvaged {
     /// The new archive.
     pub path: PathBuf,
-    /// The number of objects in it.
+    /// The number of objects in the new archive.
     pub objects: u64,
     /// The number of objects that are lost; `None` if nobody can tell.
     pub lost: Option<u64>,
@@ -73,7 +73,7 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
     written
 }
 
-/// A new archive whose name is free.
+/// Creates the archive `draft` under the first numbered name that is free.
 fn begin_new_archive(draft: UnfinishedArchive) -> Result<(UnfinishedArchive, super::ArchiveSink)> {
     let mut number = 1;
     loop {
@@ -137,14 +137,14 @@ async fn write(
     })
 }
 
-/// An archive of which everything that is left is read.
+/// A damaged or unfinished archive whose remaining objects are read block by block.
 struct DamagedArchive {
     header: Header,
     remains: Remains,
     blocks: Source,
-    /// Set if it is encrypted.
+    /// The keys of the archive, if it is encrypted.
     secret: Option<Secret>,
-    /// About the files of a differential and its base.
+    /// What the damaged files of a differential and its base leave in doubt.
     doubts: Arc<Mutex<Doubts>>,
 }
 
@@ -156,9 +156,9 @@ enum Source {
         next: u64,
         lost: u64,
     },
-    /// A document without one.
+    /// A document without a table of contents.
     Document(Blocks),
-    /// The keys of the parts of a folder without one.
+    /// The keys of the parts of a folder without a table of contents.
     Folder(Location, std::vec::IntoIter<String>),
 }
 

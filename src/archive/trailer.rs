@@ -22,7 +22,7 @@ pub(super) const MAX_CONTENTS: usize = 1 << 30;
 /// A tenant with its state, as spelled by the server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantState {
-    /// Its name.
+    /// The tenant's name.
     pub name: String,
     /// `HOT`, `COLD`, `ACTIVE`, `INACTIVE`, `OFFLOADED`, …
     #[serde(rename = "activityStatus", default)]
@@ -34,7 +34,7 @@ pub struct TenantState {
 pub struct Ending {
     /// The end of the backup; the zero time means unknown.
     pub finished: jiff::Timestamp,
-    /// How often it was resumed.
+    /// How often the backup was resumed.
     pub resumed: u32,
     /// The selected tenants with their states.
     pub tenants: Vec<TenantState>,
@@ -110,13 +110,13 @@ fn is_none(count: &u64) -> bool {
 /// Count and digest of a tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantEntry {
-    /// Its name; empty without tenants.
+    /// The tenant's name; empty without tenants.
     pub tenant: Tenant,
     /// The number of objects.
     pub count: u64,
-    /// The digest of its objects.
+    /// The digest of the tenant's objects.
     pub digest: Option<Hex>,
-    /// The dimensions of its vectors. Missing in older archives, after a reseal, and without a digest.
+    /// The dimensions of the tenant's vectors. Missing in older archives, after a reseal, and without a digest.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -142,7 +142,7 @@ pub struct Frame {
     pub path: String,
     /// The offset of a frame in its document, including the separator; 0 for a part.
     pub offset: u64,
-    /// Its length in bytes, including the separator.
+    /// The stored length in bytes, including the separator.
     pub length: u64,
     /// The number of objects.
     pub count: u64,
@@ -219,7 +219,7 @@ impl Frame {
         }
     }
 
-    /// False if its keys show that nothing in it is selected.
+    /// False if the frame's first and last key show that nothing in it is selected.
     pub(super) fn is_touched_by(&self, selection: &Selection) -> bool {
         match (&self.first, &self.last) {
             (Some(first), Some(last)) => selection.touches(&first.0, &last.0),
@@ -354,7 +354,7 @@ impl Trailer {
         }
     }
 
-    /// True if no sum of its numbers can overflow, because readers add them up.
+    /// True if no sum of the counts and sizes can overflow, because readers add them up.
     fn is_countable(&self) -> bool {
         /// More objects or bytes than any archive has.
         const MOST: u64 = 1 << 60;

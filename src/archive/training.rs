@@ -21,7 +21,7 @@ pub(crate) struct Training {
 }
 
 impl Training {
-    /// From the states of all tenants that are read.
+    /// Summarises the states of all tenants that are read.
     pub fn of(mut states: BTreeMap<Tenant, Option<bool>>) -> Self {
         let tenants_in = |state: &Option<bool>| states.values().filter(|it| *it == state).count();
         let usual = STATES.map(|it| it.0).into_iter().max_by_key(tenants_in);
@@ -33,12 +33,13 @@ impl Training {
         }
     }
 
-    /// `None` if it is unknown.
+    /// Whether the quantizer of this tenant was trained; `None` if that is unknown.
     pub fn is_trained(&self, tenant: &Tenant) -> Option<bool> {
         *self.exceptions.get(tenant).unwrap_or(&self.usual)
     }
 
-    /// For a selection of the objects. They may be too few to learn from, although the whole source was not.
+    /// The states for a selection of the objects: trained becomes unknown. The selected objects may be too few to learn
+    /// from, although the whole source was not.
     pub fn of_selection(mut self) -> Self {
         for state in self.exceptions.values_mut().chain([&mut self.usual]) {
             *state = state.filter(|is_trained| !is_trained);
@@ -46,7 +47,7 @@ impl Training {
         self
     }
 
-    /// The notes for an archive.
+    /// The notes that record these states in an archive.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for (state, word) in STATES {
@@ -61,7 +62,7 @@ impl Training {
         notes
     }
 
-    /// What the notes of an archive say.
+    /// Reads the training states from the notes of an archive.
     pub fn among(notes: &[String]) -> Self {
         let mut found = Training::default();
         for note in notes.iter().filter_map(|it| it.strip_prefix(NOTE)) {

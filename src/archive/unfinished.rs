@@ -29,7 +29,7 @@ pub struct UnfinishedArchive {
     header: Header,
     layout: Arc<dyn Layout>,
     name: String,
-    /// See [`UnfinishedArchive::held`].
+    /// True if this process has created the archive and keeps it for its later steps. See [`UnfinishedArchive::held`].
     is_held: bool,
 }
 
@@ -183,7 +183,7 @@ impl UnfinishedArchive {
         self.staging().is_unfinished()
     }
 
-    /// Refuses what has taken the place of a held archive.
+    /// Fails if the stored header is no longer that of this archive, because something has replaced the held archive.
     fn check_header(&self) -> Result<()> {
         let hash = self.header_hash();
         match read_head(&self.place()) {
@@ -314,8 +314,6 @@ impl UnfinishedArchive {
     }
 }
 
-/// `{collection}_{full|diff|schema}_{YYYYmmdd_HHMMSS}` in UTC, with `_2` and so on for further archives of the same second,
-/// and the extension of the layout.
 /// The highest number among the names in a storage that consist of `stem`, a number and an extension. A name without a
 /// number counts as 1, and no name as 0.
 fn last_number(storage: &dyn Storage, stem: &str) -> Result<u32> {
@@ -339,7 +337,8 @@ fn file_name(header: &Header, layout: &dyn Layout, number: u32) -> String {
     )
 }
 
-/// The name of an archive without its number and its extension.
+/// The name of an archive without its number and its extension: `{collection}_{full|diff|schema}_{YYYYmmdd_HHMMSS}` in
+/// UTC. The full name adds `_2` and so on for further archives of the same second, and the extension of the layout.
 fn name_stem(header: &Header, layout: &dyn Layout) -> String {
     let contents = match header.contents {
         Contents::Full if layout.is_differential() => "diff",
@@ -351,7 +350,8 @@ fn name_stem(header: &Header, layout: &dyn Layout) -> String {
     format!("{collection}_{contents}_{time}")
 }
 
-/// A collection's name may be as long as a file name can be, so it is shortened to leave room for the rest.
+/// The maximum length of a collection's name within the name of an archive. A collection's name may be as long as a
+/// file name can be, so it is shortened to leave room for the rest.
 const LONGEST_COLLECTION: usize = 180;
 
 /// The name of a collection in the names of its files.

@@ -41,10 +41,10 @@ pub fn verify(path: &Path) -> Result<Verdict> {
 
 const NOT_DECRYPTED_NOTE: &str = "every stored byte was checked, but decryption was not tried; pass --decrypt-with FILE for that";
 
-/// Small enough to stay in the cache of a core.
+/// How much is decoded at a time: little enough to stay in the cache of a core.
 const BUDGET: Budget = Budget::of(1000, 512 << 10);
 
-/// Each thread holds a unit in memory.
+/// The maximum number of threads that verify an archive. Each thread holds a unit in memory.
 const MOST_THREADS: u64 = 6;
 
 impl Archive {
@@ -150,7 +150,8 @@ impl Archive {
         })
     }
 
-    /// Stops early if another thread has found an earlier unit `damaged`; then that error is the result.
+    /// Reads these units, and returns their tallies and the number of objects of other collections. Stops early if
+    /// another thread has found an earlier unit `damaged`; then that error is the result.
     fn read_units(
         &self,
         units: impl Iterator<Item = u64>,
@@ -219,7 +220,8 @@ impl Archive {
         Ok(self.0.units.objects(index).unwrap_or(0))
     }
 
-    /// `passed` is the number of objects that belong to other collections.
+    /// Builds the result of a verification that has found no damage. `passed` is the number of objects that belong to
+    /// other collections.
     fn verdict(&self, tallies: Tallies, passed: u64) -> Verdict {
         let mut warnings = self.warnings();
         if self

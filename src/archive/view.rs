@@ -10,7 +10,8 @@ use crate::format::Conversion;
 use crate::model::{Key, ObjectId};
 use crate::pipe::{Convert, Page, Selection, TenantMove};
 
-/// The default shows an archive as it is stored.
+/// How a restore sees an archive: with a moved tenant, with converted objects, or without objects. The default shows an
+/// archive as it is stored.
 #[derive(Clone, Default)]
 pub(super) struct View {
     pub tenant: Option<Arc<MovedTenant>>,
@@ -24,7 +25,7 @@ pub(super) struct MovedTenant {
     pub moved: TenantMove,
     /// The new tenant, if it has a name. It is active.
     pub tenants: Vec<TenantState>,
-    /// Describes the objects of the tenant alone. The digests stay as they are.
+    /// A table of contents that describes the objects of the tenant alone. The digests stay as they are.
     pub trailer: Option<Trailer>,
     stored: Arc<Selection>,
 }
@@ -61,7 +62,7 @@ impl MovedTenant {
         }
     }
 
-    /// `None` without a table of contents.
+    /// The number of the tenant's objects; `None` without a table of contents.
     pub fn object_count(&self) -> Option<u64> {
         let entries = self.trailer.as_ref()?.integrity.tenants.iter();
         Some(entries.map(|it| it.count).sum())

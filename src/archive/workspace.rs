@@ -19,9 +19,9 @@ use crate::storage::{Local, Storage as _, Written};
 /// The lists that a differential makes before it reads objects.
 #[derive(Clone, Copy)]
 pub(crate) enum List {
-    /// The entries of the base that still hold.
+    /// The index entries of the base whose objects have not changed.
     Unchanged,
-    /// The other entries of the base.
+    /// The index entries of the base that are no longer valid.
     Outdated,
     /// The objects to read.
     Wanted,
@@ -43,17 +43,17 @@ const INDEX_COPY: &str = "index";
 const STATE: &str = "state";
 const CHANGES: &str = "changes";
 
-/// A local folder.
+/// The local folder in which a job keeps what it needs to finish an archive of version 2.0.
 #[derive(Clone)]
 pub(crate) struct Workspace(Local);
 
 impl Workspace {
-    /// Does not create the folder.
+    /// The workspace at `path`. Does not create the folder.
     pub fn at(path: &Path) -> Self {
         Workspace(Local::at(path))
     }
 
-    /// How the names of the files begin that only the end of a job reads.
+    /// The name prefixes of the files that a job reads only at its end.
     pub fn lists_for_the_end() -> [&'static str; 2] {
         [List::Unchanged.name(), List::Outdated.name()]
     }
@@ -147,7 +147,7 @@ impl Workspace {
         self.save(STATE, state)
     }
 
-    /// What a sealed differential holds itself.
+    /// The numbers of stored, deleted and unchanged objects of the sealed differential.
     pub fn sealed_changes(&self) -> Result<Changes> {
         self.require(CHANGES)
     }

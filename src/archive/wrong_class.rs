@@ -23,7 +23,7 @@ const MAX_NAMES_IN_MESSAGE: usize = 5;
 #[derive(Clone, Default)]
 pub(super) struct Classes {
     by_name: BTreeMap<CollectionName, u64>,
-    /// Invalid names, and names beyond [`MAX_NAMES`].
+    /// The number of objects whose class is invalid, or beyond the first [`MAX_NAMES`] names.
     others: u64,
 }
 
@@ -42,17 +42,17 @@ impl Classes {
         Ok(())
     }
 
-    /// The number of objects that have one of the names.
+    /// The number of objects that have one of the counted collection names.
     pub fn count(&self) -> u64 {
         self.by_name.values().sum()
     }
 
-    /// The names.
+    /// The collections that the objects name.
     pub fn names(&self) -> impl Iterator<Item = &CollectionName> {
         self.by_name.keys()
     }
 
-    /// Takes in those of other objects.
+    /// Adds the counts of `other`.
     pub fn join(&mut self, other: Classes) {
         self.others += other.others;
         for (name, count) in other.by_name {
@@ -85,7 +85,7 @@ impl Classes {
     }
 }
 
-/// The number of such objects, with the names of their collections.
+/// The number of objects that belong to another collection than the document's, with the names of their collections.
 pub(super) struct WrongClass {
     pub count: u64,
     own: CollectionName,
@@ -93,7 +93,7 @@ pub(super) struct WrongClass {
 }
 
 impl WrongClass {
-    /// A warning about such objects, if there are any.
+    /// A warning about objects of other collections, if there are any.
     pub fn doubt(&self) -> Option<String> {
         let count = self.count;
         let own = &self.own;
@@ -115,7 +115,7 @@ impl WrongClass {
         )))
     }
 
-    /// Refuses a document with any such object.
+    /// Refuses a document with any object of another collection.
     pub fn refuse_any(&self) -> Result<()> {
         self.doubt()
             .map_or(Ok(()), |doubt| Err(self.refusal(doubt)))

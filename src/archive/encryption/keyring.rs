@@ -18,7 +18,7 @@ const MOST_PASSPHRASE_WORK: u8 = 20;
 struct Keyring {
     keys: Vec<PrivateKey>,
     passphrases: Vec<SecretString>,
-    /// The one among them that new archives get.
+    /// The passphrase that encrypts new archives. It is also in `passphrases`.
     passphrase: Option<SecretString>,
     /// Index keys, and the keys of archives that were opened.
     others: Vec<PrivateKey>,
@@ -92,7 +92,7 @@ pub(crate) fn known(public: &str) -> Option<PrivateKey> {
     others.find(|key| key.public() == public).cloned()
 }
 
-/// The content of an age file for the user or for an archive that was opened; `None` if no secret opens it.
+/// Decrypts an age file with the user's secrets, the index keys or the keys of opened archives; `None` if none fits.
 pub(crate) fn open(stored: &[u8]) -> Option<Vec<u8>> {
     let others = KEYRING.lock().others.clone();
     decrypt_with_extra_keys(stored, &others)
@@ -169,7 +169,7 @@ fn read(path: &Path) -> Result<String> {
         .map_err(|cause| unusable_file_error(path, "cannot be read").with_cause(cause))
 }
 
-/// No message quotes the file.
+/// Parses the private keys in the text of a key file. No message quotes the file.
 fn parse_private_keys(text: &str, path: &Path) -> Result<Vec<PrivateKey>> {
     if text.starts_with("age-encryption.org/") || text.starts_with("-----BEGIN") {
         return Err(

@@ -42,7 +42,7 @@ const PASSPHRASE: &str = "passphrase ";
 pub(crate) struct Recipients(Vec<String>);
 
 impl Recipients {
-    /// The holders of these public keys.
+    /// The recipients with these public keys. Fails if a key is invalid.
     pub fn of_keys(keys: &[String]) -> Result<Self> {
         let parsed = keys.iter().map(|key| Ok(public_key(key)?.to_string()));
         let mut keys = parsed.collect::<Result<Vec<String>>>()?;
@@ -51,7 +51,8 @@ impl Recipients {
         Ok(Recipients(keys))
     }
 
-    /// Those who know the passphrase of the keyring. Its name is random: a hash would be faster to guess than scrypt.
+    /// The recipients who know the passphrase of the keyring. The name of the passphrase is random: a hash would be
+    /// faster to guess than scrypt.
     pub fn of_new_passphrase() -> Self {
         let name = uuid::Uuid::new_v4().simple().to_string();
         Recipients(vec![format!("{PASSPHRASE}{}", &name[..8])])
@@ -65,13 +66,13 @@ impl Recipients {
         &self.0
     }
 
-    /// The name of a key file that is added for them.
+    /// The name of a key file that is added to an archive for these recipients.
     pub fn key_file(&self) -> String {
         let hash = tenants_hash(self.0.iter().map(String::as_str));
         format!("key-{}{ENDING}", &hash[..16])
     }
 
-    /// An age file that they can decrypt.
+    /// Encrypts `plain` as an age file that these recipients can decrypt.
     pub fn encrypt(&self, plain: &[u8]) -> Result<Vec<u8>> {
         if !self.is_passphrase() {
             return encrypt_for(&self.0, plain);
@@ -92,9 +93,9 @@ impl std::fmt::Display for Recipients {
 /// The public keys of an encrypted archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Encryption {
-    /// The public half of its own key pair.
+    /// The public half of the archive's own key pair.
     pub key: String,
-    /// Those who can open its first key file.
+    /// The recipients who can open the archive's first key file.
     pub recipients: Recipients,
     /// A second key that opens the index, and nothing else.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -145,14 +146,14 @@ impl PrivateKey {
         self.0.to_public().to_string()
     }
 
-    /// The text of its file, as `age-keygen` writes it.
+    /// The text of a file with this key, as `age-keygen` writes it.
     pub fn file(&self) -> secrecy::SecretString {
         let public = self.public();
         let private = self.0.to_string();
         format!("# public key: {public}\n{}\n", private.expose_secret()).into()
     }
 
-    /// A key file with this key.
+    /// Encrypts this key for `recipients`, and returns the content of the key file.
     pub fn wrapped_for(&self, recipients: &Recipients) -> Result<Vec<u8>> {
         recipients.encrypt(self.file().expose_secret().as_bytes())
     }

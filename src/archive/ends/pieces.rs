@@ -11,17 +11,18 @@ use crate::error::{Error, Kind, Result};
 use crate::job::Cursor;
 use crate::pipe::{Budget, Pace, Page, Portion, Reject, TimeOuts};
 
-/// If the upload of a smaller part fails, its size is not the cause.
+/// The size in bytes up to which a part is never divided. If the upload of a smaller part fails, its size is not the
+/// cause.
 pub(super) const SMALL_PART: usize = 64 << 10;
 /// The maximum memory of the objects of a piece.
 const PIECE_MEMORY: usize = 4 << 20;
 const KIB: usize = 1 << 10;
 
-/// What the link to a store carries in one upload.
+/// An estimate of how many bytes the connection to a store can carry in one upload.
 #[derive(Default)]
 pub(super) struct UploadSize {
     pace: Pace,
-    /// In KiB.
+    /// The current size limit of an upload, in KiB.
     portion: Portion,
     /// True while a size that the user chose has not failed.
     is_chosen: bool,
@@ -44,7 +45,8 @@ impl UploadSize {
         timely.min(self.portion.most().saturating_mul(KIB))
     }
 
-    /// With a margin, because the size of a piece is an estimate.
+    /// True if `bytes` is clearly too much for one upload. It allows a margin, because the size of a piece is an
+    /// estimate.
     pub fn is_exceeded_by(&self, bytes: usize) -> bool {
         bytes > SMALL_PART && bytes / 3 * 2 > self.most()
     }

@@ -38,7 +38,8 @@ impl Default for SinkOptions {
     }
 }
 
-/// An encoder with a larger unit is not reused, because it would keep its memory.
+/// The size in bytes of the largest unit whose encoder is reused. An encoder with a larger unit is not reused, because
+/// it would keep its memory.
 const LARGEST_KEPT: usize = 16 << 20;
 
 /// The archive as a sink. Made by `create` and `reopen` of an [`UnfinishedArchive`](crate::archive::UnfinishedArchive).
@@ -56,18 +57,18 @@ pub struct ArchiveSink {
 pub struct Batch {
     lane: LaneId,
     seq: u64,
-    /// `None` before the first object.
+    /// Encodes the objects of the batch; `None` before the first object.
     encoder: Option<Box<dyn Encoder>>,
     digester: Option<Digester>,
     is_broken: bool,
     count: u32,
     span: Option<(Key, Key)>,
     tallies: Tallies,
-    /// Empty if the archive has no index.
+    /// The index entries of the batch's objects; empty if the archive has no index.
     index: Vec<Indexed>,
     unreadable: Vec<Reject>,
     receipt: Option<Receipt>,
-    /// True if the caller asks for pieces before each attempt.
+    /// True if the caller asks for smaller pieces of the batch before each attempt.
     is_divisible: bool,
     time_outs: TimeOuts,
     pieces: Option<Pieces>,

@@ -34,7 +34,8 @@ pub struct ArchiveSource {
 impl Archive {
     /// About the memory that a lane needs for the unit that it is reading, and for a page of it.
     pub(crate) fn bytes_per_lane(&self) -> u64 {
-        /// A differential has several parts open, and a file of another program has no table of contents.
+        /// The bytes that are assumed for a unit of unknown size. A differential has several parts open, and a file of
+        /// another program has no table of contents.
         const ASSUMED_UNIT: u64 = 6 << 20;
         const PAGE: u64 = 4 << 20;
         let trailer = self

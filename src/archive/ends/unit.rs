@@ -66,7 +66,8 @@ impl Unit {
         Ok(taken)
     }
 
-    /// After the whole unit was taken: checks its first and last key against its entry in the table of contents.
+    /// Checks the unit's first and last key against its entry in the table of contents. Call it after the whole unit
+    /// was read.
     pub fn check_span(&self, frame: &Frame) -> Result<()> {
         let found = self.span.as_ref().map(|(first, last)| (first, last));
         let said = [&frame.first, &frame.last].map(|key| key.as_ref().map(|key| &key.0));

@@ -14,7 +14,7 @@ use crate::pipe::{Buffer, Buffers, Vector, Visit};
 pub(crate) struct Encrypted {
     pub plain: Arc<dyn PartFormat>,
     pub encryption: Encryption,
-    /// Needed only for reading.
+    /// The private key of the archive, which only reading needs.
     pub key: Option<PrivateKey>,
 }
 
@@ -64,7 +64,8 @@ impl PartFormat for Encrypted {
 struct Encrypting {
     plain: Box<dyn Encoder>,
     encryption: Encryption,
-    /// Each encryption gives other bytes, but a write that is tried again must write the same.
+    /// The encrypted bytes of the finished part, kept for a retry. Each encryption gives other bytes, but a write that
+    /// is tried again must write the same.
     stored: Option<Vec<u8>>,
 }
 

@@ -18,9 +18,9 @@ const CHUNK: usize = 256 << 10;
 /// When a unit is full.
 #[derive(Clone, Copy)]
 pub(super) enum Limit {
-    /// At this number of bytes of text.
+    /// A unit is full at this number of bytes of text.
     Text(usize),
-    /// At this number of compressed bytes.
+    /// A unit is full at this number of compressed bytes.
     Stored(u64),
 }
 

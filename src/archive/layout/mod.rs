@@ -88,7 +88,7 @@ impl Location {
 ///
 /// Every call may be repeated after a crash at any point, even after the call has succeeded.
 pub(crate) trait Layout: Send + Sync {
-    /// Its name on the command line and in the header.
+    /// The layout's name on the command line and in the header.
     fn name(&self) -> &'static str;
 
     /// The compression of its units.
@@ -131,7 +131,7 @@ pub(crate) trait Layout: Send + Sync {
     fn open(&self, at: &Location) -> Result<LayoutContents>;
 }
 
-/// The end of an archive.
+/// What a layout needs to write the end of an archive.
 pub(crate) struct End<'a> {
     /// The receipts of the objects pass.
     pub receipts: &'a [&'a Receipt],
@@ -146,7 +146,7 @@ pub struct Sealed {
     pub seal: String,
     /// The number of objects.
     pub object_count: u64,
-    /// Its size on storage.
+    /// The archive's size on storage, in bytes.
     pub bytes: u64,
 }
 
@@ -160,7 +160,7 @@ pub(crate) trait UnitWriter: Send + Sync {
     /// Durable only after [`UnitWriter::sync`].
     fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement>;
 
-    /// `None` unless units are uploaded.
+    /// The writer's interface for uploads; `None` unless units are uploaded.
     fn uploads(&self) -> Option<&dyn Uploads> {
         None
     }
@@ -228,7 +228,7 @@ pub(crate) struct LayoutContents {
     /// Identifies the exact content; hexadecimal.
     pub hash: String,
     pub object_count: u64,
-    /// Its size on storage.
+    /// The archive's size on storage, in bytes.
     pub bytes: u64,
     /// Why the archive may be incomplete.
     pub doubt: Option<String>,
@@ -248,7 +248,8 @@ pub(crate) trait Units: Send + Sync {
     /// Compares the stored bytes of a unit with its checksum.
     fn check(&self, index: u64) -> Result<()>;
 
-    /// A file of another program with the definitions and names of `reading`. It is not read again.
+    /// Reinterprets a file of another program with the definitions and names of these options, without reading it
+    /// again. `None` for our own archives.
     fn defined_by(&self, _: &foreign::FileOptions) -> Option<Result<LayoutContents>> {
         None
     }
@@ -306,9 +307,9 @@ pub(crate) struct UnitPage {
     pub keys: Vec<Key>,
     /// The objects of `keys`.
     pub objects: Arc<dyn Walk>,
-    /// The memory that they use.
+    /// The memory that the objects use, in bytes.
     pub bytes: usize,
-    /// Objects among them that cannot be returned.
+    /// Objects of this page that cannot be returned.
     pub unreadable: Vec<Reject>,
 }
 

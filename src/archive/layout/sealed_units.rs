@@ -8,7 +8,8 @@ use crate::error::{Error, Kind, Result};
 use crate::format::damaged;
 use crate::pipe::{Buffer, Buffers};
 
-/// A unit is read as a whole. This program writes no larger one, so a larger one is refused.
+/// The maximum size of a unit, in bytes. A unit is read as a whole. This program writes no larger one, so a larger one
+/// is refused.
 const MAX_UNIT: u64 = 1 << 30;
 
 /// Creates a reader for the stored bytes of unit `index`, whose hash was checked.

@@ -18,7 +18,7 @@ use crate::sync::Mutex;
 pub(super) struct Doubts {
     /// The saved objects that no checksum covers.
     pub unchecked: u64,
-    /// The changes and deletions that are lost, so that the base has the last word about their objects.
+    /// The number of changes and deletions that are lost. Their objects are saved as they are in the base.
     pub lost_changes: u64,
 }
 

@@ -17,7 +17,7 @@ use crate::model::{Definition, Key};
 use crate::pipe::{Budget, Buffers, Walk as _};
 use crate::storage::if_found;
 
-/// No block of this program has more bytes, stored or as text.
+/// The maximum size of a block that this program writes, in bytes, stored or as text.
 pub(super) const LONGEST: usize = 256 << 20;
 
 /// The members that an object in an archive can have.
@@ -65,17 +65,18 @@ pub(super) struct Remains {
     digester: Digester,
 }
 
-/// An object that was found.
+/// An object that was found in a damaged block.
 struct RecoveredObject {
     line: String,
     key: Key,
     is_checked: bool,
-    /// Its properties that the definition lacks.
+    /// The object's properties that the definition lacks.
     undefined: Vec<String>,
 }
 
 impl Remains {
-    /// `definitions` are those at the start and at the end of the backup, as far as they are known.
+    /// Creates a reader for the damaged blocks of an archive. `definitions` are those at the start and at the end of
+    /// the backup, as far as they are known.
     pub fn of(header: &Header, definitions: &[&Definition]) -> Result<Self> {
         let mut properties = BTreeSet::new();
         for definition in definitions {
@@ -96,7 +97,7 @@ impl Remains {
         block_of(&self.find(stored)?)
     }
 
-    /// The same in the order of keys. A key outside of the range of the block is damaged.
+    /// Like [`Self::read`], in the order of keys. A key outside of the range of the block is damaged.
     pub fn read_sorted(&mut self, stored: &[u8], frame: &Frame) -> Result<Block> {
         let mut found = self.find(stored)?;
         let range = frame.first.as_ref().zip(frame.last.as_ref());

@@ -1,4 +1,4 @@
-//! What it takes to save an encrypted archive into another encrypted one.
+//! The keys that are needed to salvage an encrypted archive into another encrypted one.
 
 use crate::archive::encryption::{ENDING, Encryption, PrivateKey, keyring};
 use crate::archive::features::Features;

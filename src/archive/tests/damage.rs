@@ -149,7 +149,7 @@ fn every_damage_of_a_plain_folder_is_detected() {
     ruin(Format::Jsonl, Codec::None, 20);
 }
 
-/// One part: what comes before a damaged one is decoded each time.
+/// Uses only one part, because the parts before a damaged one are decoded each time.
 #[test]
 fn a_folder_of_parquet_files_shows_every_damage_in_each_of_its_files() {
     ruin(Format::Parquet, Codec::Zstd, 5);

@@ -78,7 +78,7 @@ fn read_document(input: &[u8]) -> bool {
 
 fuzz!(documents_of_anybody, documents(), read_document);
 
-/// A document that has got new checksums must be undamaged.
+/// Reseals a document, and checks that it is undamaged afterwards.
 fn reseal_document(input: &[u8]) -> bool {
     let storage = holding("document", input);
     let Ok(sealed) = now(reseal_in(storage.clone(), "document")) else {
@@ -125,7 +125,7 @@ fuzz!(contents_behind_their_seal, contents(), reader_of_contents());
 
 /// Folder archives in which one file at a time is replaced. The first byte of an input chooses the file.
 struct Folders {
-    /// The manifests lack their seals.
+    /// The files of the archives. The manifests lack their seals.
     files: Files,
     /// The files that describe the archives.
     keys: Vec<String>,

@@ -79,7 +79,7 @@ impl PartFormat for Rows {
     }
 }
 
-/// Columns are known only after the last row, so nothing is written before the end.
+/// Encodes the rows of a part. Columns are known only after the last row, so nothing is written before the end.
 struct RowEncoder {
     schema: Vec<String>,
     objects: Collect,

@@ -9,7 +9,8 @@ use crate::error::Result;
 use crate::model::{Key, Times};
 use crate::pipe::{Budget, Mask, Masked, Vector, Visit, Walk, with_begin};
 
-/// Objects in the order in which they were added, which is that of their keys.
+/// A page that mixes objects of a base with changed objects, in the order in which they were added, which is that of
+/// their keys.
 #[derive(Default)]
 pub(super) struct Interleaved {
     keys: Vec<Key>,

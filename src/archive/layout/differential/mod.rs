@@ -22,7 +22,7 @@ use crate::model::Key;
 use crate::pipe::Budget;
 use crate::sync::Mutex;
 
-/// The number of places in the streams that wait for their next reader. Each holds two parts in memory.
+/// The maximum number of stream positions that are kept for the readers of later units. Each holds two parts in memory.
 const MOST_WAITING: usize = 6;
 
 /// Returns the keys in a file of deleted keys.
@@ -32,12 +32,12 @@ pub(in crate::archive) type ReadKeys = Box<dyn Fn(&Frame) -> Result<Vec<Key>> + 
 pub(in crate::archive) struct Sources {
     pub base: SortedParts,
     pub changed: SortedParts,
-    /// In the order of their keys.
+    /// The files with deleted keys, in the order of their keys.
     pub deleted: Vec<Frame>,
     pub read_keys: ReadKeys,
 }
 
-/// The ranges of the whole state.
+/// A differential merged with its base. Its units are ranges of keys that together cover all objects.
 pub(in crate::archive) struct Differential(Arc<Shared>);
 
 struct Shared {
@@ -126,7 +126,7 @@ struct RangeReader {
     shared: Arc<Shared>,
     index: u64,
     range: Range,
-    /// `None` after the end of the range.
+    /// The reader's position in the three streams; `None` after the end of the range.
     place: Option<StreamPositions>,
 }
 

@@ -18,7 +18,7 @@ pub(super) fn range_of(frame: &Frame) -> Option<(&Key, &Key)> {
     Some((&frame.first.as_ref()?.0, &frame.last.as_ref()?.0))
 }
 
-/// The places of the sorted files that may have keys of the range.
+/// The indexes of the sorted files that may have keys of the range.
 pub(super) fn files_overlapping_range(files: &[Frame], range: &Range) -> std::ops::Range<usize> {
     let is_before = |file: &Frame| range_of(file).is_none_or(|(_, last)| last < range.start());
     let has_begun = |file: &Frame| range_of(file).is_none_or(|(first, _)| first <= range.end());
@@ -38,12 +38,12 @@ pub(in crate::archive) struct SortedParts {
     pub(super) frames: Vec<Frame>,
     /// The unit of each frame.
     indexes: Vec<u64>,
-    /// Set if damage is no error.
+    /// Reads what is left of a damaged part; `None` if damage is an error.
     pub rescue: Option<Rescue>,
 }
 
 impl SortedParts {
-    /// `frames` describes the `units`.
+    /// Sorts the parts of the archive `name` by key, and leaves out empty ones. `frames` describes the `units`.
     pub fn new(name: &str, frames: &[Frame], units: Box<dyn Units>) -> Self {
         let mut sorted: Vec<(&Frame, u64)> = frames.iter().zip(0..).collect();
         sorted.retain(|(frame, _)| frame.count > 0);
@@ -81,7 +81,7 @@ impl SortedParts {
     }
 }
 
-/// A place in sorted parts.
+/// A read position in [`SortedParts`].
 #[derive(Default)]
 struct PartCursor {
     /// The number of parts that were opened or passed.

@@ -78,7 +78,7 @@ impl UnitWriter for Appender {
         frame_encoder(&self.class, self.codec)
     }
 
-    /// The first frame has no separator in front.
+    /// Appends a frame to the document. The first frame has no separator in front.
     fn place(&self, _: LaneId, _: u64, mut stored: &[u8]) -> Result<UnitPlacement> {
         let mut hash = blake3::hash(stored);
         let mut state = self.state.lock();

@@ -18,12 +18,13 @@ use crate::storage::{Handle, Storage, Stream};
 const OBJECTS: &str = r#","objects":["#;
 const END_OF_OBJECTS: &str = "\n],\n";
 
-/// The stored bytes of H.
+/// The stored bytes of the document's header (H).
 pub(crate) fn head(codec: Codec, header: &Header, is_sealed: bool) -> Vec<u8> {
     codec.stored((header.text(is_sealed) + OBJECTS).as_bytes())
 }
 
-/// The stored bytes of T and S for a document whose frames end at `end`, and the seal.
+/// The stored bytes of the table of contents (T) and the seal member (S) for a document whose frames end at `end`, and
+/// the seal.
 pub(crate) fn tail(
     codec: Codec,
     head: &[u8],
@@ -56,7 +57,7 @@ pub(crate) struct Opening {
     pub(crate) stored: Vec<u8>,
 }
 
-/// Reads H. `None` if the file does not start like one of our documents.
+/// Reads the document's header (H). `None` if the file does not start like one of our documents.
 pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Opening>> {
     let codec = recognise(storage, key)?;
     let input = BufReader::with_capacity(64 << 10, Stream::new(storage.read(key)?));
@@ -87,7 +88,8 @@ pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Op
     }))
 }
 
-/// Another program has packed or unpacked the archive. Its text may be intact, but the checksums are those of other bytes.
+/// The error for an archive that another program has compressed or decompressed. Its text may be intact, but the
+/// checksums are those of other bytes.
 fn recompressed_error(written: &str, found: Codec) -> Error {
     damaged(format!(
             "the archive was written with the compression `{written}` and now has `{}`: its checksums no longer apply",
@@ -102,7 +104,7 @@ fn recompressed_error(written: &str, found: Codec) -> Error {
 
 /// The maximum length of a damaged header.
 const MAX_TORN: usize = 16 << 20;
-/// Most headers are shorter than this.
+/// The number of bytes that are read first to recover a header. Most headers are shorter.
 const USUAL_HEAD: usize = 256 << 10;
 
 /// Reads the initial header of an unfinished document, even if a power failure damaged the write that completed it: the
@@ -167,13 +169,14 @@ fn read_head(codec: Codec, input: impl BufRead) -> Result<Option<(String, String
     Ok(schema.map(|schema| (metadata, schema)))
 }
 
-/// T and S, parsed and checked.
+/// The end of a document, parsed and checked: the table of contents (T) and the seal (S).
 pub(crate) struct Closing {
     pub(crate) trailer: Trailer,
     pub(crate) seal: [u8; 32],
 }
 
-/// Reads S from the end of the file, then T. Checks the seal, and that the frames fill the space between H and T.
+/// Reads the seal from the end of the file, then the table of contents. Checks the seal, and that the frames fill the
+/// space between the header and the table of contents.
 pub(crate) fn read_closing(handle: &dyn Handle, opening: &Opening) -> Result<Closing> {
     let codec = opening.codec;
     let seal_length = codec.stored_length(seal_text(0, &[0; 32]).len()) as u64;
@@ -216,7 +219,8 @@ fn short_lived_buffer(length: usize) -> Vec<u8> {
     bytes
 }
 
-/// S must be exactly what this program would write.
+/// Parses the seal member (S) into the offset of the table of contents and the seal. `None` unless the bytes are
+/// exactly what this program would write.
 fn parse_seal(codec: Codec, stored: &[u8]) -> Option<(u64, [u8; 32])> {
     let text = String::from_utf8(decode_exact(codec, stored, 1024).ok()?).ok()?;
     let inner = text.strip_prefix(",\"seal\":")?.strip_suffix("}\n")?;
@@ -237,7 +241,8 @@ fn parse_contents(codec: Codec, stored: &[u8]) -> Result<Trailer> {
     Trailer::parse_members(members.ok_or_else(broken_seal)?)
 }
 
-/// Checks that the frames follow each other without gaps from the end of H to the start of T.
+/// Checks that the frames follow each other without gaps from the end of the header to the start of the table of
+/// contents.
 fn check_contiguity(trailer: &Trailer, start: u64, end: u64) -> Result<()> {
     let mut at = start;
     for frame in &trailer.integrity.frames {

@@ -7,7 +7,7 @@ use crate::job::Receipt;
 /// Receipts that have bytes, in the order of the file.
 pub(crate) struct Contiguous<'a> {
     pub(crate) receipts: Vec<&'a Receipt>,
-    /// The end of the last one.
+    /// The offset at which the last receipt's frame ends.
     pub(crate) end: u64,
 }
 

@@ -27,7 +27,7 @@ pub struct StreamedDocument {
 struct StreamBuffer {
     /// The length of the document so far.
     end: u64,
-    /// Its last bytes, which were not taken yet.
+    /// The last bytes of the document, which the caller has not taken yet.
     pending: Vec<u8>,
 }
 
@@ -90,7 +90,7 @@ impl UnitWriter for Arc<StreamedDocument> {
         frame_encoder(self.header.collection.as_str(), self.codec)
     }
 
-    /// The first frame has no separator in front.
+    /// Appends a frame to the pending bytes. The first frame has no separator in front.
     fn place(&self, _: LaneId, _: u64, mut stored: &[u8]) -> Result<UnitPlacement> {
         let mut state = self.state.lock();
         if state.end == self.head.len() as u64 && !stored.is_empty() {
@@ -108,7 +108,7 @@ impl UnitWriter for Arc<StreamedDocument> {
         Some(self.state.lock().end)
     }
 
-    /// Only the reader of a pipe can make it durable.
+    /// Does nothing: only the reader of a pipe can make the document durable.
     fn sync(&self) -> Result<()> {
         Ok(())
     }

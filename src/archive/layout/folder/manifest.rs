@@ -26,7 +26,7 @@ pub(super) fn metadata(header: &Header, is_sealed: bool) -> String {
 pub(in crate::archive) struct Head {
     pub header: Header,
     pub is_sealed: bool,
-    /// Set for version 2.0.
+    /// The features of an archive of version 2.0; `None` for earlier versions.
     pub features: Option<Features>,
     pub(super) metadata: Vec<u8>,
 }

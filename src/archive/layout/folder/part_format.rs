@@ -11,7 +11,7 @@ use crate::pipe::{Buffer, Buffers};
 /// If the format has a schema, it is derived from the definition in the header. The header of an archive never changes,
 /// so all parts have the same schema.
 pub(crate) trait PartFormat: Send + Sync {
-    /// Its name on the command line and in the header.
+    /// The format's name on the command line and in the header.
     fn name(&self) -> &'static str;
 
     /// The compression of the parts.

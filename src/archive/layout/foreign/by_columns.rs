@@ -15,7 +15,7 @@ pub(super) struct ColumnOrientedTable {
 }
 
 impl ColumnOrientedTable {
-    /// `None` for any other text.
+    /// Parses JSON with one member for each column; `None` for any other text.
     pub fn parse(text: String) -> Option<Self> {
         let range = |value: &str| {
             let start = value.as_ptr() as usize - text.as_ptr() as usize;

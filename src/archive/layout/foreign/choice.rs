@@ -1,4 +1,4 @@
-//! Which collection a file of another program is taken for, by what the file and the user say.
+//! Chooses the collection to read from a file of another program, by the file's content and the user's flags.
 
 use std::collections::BTreeSet;
 
@@ -9,27 +9,28 @@ use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::values::json::{beginning, some_of};
 use crate::model::{CollectionName, Definition};
 
-/// The collection of a file.
+/// The collection that was chosen for a file of another program.
 pub(super) struct Choice {
     pub definition: Definition,
-    /// True if the file has no definition: what is here is the user's, or has nothing but the name.
+    /// True if the file has no definition: the chosen definition is the user's, or has nothing but the name.
     pub lacks_definition: bool,
     /// How the definition of an old server was translated.
     pub notes: Vec<String>,
 }
 
-/// Whose objects a list has.
+/// The collection to which the objects of a list belong.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// Those of the collection, as far as they name no other one.
+    /// The objects belong to the chosen collection, unless they name another one.
     Collection,
-    /// Only the objects say that they belong to it. Beside its proper list, they may be deleted or failed ones.
+    /// Only the `class` of the objects names the chosen collection. If that collection also has a list of its own, they
+    /// may be deleted or failed objects.
     ByClass,
-    /// Those of other collections that are restored from the same file.
+    /// The objects belong to other collections that are restored from the same file.
     Sibling,
-    /// Those of another collection.
+    /// The objects belong to another collection.
     Other(String),
-    /// Nobody can say.
+    /// The file does not show to which collection the objects belong.
     Unknown,
 }
 
@@ -124,7 +125,7 @@ pub(super) fn all_collections(
     Ok(all)
 }
 
-/// The collection to be taken out of several.
+/// Picks the definition of the collection that the user names, or else of the only one that the objects name.
 fn choose_definition(
     all: Vec<Definition>,
     reading: &Reading,
@@ -149,7 +150,7 @@ fn several_collections_error(names: &BTreeSet<CollectionName>) -> Error {
     )
 }
 
-/// A list of objects without a definition is taken for what its objects say, or the user.
+/// Chooses the collection for a file without a definition, by the name that its objects or the user give.
 fn without_definition(
     outline: &Outline,
     reading: &Reading,
@@ -232,7 +233,8 @@ fn name_of(list: &List) -> Option<CollectionName> {
     CollectionName::parse(list.path.last()?).ok()
 }
 
-/// Whose objects `list` has, if those of `own` are wanted. Their `class` counts before the name of the list.
+/// Finds the collection to which the objects of `list` belong, if those of `own` are wanted. Their `class` counts
+/// before the name of the list.
 pub(super) fn owner_of_list(
     list: &List,
     own: &CollectionName,

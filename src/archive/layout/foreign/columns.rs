@@ -32,14 +32,14 @@ pub(crate) struct ColumnPlan {
     pub advice: Advice,
 }
 
-/// What helps with the columns that have no place in the definition.
+/// Flags to suggest to the user for columns that match nothing in the definition.
 #[derive(Clone, Default)]
 pub(crate) struct Advice {
-    /// Flags for those that look like ids, vectors or properties, as they are typed.
+    /// Flags for the columns that look like ids, vectors or properties, as they are typed.
     flags: Vec<String>,
     /// True if one of the flags names or derives the ids.
     supplies_ids: bool,
-    /// One of the others, as it is typed.
+    /// The name of a column that matches nothing and has no suggested flag, quoted for a shell.
     other: Option<String>,
     /// True if a flag names the member with the properties.
     pub names_properties: bool,
@@ -48,7 +48,7 @@ pub(crate) struct Advice {
 }
 
 impl Advice {
-    /// The hint, if the use of a column was recognised.
+    /// The hint with the suggested flags; `None` if no column looks like ids, vectors or properties.
     pub fn flags(&self) -> Option<String> {
         self.hint().filter(|_| !self.flags.is_empty())
     }
@@ -62,7 +62,7 @@ impl Advice {
         advice.flags()
     }
 
-    /// The hint, if any column has no place.
+    /// The hint for columns that match nothing in the definition; `None` if there is nothing to suggest.
     pub fn hint(&self) -> Option<String> {
         let flags = (!self.flags.is_empty()).then(|| format!("pass {}", self.flags.join(" ")));
         let other = self.other.as_ref().map(|name| {
@@ -120,19 +120,19 @@ pub(super) struct Columns {
 
 #[derive(Clone)]
 struct Column {
-    /// The start of the value.
+    /// The start of the column's first value.
     sample: String,
     context: Context,
-    /// What kind of value it is.
+    /// The kind of the sample value, such as `text`, `number` or `object`.
     kind: &'static str,
-    /// Its length, if it can be read as a vector.
+    /// The length of the sample value, if it can be read as a vector.
     dimensions: Option<usize>,
     /// The number of the next row, as long as the values have counted the rows.
     next_number: Option<u64>,
     /// True if a cell is `\N`.
     has_null_mark: bool,
     guess: Guess,
-    /// True if it has lists of integers that differ in length, such as those of categories.
+    /// True if the column has lists of integers that differ in length, such as those of categories.
     is_ragged: bool,
 }
 
@@ -172,7 +172,7 @@ impl Column {
 }
 
 impl Columns {
-    /// Takes in one value.
+    /// Records one value of the column `name`.
     pub fn see(&mut self, mapping: &Mapping, name: &str, value: &str, context: Context) {
         let is_full = self.by_name.len() >= MAX_COLUMNS;
         match self.by_name.get_mut(name) {
@@ -433,7 +433,8 @@ impl Columns {
             .collect()
     }
 
-    /// Adds to `notes` what the user may not expect, and to `doubts` what is lost.
+    /// Describes what a restore does with each column. Adds to `notes` what the user may not expect, and to `doubts`
+    /// what is lost.
     pub fn plan(
         &self,
         mapping: &Mapping,

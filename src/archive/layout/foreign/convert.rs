@@ -1,4 +1,4 @@
-//! An object as another program spelled it, made a line of ours.
+//! Converts an object that another program wrote to a JSON line in our archive format.
 //!
 //! Nothing is dropped silently: a member that has no meaning is reported by name, and an object that cannot be restored
 //! keeps its key and says why.
@@ -24,28 +24,28 @@ use crate::format::values::{dates, references};
 use crate::model::{CollectionName, DataType, ObjectId};
 use members::MembersByMeaning;
 
-/// An object of a file.
+/// An object from a file of another program, before its conversion.
 #[derive(Clone, Default)]
 pub(super) struct Row {
-    /// JSON, as it stands there.
+    /// The object as JSON text, spelled as in the file.
     pub text: String,
-    /// The name under which it stands, if its list is an object; that is its id.
+    /// The object's member name, if its list is a JSON object. That name is its id.
     pub name: String,
     pub origin: Origin,
-    /// Its file, if a folder is read.
+    /// The object's file, if a folder is read.
     pub file: String,
-    /// Its line in a table of text, else its place among the objects, from 1.
+    /// The object's line in a table of text, else its place among the objects, from 1.
     pub number: u64,
-    /// Why it cannot be restored, if its reader knows that already.
+    /// Why the object cannot be restored, if its reader knows that already.
     pub fault: Option<String>,
-    /// True if its first member is an index that only the metadata of its file has.
+    /// True if the row's first member is an index that only the metadata of its file has.
     pub has_index: bool,
-    /// What the header of its table shows, if it has one.
+    /// What the header of the row's table shows about the column names of our own archives; `None` without a header.
     pub own_names: Option<OwnNames>,
 }
 
 impl Row {
-    /// Where a user finds it.
+    /// The position of the row for a message, such as `line 7`, with its file if a folder is read.
     pub fn place(&self) -> String {
         let word = match self.origin {
             Origin::Text(_) => "line",
@@ -63,29 +63,30 @@ impl Row {
     }
 }
 
-/// An object as a line of ours.
+/// An object after its conversion to a JSON line in our archive format.
 pub(super) struct Converted<'a> {
-    /// Of an object that cannot be restored, the key alone.
+    /// The JSON line. For an object that cannot be restored, it has only the key.
     pub line: Cow<'a, str>,
-    /// Why it cannot be restored.
+    /// Why the object cannot be restored.
     pub refusal: Option<String>,
-    /// True if its members were taken as properties because it has no `properties`.
+    /// The first member that was taken as a property because the object has no `properties`.
     pub flat: Option<String>,
-    /// Members without a meaning.
+    /// The names of the members that have data but no known meaning.
     pub unknown: Vec<String>,
-    /// True if it has an id, or `properties`.
+    /// True if the object has an id, or `properties`.
     pub is_recognised: bool,
-    /// True if it has no id that can be used.
+    /// True if the object has no id that can be used.
     pub lacks_id: bool,
-    /// True if it has no id, and gets one that is derived from its values.
+    /// True if the object has no id, and gets one that is derived from its values.
     pub has_invented_id: bool,
-    /// True if its id is derived from a key that is no UUID.
+    /// True if the object's id is derived from a key that is no UUID.
     pub has_derived_id: bool,
-    /// Its words for missing values, each after its property; `None` for a vector. Only the first pass gets them.
+    /// The object's words for missing values, such as `n/a`, each after its property; `None` for a vector. Only the
+    /// first pass gets them.
     pub missing: Vec<(Option<String>, String)>,
 }
 
-/// Makes lines of objects.
+/// Converts the objects of another program to JSON lines in our archive format.
 pub(super) struct Converter {
     pub mapping: Mapping,
     /// False to leave all values as they are, as in a document that was ours.
@@ -133,7 +134,8 @@ impl Converter {
         !siblings.is_empty() && class().is_some_and(|it| siblings.contains(&it))
     }
 
-    /// An object with `NaN` or `Infinity`, which are no JSON, cannot be restored; its key is read all the same.
+    /// Converts an object with `NaN` or `Infinity`, which are not JSON. It cannot be restored, but its key is still
+    /// read.
     fn without_bare_numbers<'a>(
         &self,
         row: &Row,
@@ -341,7 +343,7 @@ impl Converter {
         Ok(refusal)
     }
 
-    /// The id, or one to name the object by and the reason why it has none.
+    /// Returns the object's id. If it has no usable id, returns a substitute for reports, and the reason.
     fn id(
         &self,
         row: &Row,
@@ -377,7 +379,7 @@ impl Converter {
         )
     }
 
-    /// What a server wrote for its own definition is judged by the server.
+    /// True if a server wrote the row for its own definition. The check of such values is left to the server.
     fn is_trusted(&self, row: &Row, conversion: ValueConversion) -> bool {
         row.origin == Origin::Server
             || row.origin == Origin::Json

@@ -14,7 +14,7 @@ use crate::model::Definition;
 
 const METADATA: &str = "metadata.json";
 const SCHEMA: &str = "schema.json";
-/// A longer file is not a description.
+/// The maximum size of `metadata.json` or `schema.json`. A longer file is not read as a description.
 const MAX_BYTES: u64 = 16 << 20;
 
 /// Puts the schema and the metadata of a backup folder into its `outline`. The user's own schema wins. A file that has no

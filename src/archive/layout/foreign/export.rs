@@ -18,18 +18,18 @@ use crate::format::{damaged, unreadable_text};
 use crate::storage::{Storage, Stream, if_found};
 
 pub(in crate::archive) const METADATA: &str = "export_metadata.json";
-/// No status file is longer, in bytes.
+/// The maximum size of a status file, in bytes.
 const MAX_STATUS_FILE_BYTES: u64 = 256 << 20;
 
 /// One collection of an export.
 #[derive(Clone, Debug, Default)]
 pub(in crate::archive) struct Export {
     pub collection: String,
-    /// The keys of its files, in order.
+    /// The keys of the collection's files, in order.
     pub files: Vec<String>,
-    /// Its shards, which are its tenants if it has tenants.
+    /// The collection's shards, which are its tenants if it has tenants.
     pub shards: Vec<String>,
-    /// Why it may lack objects, one sentence each.
+    /// Why the export may lack objects, one sentence each.
     pub doubts: Vec<String>,
 }
 
@@ -40,7 +40,7 @@ struct Metadata {
     classes: Vec<String>,
     #[serde(default, alias = "shardStatus")]
     shard_progress: Shards,
-    /// That of a whole export stays `STARTED` when all nodes have succeeded.
+    /// The status of the export. For a whole export, it stays `STARTED` when all nodes have succeeded.
     #[serde(default)]
     status: String,
     /// The shards that each node was to export, by collection.
@@ -72,7 +72,8 @@ pub(in crate::archive) fn collections(
 }
 
 impl Export {
-    /// `FOLDER/COLLECTION` is one collection of an export, `FOLDER` the only one. `None` if there is no export.
+    /// Finds the exported collection at `at`. `FOLDER/COLLECTION` is one collection of an export, `FOLDER` the only
+    /// one. `None` if there is no export.
     pub fn find(at: &Location) -> Result<Option<Self>> {
         let storage = &*at.storage;
         if storage.exists(&at.key)? {
@@ -155,7 +156,7 @@ impl Export {
         Ok(export)
     }
 
-    /// Compares what the status files say with what is there.
+    /// Compares the status files with the exported objects, and records differences as doubts.
     fn check_against_status_files(&mut self, shards: &BTreeMap<String, Shard>, exported: u64) {
         if shards.is_empty() {
             let doubt = "the export does not say how many objects it has";

@@ -29,7 +29,7 @@ pub(super) struct File {
     pub syntax: Syntax,
     pub codec: Codec,
     length: u64,
-    /// Its path in the folder that is read.
+    /// The file's path in the folder that is read.
     name: String,
 }
 

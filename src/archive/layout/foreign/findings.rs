@@ -13,9 +13,9 @@ use crate::format::Lines;
 use crate::format::values::cells::has_words_for_missing;
 use crate::format::values::json::{MAX_COLUMNS, beginning, members_of, named};
 
-/// Names of members beyond this number are not kept.
+/// The maximum number of member names that are kept.
 const MAX_NAMES: usize = 100;
-/// The maximum number that a message names.
+/// The maximum number of names in a message.
 const MAX_NAMES_IN_MESSAGE: usize = 5;
 
 /// The maximum size of an object that is kept as a sample, in bytes.
@@ -32,22 +32,22 @@ fn has_vector(line: &str) -> bool {
     })
 }
 
-/// Counts of objects.
+/// What the first pass has found in the objects of a list: counts, columns and faults.
 #[derive(Clone, Default)]
 pub(super) struct Findings {
     pub objects: u64,
-    /// Those that have an id or `properties`.
+    /// The number of objects that have an id or `properties`.
     pub recognised: u64,
-    /// Those whose members are taken as properties.
+    /// The number of objects whose members are taken as properties.
     pub flat: u64,
-    /// One of these members.
+    /// The first member that was taken as a property of an object without `properties`.
     pub first_flat: Option<String>,
-    /// Those that cannot be restored.
+    /// The number of objects that cannot be restored.
     refused: u64,
     first_refusal: Option<String>,
     /// True if the first object has no id, or one that is no UUID.
     first_lacks_id: bool,
-    /// Those without an id that get one from their values, and where the first is.
+    /// The number of objects without an id that get one from their values.
     invented: u64,
     first_invented: Option<String>,
     /// True if an id is derived from a key that is no UUID.
@@ -58,7 +58,7 @@ pub(super) struct Findings {
     unknown: BTreeMap<String, u64>,
     /// The words for missing values in each property, or in vectors: their number, and the first with its place.
     missing: BTreeMap<Option<String>, (u64, String)>,
-    /// The collections that they name.
+    /// The collections that the objects name.
     pub named_collections: Classes,
     pub columns: Columns,
     /// The first object, so that it need not be read again for a check.
@@ -68,7 +68,7 @@ pub(super) struct Findings {
 }
 
 impl Findings {
-    /// Takes in one object.
+    /// Converts one object, and adds the result to the findings.
     pub fn add(&mut self, converter: &Converter, row: &Row) {
         if self.failure.is_none()
             && let Err(error) = self.try_add(converter, row)
@@ -115,7 +115,7 @@ impl Findings {
         Ok(())
     }
 
-    /// Takes in those of another list.
+    /// Adds the findings of another list.
     pub fn join(&mut self, other: Findings) {
         self.sample = self.sample.take().or(other.sample);
         self.first_lacks_id |= self.objects == 0 && other.first_lacks_id;
@@ -174,7 +174,8 @@ impl Findings {
         }
     }
 
-    /// The error for a file of which `which` can be restored.
+    /// The error for a file without restorable objects. `which` is the subject of the message, and `first` is the
+    /// reason for the first object.
     pub fn none_fits(&self, which: &str, first: &str, advice: &Advice) -> Error {
         let error = refusal(format!(
             "{which} can be restored; the reason for the first: {first}"
@@ -198,12 +199,12 @@ impl Findings {
         error.with_remedy(Remedy::DescribeFile, hint)
     }
 
-    /// True if any of them can be restored.
+    /// True if the list is readable and at least one object can be restored.
     pub fn has_fitting(&self) -> bool {
         self.failure.is_none() && self.objects > self.refused
     }
 
-    /// Names those whose id is empty and is derived from their values.
+    /// The note about objects without an id, whose ids are derived from their values; `None` if there are none.
     pub fn invented_ids(&self, mapping: &Mapping) -> Option<String> {
         let first = self.first_invented.as_ref()?;
         if !self.columns.has_ids(mapping) {
@@ -220,7 +221,8 @@ impl Findings {
         ))
     }
 
-    /// Counts the cells with a word such as `n/a`. The first pass may not have known the types of their properties.
+    /// The note that counts the cells that are read as empty because of a word such as `n/a`. The first pass may not
+    /// have known the types of their properties.
     pub fn read_as_empty(&self, mapping: &Mapping) -> Option<String> {
         let is_emptied = |name: &str| {
             mapping.is_selected(name) && mapping.property(name).is_some_and(has_words_for_missing)
@@ -264,7 +266,7 @@ impl Findings {
         self.named_collections.count() == self.objects
     }
 
-    /// Why not all of them come back.
+    /// The warning that some objects cannot be restored, with the first reason; `None` if all can.
     pub fn doubt(&self) -> Option<String> {
         let first = self.first_refusal.as_ref()?;
         let count = counted(self.refused, "object");

@@ -8,10 +8,10 @@ use crate::error::{Error, Kind, Result};
 use crate::format::values::json::some_of;
 use crate::printed;
 
-/// A link to a folder may lead in a circle.
+/// The maximum depth of subfolders that are searched. A link to a folder may lead in a circle.
 const MAX_DEPTH: usize = 4;
 
-/// What a server has in its `PERSISTENCE_DATA_PATH`, and in the folder of a shard.
+/// The names of entries that a server has in its `PERSISTENCE_DATA_PATH`, and in the folder of a shard.
 const OF_SERVERS: [&str; 5] = [
     "schema.db",
     "classifications.db",
@@ -20,7 +20,7 @@ const OF_SERVERS: [&str; 5] = [
     "indexcount",
 ];
 
-/// Names that show tables which only their own program can read: some are deleted, or others are missing.
+/// Names that mark a folder whose tables only their own program can read: some are deleted, or others are missing.
 const OF_MANAGED_TABLES: [&str; 6] = [
     "objects",
     "objects.parquet",
@@ -40,7 +40,7 @@ struct Entries {
 }
 
 impl Entries {
-    /// `prefix` is empty, or ends with a slash.
+    /// Lists the subfolder `prefix` of `at`. `prefix` is empty, or ends with a slash.
     fn of(at: &Location, prefix: &str) -> Result<Self> {
         let mut found = Entries::default();
         let mut is_of_server = false;

@@ -5,20 +5,20 @@ use crate::format::values::cells::Origin;
 use crate::format::values::dates;
 use crate::format::values::json::elements_of;
 
-/// What the values of a column have in common.
+/// The data type that fits all values of a column so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Guess {
     /// There was no value yet.
     Any,
     One(&'static str),
-    /// The type of the elements is unknown while all lists are empty.
+    /// The values are lists. The type of the elements is unknown while all lists are empty.
     List(Option<&'static str>),
     /// The values are objects or of several types, so the user has to declare the property.
     Nothing,
 }
 
 impl Guess {
-    /// Takes in one value.
+    /// Widens the guess so that it also fits this value.
     pub fn see(&mut self, json: &str, origin: Origin) {
         if *self != Guess::Nothing {
             *self = self.and(Guess::of(json, origin));

@@ -24,7 +24,7 @@ type ReadAt<'a> = &'a dyn Fn(u64, u64) -> Result<Vec<u8>>;
 
 pub(super) struct TreeHash {
     length: u64,
-    /// Both by their offsets.
+    /// The hashes of the complete subtrees, by offset. The incomplete blocks are kept by offset, too.
     subtrees: BTreeMap<u64, Subtree>,
     incomplete: BTreeMap<u64, IncompleteBlock>,
 }
@@ -49,7 +49,7 @@ impl TreeHash {
         }
     }
 
-    /// Takes in the bytes at `offset`, which may have been seen before.
+    /// Hashes the bytes at `offset`, which may have been seen before.
     pub fn add(&mut self, mut offset: u64, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let within = offset % BLOCK;

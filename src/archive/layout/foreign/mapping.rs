@@ -15,7 +15,7 @@ use crate::format::values::cells::{Origin, ValueConversion};
 use crate::format::values::json::{RawJsonMember, is_client_metadata, plain_text};
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
 
-/// What a dump of another database says of an object beside its data.
+/// The names of the metadata members that a dump of another database adds to an object.
 pub(super) const OF_DUMPS: [&str; 6] =
     ["_index", "_type", "_score", "_version", "score", "version"];
 
@@ -47,7 +47,7 @@ pub(super) enum Target {
     Index,
     /// Not restored, for this reason.
     LeftOut(&'static str),
-    /// Without a meaning. The file is refused if it has data.
+    /// The column has no known meaning. The file is refused if the column has data.
     Unknown,
 }
 
@@ -57,7 +57,7 @@ pub(super) struct Context {
     pub origin: Origin,
     /// True if one member holds the properties.
     pub has_properties: bool,
-    /// True if the column is within that member.
+    /// True if the column is within the member that holds the properties.
     pub is_inner: bool,
     /// True if the column is an index that only the metadata of the file has.
     pub is_index: bool,
@@ -69,9 +69,9 @@ pub(super) struct Context {
 /// Finds the target of each column.
 pub(super) struct Mapping {
     pub file_options: FileOptions,
-    /// By the name that the server stores.
+    /// The declared properties, by the name that the server stores.
     properties: BTreeMap<String, PropertyType>,
-    /// These names, by their spelling in lower case.
+    /// The stored names of the properties, by their spelling in lower case.
     folded: BTreeMap<String, String>,
     pub named_vectors: BTreeSet<String>,
     /// True if the definition is known, and does not have both an unnamed vector and named ones.
@@ -124,7 +124,7 @@ fn is_extra(value: &str) -> bool {
 }
 
 impl Mapping {
-    /// For objects of the collection with the definition `own`, if that is known yet.
+    /// Creates the mapping for objects of the collection with the definition `own`, if that is known yet.
     pub fn new(file_options: &FileOptions, own: Option<&Definition>) -> Result<Self> {
         let reading = &file_options.reading;
         let mut collections = BTreeSet::from_iter(reading.collections.iter().cloned());
@@ -182,7 +182,8 @@ impl Mapping {
         ignores_case.then(|| self.folded.get(&name.to_lowercase()).cloned())?
     }
 
-    /// The name of that property, or the name that the server would give to a new one.
+    /// The name of the declared property that the column `name` fills, or the name that the server would give to a new
+    /// one.
     pub fn stored(&self, name: &str) -> String {
         self.declared(name, true)
             .unwrap_or_else(|| stored_name(name))
@@ -199,7 +200,8 @@ impl Mapping {
         }
     }
 
-    /// `own_names` comes from the header of a table, because its rows lack their empty cells.
+    /// Collects what the mapping must know about an object with these `members`. `own_names` comes from the header of a
+    /// table, because its rows lack their empty cells.
     pub fn context(
         &self,
         members: &[RawJsonMember<'_>],
@@ -357,7 +359,8 @@ impl Mapping {
         }
     }
 
-    /// A cell never names another collection than the user does.
+    /// True if a cell may be the name of the object's collection. A cell never names another collection than the user
+    /// does.
     fn may_be_collection(&self, value: &str) -> bool {
         let name = CollectionName::parse(&plain_text(value));
         self.collections.is_empty() || name.is_ok_and(|name| self.collections.contains(&name))

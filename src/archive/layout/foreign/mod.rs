@@ -109,7 +109,7 @@ fn open_surveyed(pass: FirstPass, file_options: &FileOptions) -> Result<LayoutCo
 struct WholeDocument {
     pass: FirstPass,
     survey: Survey,
-    /// What is not of this collection is not handed out.
+    /// If set, objects of another collection than this one are returned as unreadable.
     own: Option<CollectionName>,
     buffers: Buffers,
 }

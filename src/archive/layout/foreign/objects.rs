@@ -19,7 +19,7 @@ pub(in crate::archive) struct Objects {
     input: Input,
     converter: Arc<Converter>,
     places: Arc<[ListLocation]>,
-    /// The list that is read, and how many of its objects were.
+    /// The index of the list that is being read.
     list: usize,
     done: u64,
     /// How many objects were read in all.
@@ -93,7 +93,7 @@ impl Objects {
         Ok(true)
     }
 
-    /// Adds the object that was just read.
+    /// Adds the object that was just read to `lines`, or to `unreadable` if it cannot be restored.
     fn hand_out(&self, lines: &mut Lines, unreadable: &mut Vec<Reject>) -> Result<()> {
         let converted = self.converter.convert(&self.row, None)?;
         let Some(reason) = converted.refusal else {

@@ -14,9 +14,9 @@ use crate::error::{Error, Result};
 use crate::format::values::json::{beginning, members_of};
 use crate::format::{Scanner, damaged, if_well_formed};
 
-/// Lists are looked for below this number of names.
+/// The maximum depth of nested members in which lists are searched.
 const MAX_DEPTH: usize = 4;
-/// A file begins with an object that is no longer than this if it has one object after another.
+/// The maximum size in bytes of the first object in a file that has one object after another.
 const LONGEST_FIRST: u64 = 16 << 20;
 /// Members that documents of ours have beside the objects.
 const OWN_MEMBERS: [&str; 8] = [
@@ -52,26 +52,26 @@ const NEXT_PAGE: [&str; 5] = [
     "has_more",
 ];
 
-/// Where a list lies.
+/// The position, shape and length of a list of objects in a JSON text.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ListLocation {
-    /// Where its first object begins, in bytes of text.
+    /// Where the list's first object begins, in bytes of text.
     pub start: u64,
     pub shape: Shape,
-    /// How many objects it has, of all collections.
+    /// How many objects the list has, of all collections.
     pub count: u64,
 }
 
 /// A list of objects.
 #[derive(Clone)]
 pub(super) struct List {
-    /// The names that lead to it; none if it is the whole file.
+    /// The member names that lead to the list; empty if the list is the whole file.
     pub path: Vec<String>,
     pub place: ListLocation,
     pub findings: Findings,
 }
 
-/// What a JSON text holds.
+/// The structure of a JSON text: its lists of objects, its schema and its other members.
 #[derive(Clone, Default)]
 pub(super) struct Outline {
     pub metadata: Option<String>,
@@ -81,7 +81,7 @@ pub(super) struct Outline {
     pub stated_count: Option<u64>,
     pub has_seal: bool,
     pub lists: Vec<List>,
-    /// What [`OWN_MEMBERS`] names.
+    /// The members of the document that [`OWN_MEMBERS`] names.
     pub others: serde_json::Map<String, Value>,
     /// Members that hold neither objects nor anything else that is known.
     pub unknown: Vec<String>,
@@ -96,7 +96,7 @@ pub(super) struct Outline {
 }
 
 impl Outline {
-    /// Reads the whole text.
+    /// Reads the whole text, and finds its lists of objects and its other members.
     pub fn of(source: &Source, converter: &Converter) -> Result<Self> {
         let mut outline = Outline::default();
         if source.is_table() {
@@ -229,7 +229,7 @@ impl Outline {
         }
     }
 
-    /// Takes an array or an object, and the lists of objects in it.
+    /// Reads an array or an object, and records the lists of objects in it.
     fn descend(&mut self, text: &mut Text, path: Vec<String>, converter: &Converter) -> Result<()> {
         if text.peek_token()? == Some(b'[') {
             text.token(b'[')?;

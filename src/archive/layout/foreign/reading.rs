@@ -1,4 +1,4 @@
-//! What a user says about a file of another program where the file does not say it itself.
+//! The user's options for reading a file of another program. They supply what the file does not state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +51,7 @@ impl Reading {
     }
 }
 
-/// What the user says about columns, beside a [`Reading`].
+/// The user's options for the columns of a file, in addition to a [`Reading`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ColumnOptions {
@@ -67,13 +67,13 @@ pub(crate) struct ColumnOptions {
 }
 
 impl ColumnOptions {
-    /// True if the user says nothing about columns.
+    /// True if the user has passed no option for columns.
     pub fn is_plain(&self) -> bool {
         self.renames.is_empty() && self.properties_from.is_none() && self.vector_type.is_none()
     }
 }
 
-/// Everything that the user says about a file.
+/// All of the user's options for reading a file of another program.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FileOptions {
     pub reading: Reading,

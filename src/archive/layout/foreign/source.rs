@@ -61,7 +61,7 @@ impl Source {
         Ok(Source { kind, files })
     }
 
-    /// The only file, unless it is a folder.
+    /// The only file of the source; `None` for a folder or an export.
     fn file(&self) -> Option<&File> {
         let is_folder = matches!(self.kind, SourceKind::Folder(_) | SourceKind::Export(_));
         self.files.all.first().filter(|_| !is_folder)
@@ -97,7 +97,7 @@ impl Source {
         !matches!(self.kind, SourceKind::File(Syntax::Json))
     }
 
-    /// How its objects are read: the cells of a table are the properties.
+    /// Adapts the user's options to this kind of source: the cells of a table are the properties.
     pub fn file_options(&self, file_options: &FileOptions) -> FileOptions {
         let mut file_options = file_options.clone();
         let reading = &mut file_options.reading;
@@ -269,7 +269,7 @@ impl Rows {
 }
 
 impl Reader {
-    /// What the header of the table shows; `None` if it has no header.
+    /// What the header of the table shows about the column names of our own archives; `None` if it has no header.
     fn own_names(&self) -> Option<OwnNames> {
         match self {
             Reader::Csv(table) => Some(OwnNames::of(table.names.iter().map(String::as_str))),

@@ -30,39 +30,39 @@ use crate::format::Codec;
 use crate::format::values::json::{beginning, some_of};
 use crate::model::{CollectionName, Definition};
 
-/// A file whose objects all fail up to this number is refused.
+/// The number of objects that are tried first. A file is refused if all of them fail.
 const FIRST_BATCH: u64 = 1_000;
 
 /// What an archive of another program says and lacks.
 #[derive(Clone, Debug, Default)]
 pub struct Foreign {
-    /// What a user should know of how it is understood, one sentence each.
+    /// What a user should know of how the file is understood, one sentence each.
     pub notes: Vec<String>,
-    /// Objects without `properties`, whose other members are taken as properties.
+    /// The number of objects without `properties`, whose other members are taken as properties.
     pub flat: u64,
     /// True if the file has no definition of its collection.
     pub lacks_definition: bool,
-    /// The tenants that it lists.
+    /// The tenants that the file lists.
     pub tenants: Vec<TenantState>,
-    /// The aliases that it lists.
+    /// The aliases that the file lists.
     pub aliases: Vec<String>,
 }
 
-/// What the first pass found.
+/// How a file of another program is read: the chosen collection, its lists, and what the first pass found in them.
 pub(crate) struct Survey {
     pub(crate) header: Header,
     pub(crate) object_count: u64,
-    /// Why it may not be whole.
+    /// Why a restore of the file may be incomplete.
     pub(super) doubt: Option<String>,
-    /// The part of that which concerns tenants and aliases.
+    /// The part of `doubt` that concerns tenants and aliases.
     pub(super) doubt_beside_objects: Option<String>,
     /// The objects of the file that are not read, one sentence for each reason.
     pub(in crate::archive) unread: Vec<String>,
     /// Objects of other collections.
     pub(in crate::archive) wrong_class: WrongClass,
-    /// True if it has a mark or a seal of ours.
+    /// True if the file has a mark or a seal of ours.
     pub(super) is_ours: bool,
-    /// Members that a table of contents has.
+    /// The members of the file that our table of contents also has, such as `tenants` and `aliases`.
     pub(crate) others: Value,
     pub(super) foreign: Foreign,
     pub(crate) codec: Codec,
@@ -350,7 +350,7 @@ impl Survey {
             .none_fits(&which, &first.unwrap_or_default(), &self.columns.advice))
     }
 
-    /// Its objects from the first on.
+    /// Opens a reader of the file's objects, from the first one.
     pub(in crate::archive) fn objects(&self) -> Result<Objects> {
         Objects::open(&self.source, &self.places, &self.converter)
     }
@@ -444,7 +444,8 @@ fn join_first_few(places: &[String]) -> String {
     }
 }
 
-/// A count is all the integrity that such a document may have.
+/// The warning for a document that states another number of objects than `count`. A count is all the integrity that
+/// such a document may have.
 fn count_mismatch(outline: &Outline, header: &Header, count: u64) -> Option<String> {
     let of_metadata = (header.object_count > 0).then_some(header.object_count);
     let stated = outline.stated_count.or(of_metadata);
@@ -457,7 +458,7 @@ fn count_mismatch(outline: &Outline, header: &Header, count: u64) -> Option<Stri
 }
 
 impl Foreign {
-    /// The shards of a collection with tenants are its tenants.
+    /// Records the shards of an export as tenants. The shards of a collection with tenants are its tenants.
     fn take_shards(&mut self, export: &Export) {
         let tenant = |name: &String| TenantState {
             name: name.clone(),

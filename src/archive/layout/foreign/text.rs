@@ -12,9 +12,9 @@ pub(super) type Text = Scanner<Box<dyn Read + Send>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     Array,
-    /// An object with one member each.
+    /// A JSON object with one member for each object of the list.
     Map,
-    /// Without anything around them.
+    /// One object after another, without brackets around them.
     Lines,
 }
 

@@ -32,7 +32,7 @@ use crate::printed;
 use crate::storage::small_file::read_bytes;
 use crate::storage::{Local, Storage};
 
-/// No key file is longer, even for thousands of recipients.
+/// The maximum size of a key file in bytes; enough for thousands of recipients.
 const LONGEST_KEY_FILE: u64 = 1 << 20;
 
 /// The ending of the file with the checksum of a key file that was added after the seal.
@@ -51,7 +51,7 @@ pub(crate) struct Envelope {
     added: Vec<String>,
     /// The first file that is missing or has another length.
     flaw: Option<String>,
-    /// True if a subfolder has files that do not count.
+    /// True if a subfolder has files that the manifest does not list.
     pub has_strays: bool,
 }
 
@@ -115,7 +115,7 @@ impl Envelope {
         }
     }
 
-    /// All files that count.
+    /// All files that the manifest lists.
     pub fn files(&self) -> &[Frame] {
         &self.manifest.outline.integrity.frames
     }
@@ -170,7 +170,7 @@ impl Envelope {
         }
     }
 
-    /// The content of a file.
+    /// Reads a file that the manifest lists, checks it, and decrypts it if there is a `key`.
     fn content(&self, path: &str, key: Option<&PrivateKey>) -> Result<Vec<u8>> {
         let file = self.files().iter().find(|file| file.path == path);
         let file = file.ok_or_else(|| damaged(format!("`{path}` is not in the manifest")))?;
@@ -182,7 +182,7 @@ impl Envelope {
         Ok(plain)
     }
 
-    /// Its private key; `None` if it is not encrypted.
+    /// The private key of the archive; `None` if the archive is not encrypted.
     pub fn key(&self) -> Result<Option<PrivateKey>> {
         let Some(encryption) = &self.outline.features.encryption else {
             return Ok(None);
@@ -202,7 +202,7 @@ impl Envelope {
             .map_err(checked)
     }
 
-    /// The archive as far as it is in the clear: its units are its files, which can be checked but not read.
+    /// Opens the archive without decrypting it: its units are its files, which can be checked but not read.
     pub(in crate::archive) fn into_contents(self) -> LayoutContents {
         let outline = Arc::new(self.manifest.outline.clone());
         let decode: Decode = Box::new(|_, _, _| Err(keyring::locked()));
@@ -338,12 +338,12 @@ impl Unlocked {
         SortedParts::new(&self.envelope.at.key, parts, self.units(&Arc::new(trailer)))
     }
 
-    /// The whole state. A differential needs its `base`.
+    /// The contents of the archive, with all objects that it restores. A differential needs its `base`.
     pub fn into_contents(self, base: Option<Unlocked>) -> LayoutContents {
         self.into_contents_with(base, |sources| sources)
     }
 
-    /// The same; `change` may replace how the files of a differential are read.
+    /// Like [`Self::into_contents`]; `change` may replace how the files of a differential are read.
     pub fn into_contents_with(
         self,
         base: Option<Unlocked>,

@@ -51,14 +51,14 @@ struct Manifest {
 
 #[derive(Serialize, Deserialize)]
 struct TableOfContents {
-    /// Those in `metadata.json` hide what they name if the archive is encrypted.
+    /// The options of the backup. Those in `metadata.json` hide what they name if the archive is encrypted.
     options: Options,
-    /// Describes the whole state. The frames of a differential are ranges of keys, and no files.
+    /// Describes all objects that the archive restores. The frames of a differential are ranges of keys, and no files.
     state: Trailer,
     /// The parts of a differential.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     parts: Vec<Frame>,
-    /// Its files with deleted keys.
+    /// A differential's files with deleted keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     deleted: Vec<Frame>,
 }
@@ -69,7 +69,8 @@ struct IndexHead {
     read_after: i64,
     /// The definition that the hashes belong to; `None` if it changed during the backup.
     definition: Option<Definition>,
-    /// False in the bases of earlier releases, whose hashes include stray time stamps.
+    /// True if the hashes leave out stray time stamps. False in the bases of earlier releases, whose hashes include
+    /// stray time stamps.
     #[serde(default)]
     omits_stamps: bool,
     files: Vec<IndexFile>,

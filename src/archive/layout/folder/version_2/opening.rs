@@ -14,7 +14,8 @@ use crate::format::Codec;
 use crate::model::Definition;
 use crate::storage::small_file::to_bytes;
 
-/// Everything that is written at the start. Keys and encrypted bytes are random, so a job keeps this for its later runs.
+/// Everything that is written at the start of an archive of version 2.0. Keys and encrypted bytes are random, so a job
+/// keeps this for its later runs.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Opening {
     metadata: String,
@@ -27,7 +28,8 @@ pub(crate) struct Opening {
 }
 
 impl Opening {
-    /// `key_files` belong to the encryption of the features, if they have one.
+    /// Prepares the first files of a new archive; writes nothing. `key_files` belong to the encryption of the features,
+    /// if they have one.
     pub fn new(
         header: &Header,
         (format, codec): (&str, Codec),
@@ -53,7 +55,7 @@ impl Opening {
         })
     }
 
-    /// True if the user has passed a passphrase for new archives, and this one was begun with another.
+    /// True if the user has passed a passphrase for new archives, and this archive was begun with another.
     pub fn has_other_passphrase(&self) -> bool {
         self.features.encryption.as_ref().is_some_and(|it| {
             it.recipients.is_passphrase()
@@ -155,7 +157,7 @@ pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Feat
     outline
 }
 
-/// One hash of all names in the place of each.
+/// Replaces each name by the same short hash of all names.
 fn names_replaced_by_hash(names: &[String]) -> Vec<String> {
     let hash = tenants_hash(names.iter().map(String::as_str));
     vec![hash[..8].to_owned(); names.len()]

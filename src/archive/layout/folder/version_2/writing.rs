@@ -32,16 +32,16 @@ use crate::sync::Mutex;
 /// The number of deleted keys in a full file.
 const KEYS_PER_FILE: usize = 20_000;
 
-/// The layout of one archive.
+/// The layout of one archive of version 2.0.
 pub(in crate::archive) struct Version2 {
     plain: Arc<dyn PartFormat>,
-    /// With the format of the stored parts.
+    /// The folder layout of the parts as they are stored, with their encryption if they have one.
     parts: Folder,
     opening: Opening,
     /// The text of `metadata.json`, and the hash of the header in it.
     metadata: String,
     shown_hash: String,
-    /// Needed by bases and differentials.
+    /// The local files of the job, which bases and differentials need.
     workspace: Option<Workspace>,
 }
 
@@ -290,7 +290,7 @@ impl Layout for Version2 {
         Ok(self.indexing_writer(self.parts.reopen(at, header, receipts)?))
     }
 
-    /// A manifest that is there is kept.
+    /// Writes the end of the archive, unless its manifest already exists, and returns the seal.
     fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
         if !at.storage.exists(&at.within(MANIFEST))? {
             self.write_end(at, header, end)?;

@@ -14,7 +14,7 @@ use crate::format::values::json::{
 /// The maximum length of the name of a column, in bytes.
 const MAX_NAME: usize = 1_000;
 
-/// What a search says of an object beside its data.
+/// The names of the metadata members that a search reply adds to an object.
 const OF_SEARCHES: [&str; 16] = [
     "distance",
     "certainty",
@@ -50,7 +50,7 @@ pub(super) struct MembersByMeaning<'a> {
     pub updated: Option<&'a str>,
     /// The member that holds the properties; a second one is reported.
     holder: Option<&'a str>,
-    /// Each with the name of its property.
+    /// The members that are properties, each with the name of its property.
     pub properties: Vec<(RawJsonMember<'a>, String)>,
     /// Cells with the JSON of a value, each with the name of its property.
     pub exact: Vec<(RawJsonMember<'a>, String)>,
@@ -165,7 +165,7 @@ impl<'a> MembersByMeaning<'a> {
             .collect()
     }
 
-    /// Keeps a member. Another value for the same thing has no place, and is reported.
+    /// Stores a member's value in the field that `place` selects. A different earlier value is reported as unknown.
     fn put(&mut self, place: fn(&mut Self) -> &mut Option<&'a str>, name: &str, value: &'a str) {
         match place(self).replace(value) {
             Some(old) if old != value => self.unknown.push((name.to_owned().into(), old)),
@@ -173,7 +173,7 @@ impl<'a> MembersByMeaning<'a> {
         }
     }
 
-    /// GraphQL replies keep what is not a property in this member.
+    /// Sorts the members of `_additional`, in which GraphQL replies keep everything that is not a property.
     fn take_additional(&mut self, value: &'a str) -> Result<()> {
         if !value.starts_with('{') {
             self.unknown.push(("_additional".into(), value));
