@@ -71,10 +71,10 @@ impl Opened {
 
     /// If an error means that a unit is damaged, remembers that, and adds the unit and a hint to the error.
     pub(crate) fn blame(&self, error: Error, index: u64) -> Error {
-        let Some(frame) = self
-            .frame(index)
-            .filter(|_| error.kind() == Kind::Difference)
-        else {
+        if error.kind() != Kind::Difference {
+            return error;
+        }
+        let Some(frame) = self.frame(index) else {
             return error;
         };
         self.is_damaged.store(true, Ordering::Relaxed);
@@ -242,7 +242,7 @@ impl Archive {
         storage: &Arc<dyn Storage>,
         key: &str,
     ) -> Result<Option<Header>> {
-        Ok(formats::find_unfinished(&Location::new(storage, key))?.map(|it| it.0))
+        Ok(formats::find_unfinished(&Location::new(storage, key))?.map(|(header, _)| header))
     }
 
     pub(super) fn find(
@@ -398,15 +398,19 @@ impl Archive {
             .tenants()
             .iter()
             .filter(|it| it.status == tenants::SKIPPED);
-        let at_start = self.header().options.skipped_tenants.iter();
-        let at_start = at_start.filter(|_| self.1.tenant.is_none());
-        at_start.chain(later.map(|it| &it.name)).collect()
+        let mut skipped: BTreeSet<&String> = later.map(|it| &it.name).collect();
+        if self.tenant_move().is_none() {
+            skipped.extend(&self.header().options.skipped_tenants);
+        }
+        skipped
     }
 
     /// The names of the tenants that the backup selected; `None` if it selected all.
     pub fn selected_tenants(&self) -> Option<&BTreeSet<String>> {
-        let selected = self.0.selected_tenants.as_ref();
-        selected.filter(|_| self.1.tenant.is_none())
+        if self.tenant_move().is_some() {
+            return None;
+        }
+        self.0.selected_tenants.as_ref()
     }
 
     /// The number of tenants that were not selected.
@@ -544,8 +548,11 @@ pub(super) fn name_its_folder(path: &Path, policy: &Policy) -> Option<String> {
     let is_described = ["manifest.json", "metadata.json", "schema.json"]
         .iter()
         .any(|it| path.ends_with(it));
-    let folder = path.ancestors().nth(1 + usize::from(is_part(path)));
-    let storage = storage::open(folder.filter(|_| is_described || is_part(path))?, policy).ok()?;
+    if !is_described && !is_part(path) {
+        return None;
+    }
+    let folder = path.ancestors().nth(1 + usize::from(is_part(path)))?;
+    let storage = storage::open(folder, policy).ok()?;
     is_archive(&*storage).then(|| {
         let folder = storage.path("");
         format!(

@@ -82,7 +82,7 @@ async fn reseal_document(at: &Location) -> Result<Sealed> {
     }
     let copy = UnfinishedArchive::new(at.storage.clone(), header, Format::Json, survey.codec);
     let copy = copy.replacing(&at.key);
-    let outcome = replace_document(at, (&survey, &ending), &copy).await;
+    let outcome = replace_document(at, &survey, &ending, &copy).await;
     if outcome.is_err() {
         // Nobody resumes the copy. The first error is the one to report.
         let _ = copy.discard();
@@ -92,7 +92,8 @@ async fn reseal_document(at: &Location) -> Result<Sealed> {
 
 async fn replace_document(
     at: &Location,
-    (survey, ending): (&Survey, &Ending),
+    survey: &Survey,
+    ending: &Ending,
     copy: &UnfinishedArchive,
 ) -> Result<Sealed> {
     let sink = copy.begin(SinkOptions::default())?;

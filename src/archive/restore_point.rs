@@ -119,7 +119,10 @@ impl Archive {
     /// The archive as if its backup had also read the tenants of these `holders`, which lie beside it. It keeps its own name
     /// and seal.
     pub(crate) fn with_holders(&self, holders: Vec<HeldTenants>) -> Result<Archive> {
-        let Some(stored) = self.trailer().filter(|_| !holders.is_empty()) else {
+        if holders.is_empty() {
+            return Ok(self.clone());
+        }
+        let Some(stored) = self.trailer() else {
             return Ok(self.clone());
         };
         let older = holders.iter().flat_map(HeldTenants::tenants);
@@ -233,7 +236,12 @@ struct PointUnits {
 
 impl PointUnits {
     fn archive_holding_part(&self, part: usize) -> Result<Archive> {
-        let known = self.open.lock().iter().find(|it| it.0 == part).cloned();
+        let known = self
+            .open
+            .lock()
+            .iter()
+            .find(|(number, _)| *number == part)
+            .cloned();
         let archive = match known {
             Some((_, archive)) => archive,
             None => open_holder(
@@ -243,7 +251,7 @@ impl PointUnits {
             )?,
         };
         let mut open = self.open.lock();
-        open.retain(|it| it.0 != part);
+        open.retain(|(number, _)| *number != part);
         open.truncate(MOST_OPEN - 1);
         open.push_front((part, archive.clone()));
         Ok(archive)

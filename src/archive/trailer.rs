@@ -296,7 +296,11 @@ impl Trailer {
             digest: digest(Digest(tally.digest)),
             tenant: tally.tenant,
             count: tally.count,
-            vectors: tally.vectors.filter(|_| has_digest && !ending.is_edited),
+            vectors: if has_digest && !ending.is_edited {
+                tally.vectors
+            } else {
+                None
+            },
         };
         Trailer {
             object_count: tallies.count(),

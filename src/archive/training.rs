@@ -24,7 +24,10 @@ impl Training {
     /// Summarises the states of all tenants that are read.
     pub fn of(mut states: BTreeMap<Tenant, Option<bool>>) -> Self {
         let tenants_in = |state: &Option<bool>| states.values().filter(|it| *it == state).count();
-        let usual = STATES.map(|it| it.0).into_iter().max_by_key(tenants_in);
+        let usual = STATES
+            .map(|(state, _)| state)
+            .into_iter()
+            .max_by_key(tenants_in);
         let usual = usual.flatten();
         states.retain(|_, state| *state != usual);
         Training {
@@ -51,8 +54,8 @@ impl Training {
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for (state, word) in STATES {
-            let named = self.exceptions.iter().filter(|it| *it.1 == state);
-            let names = Vec::from_iter(named.map(|it| it.0.as_str()));
+            let named = self.exceptions.iter().filter(|(_, own)| **own == state);
+            let names = Vec::from_iter(named.map(|(tenant, _)| tenant.as_str()));
             if state.is_some() && state == self.usual {
                 notes.push(format!("{NOTE}{word}"));
             } else if !names.is_empty() {
@@ -67,7 +70,10 @@ impl Training {
         let mut found = Training::default();
         for note in notes.iter().filter_map(|it| it.strip_prefix(NOTE)) {
             let (word, names) = note.split_once(" in ").unwrap_or((note, ""));
-            let state = STATES.iter().find(|it| it.1 == word).and_then(|it| it.0);
+            let state = STATES
+                .iter()
+                .find(|(_, name)| *name == word)
+                .and_then(|(state, _)| *state);
             if names.is_empty() {
                 found.usual = state;
             }

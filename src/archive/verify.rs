@@ -187,7 +187,7 @@ impl Archive {
         }
         let mut verdict = self.verdict(Tallies::default(), self.object_count());
         let digest = self.trailer().and_then(|it| it.integrity.digest);
-        verdict.digest = digest.map(|it| Digest(it.0)).unwrap_or_default();
+        verdict.digest = digest.map(|Hex(bytes)| Digest(bytes)).unwrap_or_default();
         verdict.warnings.push(NOT_DECRYPTED_NOTE.to_owned());
         Ok(verdict)
     }

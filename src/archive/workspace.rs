@@ -108,7 +108,8 @@ impl Workspace {
     /// Writes the entries of a batch. They are durable after [`Written::sync`] and [`Workspace::sync`].
     pub(super) fn write_batch(
         &self,
-        (lane, seq): (LaneId, u64),
+        lane: LaneId,
+        seq: u64,
         entries: &[Indexed],
     ) -> Result<Box<dyn Written>> {
         self.0.write(&batch(lane, seq), &index::encode(entries)?)

@@ -53,7 +53,8 @@ pub(crate) fn add_passphrase(path: &Path) -> Result<()> {
                 .with_hint("pass a key with --decrypt-with, or its public half with --encrypt-to"),
         );
     }
-    let (passphrase, mut keyring) = (passphrase_in(&text, path)?, KEYRING.lock());
+    let passphrase = passphrase_in(&text, path)?;
+    let mut keyring = KEYRING.lock();
     keyring.passphrases.push(passphrase.clone());
     keyring.passphrase = Some(passphrase);
     Ok(())

@@ -102,7 +102,7 @@ impl Batch {
             let first = self
                 .span
                 .take()
-                .map_or_else(|| first.clone(), |span| span.0);
+                .map_or_else(|| first.clone(), |(start, _)| start);
             self.span = Some((first, last.clone()));
         }
         match &mut self.digester {
@@ -236,7 +236,9 @@ impl ArchiveSink {
             self.writer.index(batch.lane, batch.seq, &batch.index)?;
         }
         // After huge objects, an encoder would keep all of its memory.
-        if let Some(mut encoder) = batch.encoder.take().filter(|_| is_usual) {
+        if let Some(mut encoder) = batch.encoder.take()
+            && is_usual
+        {
             encoder.restart();
             self.idle.lock().push(encoder);
         }
@@ -318,7 +320,10 @@ impl Sink for ArchiveSink {
     }
 
     fn piece(&self, batch: &mut Batch) -> Result<Option<Page>> {
-        let Some(uploads) = self.writer.uploads().filter(|_| batch.count > 1) else {
+        if batch.count <= 1 {
+            return Ok(None);
+        }
+        let Some(uploads) = self.writer.uploads() else {
             return Ok(None);
         };
         self.check(batch)?;

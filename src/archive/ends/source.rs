@@ -38,9 +38,10 @@ impl Archive {
         /// another program has no table of contents.
         const ASSUMED_UNIT: u64 = 6 << 20;
         const PAGE: u64 = 4 << 20;
-        let trailer = self
-            .trailer()
-            .filter(|_| self.outline().features.base.is_none());
+        if self.outline().features.base.is_some() {
+            return ASSUMED_UNIT + PAGE;
+        }
+        let trailer = self.trailer();
         let frames = trailer.into_iter().flat_map(|it| &it.integrity.frames);
         let is_shared = |it: &Frame| {
             it.path.is_empty() && self.header().options.compression == Codec::None.name()
@@ -102,13 +103,9 @@ impl ArchiveSource {
         }
         let units = &self.archive.units;
         let lanes = u128::from(lanes);
-        let weight = |at: u64| {
-            u128::from(
-                units
-                    .objects(at)
-                    .filter(|_| self.is_wanted(at))
-                    .unwrap_or(0),
-            )
+        let weight = |at: u64| match units.objects(at) {
+            Some(objects) if self.is_wanted(at) => u128::from(objects),
+            _ => 0,
         };
         let total: u128 = (0..units.count()).map(weight).sum();
         let mut starts = vec![0];
@@ -128,7 +125,7 @@ impl ArchiveSource {
         starts.iter().zip(ends).map(range).collect()
     }
 
-    fn unit(&self, lane: LaneId, (index, ordinal): (u64, u64)) -> Result<Unit> {
+    fn unit(&self, lane: LaneId, index: u64, ordinal: u64) -> Result<Unit> {
         let kept = self.open.lock().remove(&lane);
         match kept.filter(|kept| kept.position() == (index, ordinal)) {
             Some(kept) => Ok(kept),
@@ -143,32 +140,36 @@ impl ArchiveSource {
                 "the journal describes a collection as the source, not an archive",
             ));
         };
-        let at = match cursor {
+        let (index, ordinal) = match cursor {
             Cursor::At { frame, ordinal } => (*frame, *ordinal),
             _ => (from, 0),
         };
-        if at.0 >= to {
-            return Ok(empty_page(at.0, true));
+        if index >= to {
+            return Ok(empty_page(index, true));
         }
-        if at.1 == 0 && !self.is_wanted(at.0) {
-            return Ok(empty_page(at.0 + 1, at.0 + 1 >= to));
+        if ordinal == 0 && !self.is_wanted(index) {
+            return Ok(empty_page(index + 1, index + 1 >= to));
         }
-        let mut unit = self.unit(lane.id, at)?;
+        let mut unit = self.unit(lane.id, index, ordinal)?;
         let taken = unit.take(budget)?;
-        let end = if unit.is_over() {
-            (at.0 + 1, 0)
+        let (next_index, next_ordinal) = if unit.is_over() {
+            (index + 1, 0)
         } else {
             unit.position()
         };
         if !unit.is_over() {
             self.open.lock().insert(lane.id, unit);
-        } else if let Some(frame) = self.archive.frame(at.0)
+        } else if let Some(frame) = self.archive.frame(index)
             && unit.check_span(frame).is_ok()
         {
-            self.archive.read_whole.lock().insert(at.0);
+            self.archive.read_whole.lock().insert(index);
         }
-        let mut page = page(taken, end, end.0 >= to);
-        if let Some(shown) = self.archive.units.shown(at.0) {
+        let end = Cursor::At {
+            frame: next_index,
+            ordinal: next_ordinal,
+        };
+        let mut page = taken.into_page(end, next_index >= to);
+        if let Some(shown) = self.archive.units.shown(index) {
             page = shown.of(page)?;
             page.unselected.clear();
         }
@@ -193,10 +194,6 @@ impl ArchiveSource {
     }
 }
 
-fn page(taken: UnitPage, (frame, ordinal): (u64, u64), is_last: bool) -> Page {
-    taken.into_page(Cursor::At { frame, ordinal }, is_last)
-}
-
 /// A page without objects, before the unit `next`.
 fn empty_page(next: u64, is_last: bool) -> Page {
     let nothing = UnitPage {
@@ -205,7 +202,11 @@ fn empty_page(next: u64, is_last: bool) -> Page {
         bytes: 0,
         unreadable: Vec::new(),
     };
-    page(nothing, (next, 0), is_last)
+    let end = Cursor::At {
+        frame: next,
+        ordinal: 0,
+    };
+    nothing.into_page(end, is_last)
 }
 
 /// Several pages, joined into one.

@@ -60,7 +60,10 @@ impl Unit {
             self.reader.take(Budget::of(1, 1)).and_then(require_empty)?;
         }
         if let Some((first, last)) = taken.keys.first().zip(taken.keys.last()) {
-            let first = self.span.take().map_or_else(|| first.clone(), |it| it.0);
+            let first = self
+                .span
+                .take()
+                .map_or_else(|| first.clone(), |(start, _)| start);
             self.span = Some((first, last.clone()));
         }
         Ok(taken)

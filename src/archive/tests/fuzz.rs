@@ -136,7 +136,7 @@ impl Folders {
     fn of(mut files: Files, is_version_2: bool) -> Self {
         for (_, manifest) in files
             .iter_mut()
-            .filter(|it| it.0.ends_with("/manifest.json"))
+            .filter(|(key, _)| key.ends_with("/manifest.json"))
         {
             manifest.truncate(memchr::memmem::rfind(manifest, b",\"seal\":").unwrap());
             manifest.push(b'}');

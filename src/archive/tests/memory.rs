@@ -58,9 +58,10 @@ impl Storage for Memory {
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
-        match self.0.lock().unwrap().contains_key(key) {
-            true => Ok(Box::new(MemoryFile(self.clone(), key.to_owned()))),
-            false => Err(Memory::missing(key)),
+        if self.0.lock().unwrap().contains_key(key) {
+            Ok(Box::new(MemoryFile(self.clone(), key.to_owned())))
+        } else {
+            Err(Memory::missing(key))
         }
     }
 

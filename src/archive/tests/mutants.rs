@@ -185,7 +185,9 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
         } else {
             serde_json::to_string_pretty(&document).unwrap()
         };
-        if let Some(objects) = document.as_array().filter(|_| rng.bool()) {
+        if let Some(objects) = document.as_array()
+            && rng.bool()
+        {
             text = objects
                 .iter()
                 .map(|object| format!("{object}\n"))

@@ -33,7 +33,8 @@ impl Interleaved {
     /// Adds an object of the base. All of them must be of the same page.
     pub fn show(&mut self, page: &Arc<UnitPage>, at: usize) {
         let hidden = || (page.clone(), vec![false; page.keys.len()]);
-        self.base.get_or_insert_with(hidden).1[at] = true;
+        let (_, shown) = self.base.get_or_insert_with(hidden);
+        shown[at] = true;
         self.keys.push(page.keys[at].clone());
         self.bytes += page.bytes / page.keys.len();
     }

@@ -47,7 +47,7 @@ impl SortedParts {
     pub fn new(name: &str, frames: &[Frame], units: Box<dyn Units>) -> Self {
         let mut sorted: Vec<(&Frame, u64)> = frames.iter().zip(0..).collect();
         sorted.retain(|(frame, _)| frame.count > 0);
-        sorted.sort_by(|one, two| range_of(one.0).cmp(&range_of(two.0)));
+        sorted.sort_by(|(one, _), (two, _)| range_of(one).cmp(&range_of(two)));
         SortedParts {
             name: name.to_owned(),
             units,

@@ -129,13 +129,14 @@ pub(in crate::archive) fn find(at: &Location) -> Result<Option<LayoutContents>> 
     let separator = codec.stored(SEPARATOR);
     let decode: Decode = Box::new(move |index, mut stored, buffers| {
         let start = if index == 0 { 0 } else { separator.len() };
-        match index == 0 || stored.starts_with(&separator) {
-            true if codec == Codec::None => {
-                let text = std::mem::take(&mut *stored);
-                Ok(Box::new(PlainLines::new(text, start, buffers)?))
-            }
-            true => Ok(Box::new(LineReader::new(codec, stored, start, buffers)?)),
-            false => Err(damaged("the separator before it is missing")),
+        if index > 0 && !stored.starts_with(&separator) {
+            return Err(damaged("the separator before it is missing"));
+        }
+        if codec == Codec::None {
+            let text = std::mem::take(&mut *stored);
+            Ok(Box::new(PlainLines::new(text, start, buffers)?))
+        } else {
+            Ok(Box::new(LineReader::new(codec, stored, start, buffers)?))
         }
     });
     Ok(Some(LayoutContents {

@@ -102,7 +102,7 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
     })?;
     let mut text = String::from_utf8(manifest).map_err(|_| broken_seal())?;
     let (length, seal) = split_manifest(&text)
-        .map(|it| (it.0.len(), it.1))
+        .map(|(body, seal)| (body.len(), seal))
         .ok_or_else(broken_seal)?;
     text.replace_range(length.., "}");
     let trailer = Trailer::parse(&text)?;

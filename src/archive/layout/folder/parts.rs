@@ -46,7 +46,7 @@ impl Parts {
             self.at.check_space(length)?;
             let key = self
                 .at
-                .within(&path(&self.at, &*self.format, (lane, seq), &hash));
+                .within(&path(&self.at, &*self.format, lane, seq, &hash));
             let written = storage.write(&key, stored)?;
             self.unsynced.lock().push(written);
         }
@@ -99,12 +99,7 @@ impl UnitWriter for Parts {
 }
 
 /// The path of a part within its archive. Where a repeated batch must not replace its part, the checksum tells them apart.
-fn path(
-    at: &Location,
-    format: &dyn PartFormat,
-    (lane, seq): (LaneId, u64),
-    hash: &[u8; 32],
-) -> String {
+fn path(at: &Location, format: &dyn PartFormat, lane: LaneId, seq: u64, hash: &[u8; 32]) -> String {
     let folder = format.folder();
     let extension = format.extension();
     let mut stem = format!("{folder}/part-{lane:05}-{seq:08}");
@@ -122,7 +117,7 @@ pub(super) fn frames(at: &Location, receipts: &[&Receipt], format: &dyn PartForm
     let frame = |receipt: &&&Receipt| {
         Frame::of(
             receipt,
-            path(at, format, (receipt.lane, receipt.seq), &receipt.hash),
+            path(at, format, receipt.lane, receipt.seq, &receipt.hash),
         )
     };
     parts.iter().map(frame).collect()
@@ -184,7 +179,7 @@ pub(super) fn put_empty(at: &Location, header: &Header, format: &dyn PartFormat)
     let mut encoder = format.encoder(header, 0)?;
     let bytes = encoder.finish()?;
     let mut frame = Frame::of_file(String::new(), bytes);
-    frame.path = path(at, format, (0, 0), &frame.blake3.0);
+    frame.path = path(at, format, 0, 0, &frame.blake3.0);
     at.storage.put(&at.within(&frame.path), bytes)?;
     Ok(frame)
 }

@@ -131,7 +131,11 @@ fn choose_definition(
     reading: &Reading,
     named: &BTreeSet<CollectionName>,
 ) -> Result<Definition> {
-    let only = named.first().filter(|_| named.len() == 1);
+    let only = if named.len() == 1 {
+        named.first()
+    } else {
+        None
+    };
     let defined = names_of(&all)?;
     let wanted = reading.chosen(&defined).or(only);
     if defined.len() > 1 && !wanted.is_some_and(|name| defined.contains(name)) {
@@ -295,18 +299,18 @@ pub(super) fn hint_for_tenant_lists(outline: &Outline, reading: &Reading) -> Opt
     let [schema] = &reading.definitions[..] else {
         return None;
     };
-    let own = schema
-        .name()
-        .ok()
-        .filter(|_| matches!(schema.has_tenants(), Ok(true)))?;
-    let lists = outline.lists.iter().filter(|it| it.findings.recognised > 0);
+    let own = schema.name().ok()?;
+    if !matches!(schema.has_tenants(), Ok(true)) {
+        return None;
+    }
+    let mut lists = outline.lists.iter().filter(|it| it.findings.recognised > 0);
     let may_be_tenant = |list: &List| {
         list.path.len() == 1 && !is_general(list) && name_of(list).as_ref() != Some(&own)
     };
-    let first = lists
-        .clone()
-        .next()
-        .filter(|_| lists.clone().all(may_be_tenant))?;
+    if !lists.clone().all(may_be_tenant) {
+        return None;
+    }
+    let first = lists.next()?;
     let name = beginning(first.path.first()?);
     Some(format!(
         "if each list is a tenant, restore the output of `jq '{{objects: .[\"{name}\"]}}' FILE` with --tenant-for-all {name}, \

@@ -50,7 +50,10 @@ pub(crate) struct Advice {
 impl Advice {
     /// The hint with the suggested flags; `None` if no column looks like ids, vectors or properties.
     pub fn flags(&self) -> Option<String> {
-        self.hint().filter(|_| !self.flags.is_empty())
+        if self.flags.is_empty() {
+            return None;
+        }
+        self.hint()
     }
 
     /// Like [`Self::flags`], for a file without usable ids. Unless a flag finds the ids, the hint also derives them.
@@ -153,7 +156,9 @@ impl Column {
             self.is_ragged = self.dimensions != Some(value.split(',').count());
         }
         self.has_null_mark |= value == r#""\\N""# && matches!(self.context.origin, Origin::Text(_));
-        if let Some(next) = self.next_number.filter(|_| value != "null") {
+        if let Some(next) = self.next_number
+            && value != "null"
+        {
             // Each file of a folder may count from 0 or 1.
             let number = value.trim_matches('"').parse::<u64>().ok();
             self.next_number = number.filter(|it| *it == next || *it <= 1).map(|it| it + 1);
@@ -293,7 +298,9 @@ impl Columns {
     }
 
     pub fn has_ids(&self, mapping: &Mapping) -> bool {
-        self.targets(mapping).iter().any(|it| it.2 == Target::Id)
+        self.targets(mapping)
+            .iter()
+            .any(|(_, _, target)| *target == Target::Id)
     }
 
     /// True if a column has values for a vector. The first pass may not have known the names of the vectors.
@@ -324,7 +331,12 @@ impl Columns {
 
     pub fn advice(&self, mapping: &Mapping) -> Advice {
         let mut strange = self.targets(mapping);
-        let find = |wanted: Target| strange.iter().find(|it| it.2 == wanted).map(|it| it.1);
+        let find = |wanted: Target| {
+            strange
+                .iter()
+                .find(|(_, _, target)| *target == wanted)
+                .map(|(_, column, _)| *column)
+        };
         let mut ids = find(Target::Id);
         let vectors = find(Target::Vector);
         let holder = find(Target::Properties);
@@ -335,7 +347,9 @@ impl Columns {
         });
         let mut advice = Advice::default();
         let mut offer = |flag: &str, fits: &dyn Fn(&str, &Column) -> bool| {
-            let at = strange.iter().position(|it| fits(it.0, it.1))?;
+            let at = strange
+                .iter()
+                .position(|&(name, column, _)| fits(name, column))?;
             let (name, column, _) = strange.remove(at);
             advice
                 .flags
@@ -366,15 +380,16 @@ impl Columns {
             advice.supplies_ids = true;
             advice.flags.push("--derive-ids".to_owned());
         }
-        strange.retain(|it| !(names_properties && OF_DUMPS.contains(&it.0.as_str())));
+        strange.retain(|(name, _, _)| !(names_properties && OF_DUMPS.contains(&name.as_str())));
         let is_defined = mapping.property_names().next().is_some();
         // A column whose name no property can have needs the flag in any case.
         let invalid = strange
             .iter()
-            .find(|it| !PropertyType::is_valid_name(it.0, false));
+            .find(|(name, _, _)| !PropertyType::is_valid_name(name, false));
+        let undeclared = if is_defined { strange.first() } else { None };
         advice.other = invalid
-            .or(strange.first().filter(|_| is_defined))
-            .map(|it| column_as_shell_word(it.0));
+            .or(undeclared)
+            .map(|(name, _, _)| column_as_shell_word(name));
         advice.names_properties = names_properties;
         advice.derives_ids = mapping.file_options.reading.derive_ids;
         advice
@@ -387,16 +402,16 @@ impl Columns {
             mapping.target(name, &it.sample, it.context) == (Target::Id, None)
         });
         ids.next()
-            .map(|it| it.0)
+            .map(|(name, _)| name)
             .filter(|name| !renames.get(*name).is_some_and(String::is_empty))
     }
 
     /// The properties that the definition lacks, with their types. `keys` is a column of ids that needs a property, too.
     fn undeclared(&self, mapping: &Mapping, keys: Option<&String>) -> BTreeMap<String, String> {
         let all = self.targets(mapping);
-        let has_vectors = all.iter().any(|it| {
+        let has_vectors = all.iter().any(|(_, _, target)| {
             matches!(
-                it.2,
+                target,
                 Target::Vector | Target::NamedVector(_) | Target::Vectors
             )
         });
@@ -450,7 +465,11 @@ impl Columns {
                 beginning(name)
             ));
         }
-        let keys = self.unstored_keys(mapping).filter(|_| has_derived_ids);
+        let keys = if has_derived_ids {
+            self.unstored_keys(mapping)
+        } else {
+            None
+        };
         notes.extend(keys.map(|name| lost_keys(name)));
         if has_derived_ids && !self.has_ids(mapping) {
             notes.push(format!("the keys of the objects are {STORED_NOWHERE}"));
@@ -486,7 +505,7 @@ impl Columns {
                     if self
                         .targets(mapping)
                         .iter()
-                        .any(|it| it.2 == Target::Property(name.clone())) =>
+                        .any(|(_, _, other)| *other == Target::Property(name.clone())) =>
                 {
                     plan.properties.extend([name.clone()])
                 }

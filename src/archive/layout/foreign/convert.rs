@@ -253,7 +253,11 @@ impl Converter {
         let mut converted = Converted {
             line: Cow::Borrowed(&row.text),
             refusal: None,
-            flat: parts.flat.take().filter(|_| !context.has_properties),
+            flat: if context.has_properties {
+                None
+            } else {
+                parts.flat.take()
+            },
             unknown: unknown.map(|(name, _)| name.to_string()).collect(),
             is_recognised: parts.id.is_some() || context.has_properties,
             lacks_id,
@@ -421,11 +425,18 @@ impl Converter {
             }
         }
         let exact = std::mem::take(&mut names);
-        for ((column, value), name) in parts.properties.iter().filter(|it| !exact.contains(&it.1)) {
+        for ((column, value), name) in &parts.properties {
+            if exact.contains(name) {
+                continue;
+            }
             if !names.insert(name) {
                 return Err(format!("it has the property `{name}` twice"));
             }
-            let declared = self.mapping.property(name).filter(|_| self.converts);
+            let declared = if self.converts {
+                self.mapping.property(name)
+            } else {
+                None
+            };
             let may_be_rounded = |it: &DataType| {
                 *it == DataType::Int
                     && value
@@ -433,16 +444,24 @@ impl Converter {
                         .starts_with(|it: char| it.is_ascii_digit())
                     && value.len() > 15
             };
-            let property = declared.filter(|it| {
+            let property = declared.filter(|property| {
                 !is_trusted
-                    || may_be_rounded(&it.data_type)
-                    || it.data_type == DataType::Date && conversion.coerce_dates
+                    || may_be_rounded(&property.data_type)
+                    || property.data_type == DataType::Date && conversion.coerce_dates
             });
-            let unconverted = declared.filter(|_| property.is_none() && row.origin == Origin::Json);
-            let respelled = unconverted.and_then(|it| match &it.data_type {
-                DataType::Reference(targets) => references::from_ids(&plain_text(value), targets),
-                _ => dates::respelled(value, it),
-            });
+            let respelled = if let Some(declared) = declared
+                && property.is_none()
+                && row.origin == Origin::Json
+            {
+                match &declared.data_type {
+                    DataType::Reference(targets) => {
+                        references::from_ids(&plain_text(value), targets)
+                    }
+                    _ => dates::respelled(value, declared),
+                }
+            } else {
+                None
+            };
             match respelled.map_or_else(|| conversion.property(value, property), Ok) {
                 Ok(converted) if converted == "null" && *value != "null" => {}
                 Ok(converted) => all.raw(name, Some(&converted)),

@@ -27,7 +27,10 @@ pub(super) fn take_description(
 ) -> Result<()> {
     let mut tables = source.files.all.iter();
     let is_backup = tables.all(|it| it.name().starts_with("objects."));
-    let (SourceKind::Folder(others), true) = (&mut source.kind, is_backup) else {
+    if !is_backup {
+        return Ok(());
+    }
+    let SourceKind::Folder(others) = &mut source.kind else {
         return Ok(());
     };
     let mut schema = None;
@@ -54,7 +57,9 @@ pub(super) fn take_description(
 /// The `metadata.json` of a folder that was saved without objects, to be read as a document.
 pub(in crate::archive) fn schema_only_document(at: &Location) -> Result<Option<Location>> {
     let entries = at.storage.list(&at.key)?;
-    let is_bare = entries.iter().all(|it| it.0 == METADATA || it.0 == SCHEMA);
+    let is_bare = entries
+        .iter()
+        .all(|(name, _)| name == METADATA || name == SCHEMA);
     let is_whole = is_bare && is_foreign_schema_only(&read(at, METADATA)?["metadata"]);
     Ok(is_whole.then(|| Location::new(&at.storage, at.within(METADATA))))
 }

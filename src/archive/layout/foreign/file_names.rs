@@ -19,7 +19,10 @@ pub(super) fn collection_named_like<'a>(
     let mut similar = all
         .iter()
         .filter(|it| it.as_str().eq_ignore_ascii_case(stem));
-    exact.or(similar.next().filter(|_| similar.next().is_none()))
+    match (similar.next(), similar.next()) {
+        (Some(only), None) => Some(only),
+        _ => exact,
+    }
 }
 
 /// The collection with the longest name that is a word of this path, as `Pear` is in `export_pear_01.csv`.
@@ -27,7 +30,10 @@ fn collection_named_in_path<'a>(
     path: &str,
     all: &'a [CollectionName],
 ) -> Option<&'a CollectionName> {
-    let stem = path.rsplit_once('.').map_or(path, |it| it.0).to_lowercase();
+    let stem = path
+        .rsplit_once('.')
+        .map_or(path, |(stem, _)| stem)
+        .to_lowercase();
     let is_word = |name: &&CollectionName| {
         stem.match_indices(&name.as_str().to_lowercase())
             .any(|(at, word)| {

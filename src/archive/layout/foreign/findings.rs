@@ -27,7 +27,7 @@ fn has_vector(line: &str) -> bool {
     let members = members_of(line).unwrap_or_default();
     members.iter().any(|(name, value)| match &**name {
         "vector" => is_filled(value),
-        "vectors" => named(value).is_ok_and(|all| all.iter().any(|it| is_filled(it.1))),
+        "vectors" => named(value).is_ok_and(|all| all.iter().any(|&(_, vector)| is_filled(vector))),
         _ => false,
     })
 }

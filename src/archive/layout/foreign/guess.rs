@@ -49,7 +49,8 @@ impl Guess {
             Some(b'"') if is_date(json.trim_matches('"')) => "date",
             Some(b'"') => "text",
             Some(b't' | b'f') => "boolean",
-            Some(b'[' | b'{') => match Tagged::parse(json).filter(|_| origin == Origin::Parquet) {
+            Some(b'[' | b'{') if origin != Origin::Parquet => return Guess::Nothing,
+            Some(b'[' | b'{') => match Tagged::parse(json) {
                 Some(Tagged::Bytes(_)) => "blob",
                 Some(Tagged::Uuid(_)) => "uuid",
                 Some(Tagged::Day(_)) => "date",

@@ -250,17 +250,25 @@ impl Mapping {
             && reading.id_column.as_deref() == Some(column)
             && columns.renames.contains_key(column);
         let is_own = is_beside && matches!(column, "id" | "vector") && !is_key;
-        let renamed = columns.renames.get(column).filter(|_| !is_own);
+        let renamed = if is_own {
+            None
+        } else {
+            columns.renames.get(column)
+        };
         let name = renamed.map_or(column, String::as_str);
         let is_of_server = self.conversion(context).is_of_server && !context.origin.is_table();
-        let declared = self.declared(name, !is_of_server);
-        let declared = declared.filter(|_| is_key || !(is_beside && is_of_server));
         let own_names = if context.is_inner {
             OwnNames::default()
         } else {
             context.own_names
         };
-        let declared = declared.filter(|_| renamed.is_some() || !own_names.has_namesake(name));
+        let is_server_member = is_beside && is_of_server && !is_key;
+        let is_fixed_column = renamed.is_none() && own_names.has_namesake(name);
+        let declared = if is_server_member || is_fixed_column {
+            None
+        } else {
+            self.declared(name, !is_of_server)
+        };
         let is_named =
             |flag: &Option<String>| flag.as_deref().is_some_and(|it| it == column || it == name);
         let may_be_reserved = !context.is_inner || renamed.is_some();
@@ -284,7 +292,7 @@ impl Mapping {
                 _ => *old == property && !own_names.has_namesake(old),
             });
             return match renamed
-                .or(of_property.map(|it| it.1))
+                .or(of_property.map(|(_, new)| new))
                 .map_or(property, String::as_str)
             {
                 "" => (Target::LeftOut(BY_FLAG), None),
@@ -312,7 +320,8 @@ impl Mapping {
             None if is("vector") && reading.vector_column.is_none() => Target::Vector,
             None if is("tenant") => Target::Tenant,
             None if context.is_inner => Target::Property(stored_name(name)),
-            None => match own_names.column(column).filter(|_| renamed.is_none()) {
+            None if renamed.is_some() => self.undeclared(name, value, context),
+            None => match own_names.column(column) {
                 Some(OwnColumn::Created) => Target::Created,
                 Some(OwnColumn::Updated) => Target::Updated,
                 Some(OwnColumn::Extra) if is_extra(value) => Target::Extra,

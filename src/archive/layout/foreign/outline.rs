@@ -107,7 +107,7 @@ impl Outline {
         if is_one_after_another(source)? {
             let start = text.position();
             let path = Vec::new();
-            outline.take_list(&mut text, (start, Shape::Lines), path, converter)?;
+            outline.take_list(&mut text, start, Shape::Lines, path, converter)?;
         } else if text.peek_token()? == Some(b'[') {
             outline.descend(&mut text, Vec::new(), converter)?;
         } else {
@@ -122,7 +122,9 @@ impl Outline {
                     && !matches!(name, "schema" | "metadata");
                 outline.take_member(text, name, converter)
             })?;
-            outline.first_key = first.filter(|_| are_keys && count > 1);
+            if are_keys && count > 1 {
+                outline.first_key = first;
+            }
         }
         match text.peek_token()? {
             Some(byte) => Err(text.unexpected(Some(byte))),
@@ -235,8 +237,8 @@ impl Outline {
             text.token(b'[')?;
             return match text.peek_token()? {
                 Some(b'{' | b']') => {
-                    let at = (text.position(), Shape::Array);
-                    self.take_list(text, at, path, converter)
+                    let start = text.position();
+                    self.take_list(text, start, Shape::Array, path, converter)
                 }
                 _ => {
                     self.has_column |= path.len() == 1;
@@ -260,12 +262,12 @@ impl Outline {
         text.peek_token()?;
         let start = text.position();
         if text.peek_token()? == Some(b'}') {
-            return self.take_list(text, (start, Shape::Map), path, converter);
+            return self.take_list(text, start, Shape::Map, path, converter);
         }
         let mut name = member_name(text)?;
         // GraphQL replies have their lists below `data.Get`.
         if text.peek_token()? == Some(b'{') && name != "Get" {
-            let mut list = List::new((start, Shape::Map), path);
+            let mut list = List::new(start, Shape::Map, path);
             let text_of_first = text.text()?;
             list.add(
                 converter,
@@ -298,11 +300,12 @@ impl Outline {
     fn take_list(
         &mut self,
         text: &mut Text,
-        at: (u64, Shape),
+        start: u64,
+        shape: Shape,
         path: Vec<String>,
         converter: &Converter,
     ) -> Result<()> {
-        self.finish_list(text, List::new(at, path), converter)
+        self.finish_list(text, List::new(start, shape, path), converter)
     }
 
     fn finish_list(
@@ -321,7 +324,7 @@ impl Outline {
 }
 
 impl List {
-    fn new((start, shape): (u64, Shape), path: Vec<String>) -> Self {
+    fn new(start: u64, shape: Shape, path: Vec<String>) -> Self {
         List {
             path,
             place: ListLocation {
@@ -334,7 +337,7 @@ impl List {
     }
 
     fn of_table(source: &Source, converter: &Converter) -> Result<Self> {
-        let mut list = List::new((0, Shape::Lines), Vec::new());
+        let mut list = List::new(0, Shape::Lines, Vec::new());
         let mut rows = source.rows();
         let mut row = Row::default();
         while list.findings.failure.is_none() && rows.next(&mut row)? {

@@ -47,7 +47,10 @@ impl Reading {
     pub(super) fn chosen(&self, all: &BTreeSet<CollectionName>) -> Option<&CollectionName> {
         let is_there = |name: &&CollectionName| all.is_empty() || all.contains(*name);
         let mut wanted = self.collections.iter().filter(is_there);
-        wanted.next().filter(|_| wanted.next().is_none())
+        match (wanted.next(), wanted.next()) {
+            (Some(only), None) => Some(only),
+            _ => None,
+        }
     }
 }
 

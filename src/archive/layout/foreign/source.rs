@@ -63,8 +63,10 @@ impl Source {
 
     /// The only file of the source; `None` for a folder or an export.
     fn file(&self) -> Option<&File> {
-        let is_folder = matches!(self.kind, SourceKind::Folder(_) | SourceKind::Export(_));
-        self.files.all.first().filter(|_| !is_folder)
+        match self.kind {
+            SourceKind::Folder(_) | SourceKind::Export(_) => None,
+            _ => self.files.all.first(),
+        }
     }
 
     pub fn codec(&self) -> Codec {
@@ -106,11 +108,9 @@ impl Source {
             SourceKind::File(Syntax::Json) => {}
             // The path has chosen the collection of an export.
             SourceKind::Export(_) => {
-                (
-                    reading.collections,
-                    reading.id_column,
-                    reading.vector_column,
-                ) = (Vec::new(), None, None)
+                reading.collections = Vec::new();
+                reading.id_column = None;
+                reading.vector_column = None;
             }
             SourceKind::ColumnOrientedTable(table) if table.has("ids") => {
                 // These are the names of Chroma.

@@ -275,11 +275,9 @@ impl Survey {
             foreign.flat = findings.flat;
             columns.first_flat.clone_from(&findings.first_flat);
             // Without --flat, the restore asks or refuses.
-            foreign.notes.extend(
-                findings
-                    .describe_flat()
-                    .filter(|_| file_options.reading.flat),
-            );
+            if file_options.reading.flat {
+                foreign.notes.extend(findings.describe_flat());
+            }
         }
         let unread = doubts.iter().cloned().chain(findings.doubt()).collect();
         doubts.extend(outline.next_page.iter().map(|member| {
@@ -403,10 +401,9 @@ fn take_lists(
             Owner::Other(_) | Owner::Unknown => {}
         }
     }
-    if let Some(key) = outline
-        .first_key
-        .as_ref()
-        .filter(|_| places.is_empty() && total == 0)
+    if let Some(key) = &outline.first_key
+        && places.is_empty()
+        && total == 0
     {
         let message = format!(
             "the file has no list of objects, but members under keys such as `{}`",

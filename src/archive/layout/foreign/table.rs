@@ -208,7 +208,9 @@ impl<R: Read> Table<R> {
         }
         // Only a header with a single name may be a title.
         self.is_first = cells[1..].iter().all(|cell| cell.trim().is_empty());
-        (self.names, self.is_padded, self.header) = (names, is_padded, self.row_line);
+        self.names = names;
+        self.is_padded = is_padded;
+        self.header = self.row_line;
         Ok(())
     }
 

@@ -208,7 +208,7 @@ impl Envelope {
         let decode: Decode = Box::new(|_, _, _| Err(keyring::locked()));
         let units = SealedUnits::new(&self.at, &outline, decode);
         let header = self.header.clone();
-        Enveloped::into_contents(Arc::new(self), (header, outline), Box::new(units), false)
+        Enveloped::into_contents(Arc::new(self), header, outline, Box::new(units), false)
     }
 
     /// Decrypts the definition and the table of contents.
@@ -368,7 +368,7 @@ impl Unlocked {
                 Box::new(Differential::new(state.clone(), change(sources)))
             }
         };
-        Enveloped::into_contents(self.envelope, (self.header, state), units, true)
+        Enveloped::into_contents(self.envelope, self.header, state, units, true)
     }
 }
 
@@ -395,7 +395,8 @@ struct Enveloped {
 impl Enveloped {
     fn into_contents(
         envelope: Arc<Envelope>,
-        (header, trailer): (Header, Arc<Trailer>),
+        header: Header,
+        trailer: Arc<Trailer>,
         units: Box<dyn Units>,
         is_readable: bool,
     ) -> LayoutContents {

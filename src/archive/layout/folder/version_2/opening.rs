@@ -57,10 +57,10 @@ impl Opening {
 
     /// True if the user has passed a passphrase for new archives, and this archive was begun with another.
     pub fn has_other_passphrase(&self) -> bool {
-        self.features.encryption.as_ref().is_some_and(|it| {
-            it.recipients.is_passphrase()
+        self.features.encryption.as_ref().is_some_and(|encryption| {
+            encryption.recipients.is_passphrase()
                 && keyring::passphrase().is_ok()
-                && keyring::unlock(it, || Ok(self.files.clone())).is_err()
+                && keyring::unlock(encryption, || Ok(self.files.clone())).is_err()
         })
     }
 

@@ -85,7 +85,7 @@ impl Version2 {
         if parts.is_empty() && header.contents == Contents::Full {
             let mut encoder = self.plain.encoder(header, 0)?;
             let stem = format!("{}/part", format.folder());
-            parts.push(files.put((&stem, &self.plain.extension()), encoder.finish()?)?);
+            parts.push(files.put(&stem, &self.plain.extension(), encoder.finish()?)?);
         }
         Ok(parts)
     }
@@ -101,14 +101,16 @@ impl Version2 {
             copy.make_folder("")?;
         }
         files.at.storage.make_folder(&files.at.within(INDEX))?;
-        let mut put = |name: (&str, &str), bytes: &[u8]| {
-            let path = files.put_with(Encryption::encrypt_index, name, bytes)?.path;
+        let mut put = |stem: &str, extension: &str, bytes: &[u8]| {
+            let path = files
+                .put_with(Encryption::encrypt_index, stem, extension, bytes)?
+                .path;
             if let Some(copy) = &copy {
                 copy.put(file_name(&path), bytes)?;
             }
             Ok::<_, Error>(path)
         };
-        let mut writer = IndexWriter::new(|_, bytes| put((&format!("{INDEX}/part"), ""), bytes));
+        let mut writer = IndexWriter::new(|_, bytes| put(&format!("{INDEX}/part"), "", bytes));
         for entry in workspace.stored(end.receipts) {
             writer.add(entry?)?;
         }
@@ -119,7 +121,7 @@ impl Version2 {
             omits_stamps: true,
             files: writer.finish()?,
         };
-        put((&format!("{INDEX}/head"), ".json"), &to_bytes(&head)?)
+        put(&format!("{INDEX}/head"), ".json", &to_bytes(&head)?)
     }
 
     /// The table of contents of a differential's whole state, in ranges that are about as large as the parts of the base.
@@ -131,7 +133,10 @@ impl Version2 {
             let Indexed { key, hash, .. } = entry?;
             tallies.add(&key.tenant, 1, Digest(hash), None);
             match ranges.last_mut().filter(|range| range.count < per_range) {
-                Some(range) => (range.count, range.last) = (range.count + 1, Some(KeyText(key))),
+                Some(range) => {
+                    range.count += 1;
+                    range.last = Some(KeyText(key));
+                }
                 None => ranges.push(with_keys(Frame::of_file(String::new(), &[]), &[key])),
             }
         }
@@ -145,7 +150,7 @@ impl Version2 {
         let mut put = |keys: &[Key]| {
             let lines = keys.iter().map(|key| format!("{key}\n"));
             let text = DELETED_HEADING.to_owned() + &lines.collect::<String>();
-            let file = files.put((&format!("{DELETED}/part"), ".csv"), text.as_bytes())?;
+            let file = files.put(&format!("{DELETED}/part"), ".csv", text.as_bytes())?;
             Ok::<_, Error>(with_keys(file, keys))
         };
         let mut written = Vec::new();
@@ -202,9 +207,7 @@ impl Version2 {
         } else if features.is_base() {
             index = Some(self.put_index(&mut files, header, end)?);
         }
-        let path = files
-            .put(("contents", ".json"), &to_bytes(&contents)?)?
-            .path;
+        let path = files.put("contents", ".json", &to_bytes(&contents)?)?.path;
         let folders = [
             Some(self.plain.folder()),
             index.as_ref().map(|_| INDEX),
@@ -319,15 +322,16 @@ struct Files<'a> {
 }
 
 impl Files<'_> {
-    fn put(&mut self, name: (&str, &str), plain: &[u8]) -> Result<Frame> {
-        self.put_with(Encryption::encrypt, name, plain)
+    fn put(&mut self, stem: &str, extension: &str, plain: &[u8]) -> Result<Frame> {
+        self.put_with(Encryption::encrypt, stem, extension, plain)
     }
 
     /// Writes a file durably. Its checksum is a part of its name, between the stem and the extension.
     fn put_with(
         &mut self,
         encrypt: fn(&Encryption, &[u8]) -> Result<Vec<u8>>,
-        (stem, extension): (&str, &str),
+        stem: &str,
+        extension: &str,
         plain: &[u8],
     ) -> Result<Frame> {
         let encrypted = self.encryption.map(|it| encrypt(it, plain)).transpose()?;
@@ -376,7 +380,7 @@ impl UnitWriter for Indexing {
     }
 
     fn index(&self, lane: LaneId, seq: u64, entries: &[Indexed]) -> Result<()> {
-        let written = self.workspace.write_batch((lane, seq), entries)?;
+        let written = self.workspace.write_batch(lane, seq, entries)?;
         self.unsynced.lock().push(written);
         Ok(())
     }
