@@ -211,7 +211,7 @@ impl Header {
     }
 
     /// The metadata text of version 2.0. It is never written again, and so lacks what is known only at the end.
-    pub(super) fn lasting_metadata(&self) -> String {
+    pub(super) fn write_once_metadata(&self) -> String {
         let lasting = Header {
             is_streamed: true,
             ..self.clone()

@@ -544,7 +544,7 @@ pub(crate) fn split_path<'a>(
 }
 
 /// A hint for a file that belongs to a folder archive; `None` for any other path.
-pub(super) fn name_its_folder(path: &Path, policy: &Policy) -> Option<String> {
+pub(super) fn hint_for_archive_file(path: &Path, policy: &Policy) -> Option<String> {
     let is_described = ["manifest.json", "metadata.json", "schema.json"]
         .iter()
         .any(|it| path.ends_with(it));
@@ -574,7 +574,7 @@ fn with_hint_for_path(error: Error, path: &Path, policy: &Policy) -> Error {
         return error.with_hint("`col restore` and `col verify` read a pipe from standard input: pass `-` in the place of the path; \
              otherwise, save it to a file first");
     }
-    match name_its_folder(path, policy) {
+    match hint_for_archive_file(path, policy) {
         Some(hint) => error.with_hint(hint),
         None => error,
     }

@@ -16,7 +16,7 @@ use super::header::{Header, mark};
 use super::layout::folder::manifest::read_all;
 use super::layout::foreign::{Objects, Reading, Survey};
 use super::layout::{Location, Sealed, UnitPage, UnitReader as _};
-use super::open::{name_its_folder, split_path};
+use super::open::{hint_for_archive_file, split_path};
 use super::tenants::hash_of;
 use super::trailer::Ending;
 use super::unfinished::UnfinishedArchive;
@@ -35,7 +35,7 @@ const BUDGET: Budget = Budget::of(1000, 2 << 20);
 /// Writes new checksums for the archive at `path` in its current state. Converts a document of another program to our
 /// format.
 pub async fn reseal(path: &Path) -> Result<Sealed> {
-    if let Some(hint) = name_its_folder(path, &hurried()) {
+    if let Some(hint) = hint_for_archive_file(path, &hurried()) {
         let message = format!(
             "new checksums for `{}` alone would damage its archive",
             path.display()

@@ -26,7 +26,7 @@ use crate::sync::Mutex;
 
 /// The number of holders (older archives that supply tenants) that stay open between two of their units. Each keeps the
 /// buffers of its last unit.
-const MOST_OPEN: usize = 3;
+const MAX_OPEN_HOLDERS: usize = 3;
 
 /// The state in which a tenant from an older archive is restored.
 const OLDER_TENANT_STATE: &str = "COLD";
@@ -252,7 +252,7 @@ impl PointUnits {
         };
         let mut open = self.open.lock();
         open.retain(|(number, _)| *number != part);
-        open.truncate(MOST_OPEN - 1);
+        open.truncate(MAX_OPEN_HOLDERS - 1);
         open.push_front((part, archive.clone()));
         Ok(archive)
     }
@@ -275,23 +275,23 @@ impl PointUnits {
         done.map_err(|error| {
             let error = holder.0.blame(error, stored.index);
             self.damaged.lock().extend(holder.names_found_damaged());
-            lost_holder(error)
+            lost_holder_error(error)
         })
     }
 }
 
 /// Opens the holder with this name beside the `newest` archive, for a job that has begun with it.
 pub(crate) fn open_holder(newest: &Archive, name: &str, seal: &str) -> Result<Archive> {
-    let holder = Archive::open_in(newest.place().0.clone(), name).map_err(lost_holder)?;
+    let holder = Archive::open_in(newest.place().0.clone(), name).map_err(lost_holder_error)?;
     if holder.hash() != seal {
         let message = format!("`{}` was replaced", holder.path().display());
-        return Err(lost_holder(damaged(message)));
+        return Err(lost_holder_error(damaged(message)));
     }
     Ok(holder)
 }
 
 /// The error for a holder that fails during a job. It must not pass for damage of the newest archive.
-fn lost_holder(error: Error) -> Error {
+fn lost_holder_error(error: Error) -> Error {
     if !matches!(error.kind(), Kind::Difference | Kind::NotFound) {
         return error;
     }

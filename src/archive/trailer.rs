@@ -392,7 +392,7 @@ impl Trailer {
     }
 
     /// The number of objects according to the frames.
-    pub(crate) fn frame_count(&self) -> u64 {
+    pub(crate) fn objects_in_frames(&self) -> u64 {
         self.integrity
             .frames
             .iter()

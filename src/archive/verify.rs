@@ -52,7 +52,7 @@ impl Archive {
     pub fn verify(&self) -> Result<Verdict> {
         self.check_files()?;
         if !self.is_readable() {
-            return self.verify_unread();
+            return self.verify_without_key();
         }
         let (tallies, passed) = self.read_in_parallel()?;
         if let Some(trailer) = self.trailer() {
@@ -181,7 +181,7 @@ impl Archive {
     }
 
     /// The verdict without a key, after the archive's own files were checked.
-    fn verify_unread(&self) -> Result<Verdict> {
+    fn verify_without_key(&self) -> Result<Verdict> {
         if let Some(base) = self.base()? {
             base.check_files()?;
         }

@@ -40,7 +40,7 @@ impl Default for SinkOptions {
 
 /// The size in bytes of the largest unit whose encoder is reused. An encoder with a larger unit is not reused, because
 /// it would keep its memory.
-const LARGEST_KEPT: usize = 16 << 20;
+const MAX_REUSED_ENCODER_BYTES: usize = 16 << 20;
 
 /// The archive as a sink. Made by `create` and `reopen` of an [`UnfinishedArchive`](crate::archive::UnfinishedArchive).
 pub struct ArchiveSink {
@@ -212,7 +212,7 @@ impl ArchiveSink {
             Some(encoder) => encoder.finish()?,
             None => &[],
         };
-        let is_usual = stored.len() <= LARGEST_KEPT;
+        let is_usual = stored.len() <= MAX_REUSED_ENCODER_BYTES;
         let bytes = stored.len();
         let began = Instant::now();
         let placed = match self.writer.uploads() {

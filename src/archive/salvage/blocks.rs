@@ -2,7 +2,7 @@
 
 use std::io::{BufReader, Read as _};
 
-use super::remains::LONGEST;
+use super::remains::MAX_BLOCK_BYTES;
 use crate::archive::header::{Contents, Header};
 use crate::archive::layout::Location;
 use crate::archive::layout::document::bytes::head;
@@ -45,7 +45,7 @@ impl Blocks {
                 let rest = self.buffer.split_off(end);
                 return Ok(Some(std::mem::replace(&mut self.buffer, rest)));
             }
-            if self.is_at_end || self.buffer.len() > LONGEST {
+            if self.is_at_end || self.buffer.len() > MAX_BLOCK_BYTES {
                 let rest = std::mem::take(&mut self.buffer);
                 return Ok((!rest.is_empty()).then_some(rest));
             }

@@ -18,7 +18,7 @@ use crate::pipe::{Budget, Buffers, Walk as _};
 use crate::storage::if_found;
 
 /// The maximum size of a block that this program writes, in bytes, stored or as text.
-pub(super) const LONGEST: usize = 256 << 20;
+pub(super) const MAX_BLOCK_BYTES: usize = 256 << 20;
 
 /// The members that an object in an archive can have.
 const MEMBERS: [&str; 8] = [
@@ -127,7 +127,7 @@ impl Remains {
                 at += 1;
                 continue;
             }
-            let (text, length) = decode_damaged(self.codec, &stored[at..], LONGEST);
+            let (text, length) = decode_damaged(self.codec, &stored[at..], MAX_BLOCK_BYTES);
             self.add_lines(&text, length.is_some(), found);
             at += length.unwrap_or(1);
         }
@@ -244,7 +244,7 @@ pub(super) fn read_range(at: &Location, key: &str, range: std::ops::Range<u64>) 
         return Ok(Vec::new());
     };
     let end = range.end.min(file.length()?);
-    let length = end.saturating_sub(range.start).min(LONGEST as u64);
+    let length = end.saturating_sub(range.start).min(MAX_BLOCK_BYTES as u64);
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(&mut bytes, range.start)?;
     Ok(bytes)

@@ -23,7 +23,7 @@ use crate::pipe::Budget;
 use crate::sync::Mutex;
 
 /// The maximum number of stream positions that are kept for the readers of later units. Each holds two parts in memory.
-const MOST_WAITING: usize = 6;
+const MAX_WAITING_POSITIONS: usize = 6;
 
 /// Returns the keys in a file of deleted keys.
 pub(in crate::archive) type ReadKeys = Box<dyn Fn(&Frame) -> Result<Vec<Key>> + Send + Sync>;
@@ -171,7 +171,7 @@ impl UnitReader for RangeReader {
             self.place = Some(place);
         } else if next < self.shared.state.integrity.frames.len() as u64 {
             let mut waiting = self.shared.waiting.lock();
-            waiting.truncate(MOST_WAITING - 1);
+            waiting.truncate(MAX_WAITING_POSITIONS - 1);
             waiting.push_front((next, place));
         }
         Ok(taken)

@@ -103,7 +103,7 @@ fn recompressed_error(written: &str, found: Codec) -> Error {
 }
 
 /// The maximum length of a damaged header.
-const MAX_TORN: usize = 16 << 20;
+const MAX_TORN_HEADER_BYTES: usize = 16 << 20;
 /// The number of bytes that are read first to recover a header. Most headers are shorter.
 const USUAL_HEAD: usize = 256 << 10;
 
@@ -128,7 +128,7 @@ pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<
         header::reset_final_fields(&mut start);
         read_head(codec, start.as_slice())
     };
-    let mut heads = [USUAL_HEAD, MAX_TORN].into_iter().map(within);
+    let mut heads = [USUAL_HEAD, MAX_TORN_HEADER_BYTES].into_iter().map(within);
     let Some((metadata, schema)) = heads.find_map(Result::transpose).transpose()? else {
         return Ok(None);
     };
@@ -251,7 +251,7 @@ fn check_contiguity(trailer: &Trailer, start: u64, end: u64) -> Result<()> {
         }
         at = at.checked_add(frame.length).ok_or_else(broken_seal)?;
     }
-    if at == end && trailer.frame_count() == trailer.object_count {
+    if at == end && trailer.objects_in_frames() == trailer.object_count {
         Ok(())
     } else {
         Err(broken_seal())

@@ -110,7 +110,7 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
     let pieces: [&[u8]; 2] = [&head.metadata, &schema];
     if trailer::seal(&pieces, &trailer.integrity.frames, body.as_bytes()) != seal
         || schema != head.header.definition.text().as_bytes()
-        || trailer.frame_count() != trailer.object_count
+        || trailer.objects_in_frames() != trailer.object_count
     {
         return Err(broken_seal());
     }

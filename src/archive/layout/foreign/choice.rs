@@ -69,7 +69,7 @@ pub(super) fn take_file_names(
     let given = reading.definitions.iter().map(Definition::name);
     let given = given.collect::<Result<Vec<_>>>()?;
     let mut paths = source.files.all.iter().map(|it| it.name());
-    let is_classed = |list: &List| list.findings.are_all_classed();
+    let is_classed = |list: &List| list.findings.all_have_class();
     match source.kind {
         SourceKind::Export(_) => {}
         SourceKind::Folder(_) if outline.lists.iter().all(is_classed) => {}
@@ -106,8 +106,8 @@ pub(super) fn all_collections(
     }
     let is_clear = |list: &List| {
         let name = name_of(list);
-        list.findings.are_all_classed()
-            || !is_general(list)
+        list.findings.all_have_class()
+            || !has_generic_name(list)
                 && list
                     .findings
                     .named_collections
@@ -212,7 +212,7 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
     {
         match &list.path[..] {
             [] => {}
-            _ if is_general(list) || list.findings.are_all_classed() => {}
+            _ if has_generic_name(list) || list.findings.all_have_class() => {}
             // A list such as `result.rows` is not named after a collection.
             [.., parent, name] if LISTS.contains(&name.as_str()) && parent != "collections" => {}
             [.., name] => {
@@ -226,7 +226,7 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
 }
 
 /// True for a list such as `objects`, whose name says nothing about a collection.
-fn is_general(list: &List) -> bool {
+fn has_generic_name(list: &List) -> bool {
     match &list.path[..] {
         [name] => LISTS.contains(&name.as_str()),
         path => path.is_empty(),
@@ -245,9 +245,9 @@ pub(super) fn owner_of_list(
     siblings: &BTreeSet<CollectionName>,
 ) -> Owner {
     let findings = &list.findings;
-    let is_classed = findings.recognised > 0 && findings.are_all_classed();
+    let is_classed = findings.recognised > 0 && findings.all_have_class();
     match name_of(list) {
-        _ if is_general(list) => Owner::Collection,
+        _ if has_generic_name(list) => Owner::Collection,
         Some(name) if name == *own => Owner::Collection,
         _ if is_classed && findings.named_collections.names().any(|it| it == own) => Owner::ByClass,
         _ if findings.objects == 0 => Owner::Sibling,
@@ -266,7 +266,7 @@ pub(super) fn drop_unchosen(
     reading: &Reading,
     own: &CollectionName,
 ) -> Result<Option<String>> {
-    let is_own = |list: &List| !is_general(list) && name_of(list).as_ref() == Some(own);
+    let is_own = |list: &List| !has_generic_name(list) && name_of(list).as_ref() == Some(own);
     if !reading.collections.contains(own) || !outline.lists.iter().any(is_own) {
         return Ok(None);
     }
@@ -276,7 +276,7 @@ pub(super) fn drop_unchosen(
         let is_collection = |name: &CollectionName| {
             defined.contains(name) || list.path.last().is_some_and(|it| it == name.as_str())
         };
-        !is_general(list)
+        !has_generic_name(list)
             && list.findings.recognised > 0
             && list.findings.named_collections.names().all(|it| it != own)
             && name_of(list).is_some_and(|name| name != *own && is_collection(&name))
@@ -305,7 +305,7 @@ pub(super) fn hint_for_tenant_lists(outline: &Outline, reading: &Reading) -> Opt
     }
     let mut lists = outline.lists.iter().filter(|it| it.findings.recognised > 0);
     let may_be_tenant = |list: &List| {
-        list.path.len() == 1 && !is_general(list) && name_of(list).as_ref() != Some(&own)
+        list.path.len() == 1 && !has_generic_name(list) && name_of(list).as_ref() != Some(&own)
     };
     if !lists.clone().all(may_be_tenant) {
         return None;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::guess::Guess;
-use super::mapping::{BY_FLAG, Context, Mapping, OF_DUMPS, Target};
+use super::mapping::{Context, DUMP_METADATA, LEFT_OUT_BY_FLAG, Mapping, Target};
 use super::named_columns::NamedColumns;
 use super::reading::FileOptions;
 use crate::error::{Error, Kind, Result};
@@ -102,7 +102,7 @@ const STORED_NOWHERE: &str =
     "stored nowhere, and an id cannot be turned back into the value that it is derived from";
 
 /// The warning for a column from which only the ids are derived.
-fn lost_keys(name: &str) -> String {
+fn lost_keys_warning(name: &str) -> String {
     let shown = beginning(name);
     let word = column_as_shell_word(name);
     let remedy = if PropertyType::is_valid_name(name, false) {
@@ -380,7 +380,8 @@ impl Columns {
             advice.supplies_ids = true;
             advice.flags.push("--derive-ids".to_owned());
         }
-        strange.retain(|(name, _, _)| !(names_properties && OF_DUMPS.contains(&name.as_str())));
+        strange
+            .retain(|(name, _, _)| !(names_properties && DUMP_METADATA.contains(&name.as_str())));
         let is_defined = mapping.property_names().next().is_some();
         // A column whose name no property can have needs the flag in any case.
         let invalid = strange
@@ -470,7 +471,7 @@ impl Columns {
         } else {
             None
         };
-        notes.extend(keys.map(|name| lost_keys(name)));
+        notes.extend(keys.map(|name| lost_keys_warning(name)));
         if has_derived_ids && !self.has_ids(mapping) {
             notes.push(format!("the keys of the objects are {STORED_NOWHERE}"));
         }
@@ -598,7 +599,7 @@ impl Columns {
             }
             Target::LeftOut("") | Target::Unknown => "left out: no data of the object".to_owned(),
             Target::LeftOut(reason) => {
-                if reason != BY_FLAG {
+                if reason != LEFT_OUT_BY_FLAG {
                     notes.push(format!("{shown} is left out: {reason}"));
                 }
                 format!("left out: {reason}")

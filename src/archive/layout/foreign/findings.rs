@@ -168,7 +168,7 @@ impl Findings {
         }
         match &self.first_refusal {
             Some(first) if self.refused == self.objects => {
-                Err(self.none_fits("no object", first, advice))
+                Err(self.nothing_restorable_error("no object", first, advice))
             }
             _ => Ok(()),
         }
@@ -176,7 +176,7 @@ impl Findings {
 
     /// The error for a file without restorable objects. `which` is the subject of the message, and `first` is the
     /// reason for the first object.
-    pub fn none_fits(&self, which: &str, first: &str, advice: &Advice) -> Error {
+    pub fn nothing_restorable_error(&self, which: &str, first: &str, advice: &Advice) -> Error {
         let error = refusal(format!(
             "{which} can be restored; the reason for the first: {first}"
         ));
@@ -200,12 +200,12 @@ impl Findings {
     }
 
     /// True if the list is readable and at least one object can be restored.
-    pub fn has_fitting(&self) -> bool {
+    pub fn has_restorable(&self) -> bool {
         self.failure.is_none() && self.objects > self.refused
     }
 
     /// The note about objects without an id, whose ids are derived from their values; `None` if there are none.
-    pub fn invented_ids(&self, mapping: &Mapping) -> Option<String> {
+    pub fn invented_ids_note(&self, mapping: &Mapping) -> Option<String> {
         let first = self.first_invented.as_ref()?;
         if !self.columns.has_ids(mapping) {
             return Some(
@@ -223,7 +223,7 @@ impl Findings {
 
     /// The note that counts the cells that are read as empty because of a word such as `n/a`. The first pass may not
     /// have known the types of their properties.
-    pub fn read_as_empty(&self, mapping: &Mapping) -> Option<String> {
+    pub fn missing_values_note(&self, mapping: &Mapping) -> Option<String> {
         let is_emptied = |name: &str| {
             mapping.is_selected(name) && mapping.property(name).is_some_and(has_words_for_missing)
         };
@@ -262,7 +262,7 @@ impl Findings {
     }
 
     /// True if every object names its collection.
-    pub fn are_all_classed(&self) -> bool {
+    pub fn all_have_class(&self) -> bool {
         self.named_collections.count() == self.objects
     }
 

@@ -12,7 +12,7 @@ use crate::printed;
 const MAX_DEPTH: usize = 4;
 
 /// The names of entries that a server has in its `PERSISTENCE_DATA_PATH`, and in the folder of a shard.
-const OF_SERVERS: [&str; 5] = [
+const SERVER_DATA_NAMES: [&str; 5] = [
     "schema.db",
     "classifications.db",
     "modules.db",
@@ -21,7 +21,7 @@ const OF_SERVERS: [&str; 5] = [
 ];
 
 /// Names that mark a folder whose tables only their own program can read: some are deleted, or others are missing.
-const OF_MANAGED_TABLES: [&str; 6] = [
+const MANAGED_TABLE_MARKERS: [&str; 6] = [
     "objects",
     "objects.parquet",
     METADATA,
@@ -46,11 +46,11 @@ impl Entries {
         let mut is_of_server = false;
         for (name, _) in at.storage.list(at.within(prefix).trim_end_matches('/'))? {
             let path = format!("{prefix}{name}");
-            is_of_server |= OF_SERVERS.contains(&name.as_str());
-            found.is_managed |= OF_MANAGED_TABLES.contains(&name.as_str())
+            is_of_server |= SERVER_DATA_NAMES.contains(&name.as_str());
+            found.is_managed |= MANAGED_TABLE_MARKERS.contains(&name.as_str())
                 || path.starts_with("metadata/") && name.ends_with(".metadata.json");
             match extension(&name).as_str() {
-                extension if is_mark(&name, extension) => {}
+                extension if is_marker_file(&name, extension) => {}
                 _ if at.storage.is_folder(&at.within(&path))? => found.folders.push(path),
                 _ if name.starts_with('.') => found.others.push(path),
                 extension if TABLES.contains(&extension) => found.tables.push(path),
@@ -106,7 +106,7 @@ impl Entries {
 }
 
 /// True for what programs put beside their tables, such as `_SUCCESS`, `.a.csv.crc` and `._a.csv`.
-fn is_mark(name: &str, extension: &str) -> bool {
+fn is_marker_file(name: &str, extension: &str) -> bool {
     name.starts_with("._")
         || name.starts_with('.') && !TABLES.contains(&extension)
         || name.starts_with('_') && extension.is_empty()

@@ -16,11 +16,11 @@ use crate::format::values::json::{RawJsonMember, is_client_metadata, plain_text}
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
 
 /// The names of the metadata members that a dump of another database adds to an object.
-pub(super) const OF_DUMPS: [&str; 6] =
+pub(super) const DUMP_METADATA: [&str; 6] =
     ["_index", "_type", "_score", "_version", "score", "version"];
 
 /// The reason for a column that the user has left out.
-pub(super) const BY_FLAG: &str = "by --column";
+pub(super) const LEFT_OUT_BY_FLAG: &str = "by --column";
 
 /// What a column is used for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -295,14 +295,14 @@ impl Mapping {
                 .or(of_property.map(|(_, new)| new))
                 .map_or(property, String::as_str)
             {
-                "" => (Target::LeftOut(BY_FLAG), None),
+                "" => (Target::LeftOut(LEFT_OUT_BY_FLAG), None),
                 name => (Target::Exact(self.stored(name)), None),
             };
         }
         let target = match declared {
             _ if is_named(&reading.id_column) => return (Target::Id, declared),
             _ if is_named(&reading.vector_column) => return (Target::Vector, declared),
-            _ if renamed.is_some_and(String::is_empty) => Target::LeftOut(BY_FLAG),
+            _ if renamed.is_some_and(String::is_empty) => Target::LeftOut(LEFT_OUT_BY_FLAG),
             _ if !context.is_inner && self.holds_properties(column, context.origin) => {
                 Target::Properties
             }
@@ -356,7 +356,9 @@ impl Mapping {
                 Target::LeftOut("")
             }
             "" | "Unnamed: 0" | "__index_level_0__" if is_table => Target::Index,
-            _ if is_dump && OF_DUMPS.contains(&name) => Target::LeftOut("it describes the dump"),
+            _ if is_dump && DUMP_METADATA.contains(&name) => {
+                Target::LeftOut("it describes the dump")
+            }
             _ => match vector {
                 Some(vector) => Target::NamedVector(vector.to_owned()),
                 None if context.has_properties && !self.file_options.reading.flat => {

@@ -17,7 +17,7 @@ use crate::format::{Scanner, damaged, if_well_formed};
 /// The maximum depth of nested members in which lists are searched.
 const MAX_DEPTH: usize = 4;
 /// The maximum size in bytes of the first object in a file that has one object after another.
-const LONGEST_FIRST: u64 = 16 << 20;
+const MAX_FIRST_OBJECT_BYTES: u64 = 16 << 20;
 /// Members that documents of ours have beside the objects.
 const OWN_MEMBERS: [&str; 8] = [
     "tenants",
@@ -104,7 +104,7 @@ impl Outline {
             return Ok(outline);
         }
         let mut text = source.open()?;
-        if is_one_after_another(source)? {
+        if is_object_sequence(source)? {
             let start = text.position();
             let path = Vec::new();
             outline.take_list(&mut text, start, Shape::Lines, path, converter)?;
@@ -146,7 +146,7 @@ impl Outline {
             return Ok(self);
         }
         // A text that is too long to be read whole is no schema.
-        let text = if_well_formed(source.open_beginning(LONGEST_FIRST)?.text())?;
+        let text = if_well_formed(source.open_beginning(MAX_FIRST_OBJECT_BYTES)?.text())?;
         let is_schema = |text: &String| {
             let value: Value = serde_json::from_str(text).unwrap_or_default();
             let properties = value["properties"].as_array();
@@ -178,7 +178,7 @@ impl Outline {
     /// True if a list has objects that could be restored.
     pub fn has_objects(&self) -> bool {
         self.lists.iter().any(|list| {
-            list.findings.has_fitting() && (list.findings.recognised > 0 || list.path.is_empty())
+            list.findings.has_restorable() && (list.findings.recognised > 0 || list.path.is_empty())
         })
     }
 
@@ -361,7 +361,7 @@ impl List {
 }
 
 /// True if the file is one object after another, or a single one, and not a document that holds them.
-fn is_one_after_another(source: &Source) -> Result<bool> {
+fn is_object_sequence(source: &Source) -> Result<bool> {
     let is_document = |names: &[String]| {
         let mut names = names.iter();
         names.any(|name| ["schema", "objects", "classes"].contains(&name.as_str()))
@@ -370,7 +370,7 @@ fn is_one_after_another(source: &Source) -> Result<bool> {
     if is_document(&top_names(source.open_beginning(64 << 10)?)?) {
         return Ok(false);
     }
-    let mut text = source.open_beginning(LONGEST_FIRST)?;
+    let mut text = source.open_beginning(MAX_FIRST_OBJECT_BYTES)?;
     if text.peek_token()? != Some(b'{') {
         return Ok(false);
     }
@@ -378,12 +378,12 @@ fn is_one_after_another(source: &Source) -> Result<bool> {
     let first = if_well_formed(text.text())?;
     let names = match &first {
         Some(first) => top_names(Scanner::new(first.as_bytes()))?,
-        None => top_names(source.open_beginning(LONGEST_FIRST)?)?,
+        None => top_names(source.open_beginning(MAX_FIRST_OBJECT_BYTES)?)?,
     };
     let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
     if first.is_none() {
         let is_object = has(&["id", "uuid", "properties", "vector"]) && !has(&LISTS);
-        return Ok(!is_document(&names) && (is_object || source.has_name_of_lines()));
+        return Ok(!is_document(&names) && (is_object || source.has_jsonl_extension()));
     }
     let is_by_columns = has(&["id"])
         && first
@@ -394,7 +394,7 @@ fn is_one_after_another(source: &Source) -> Result<bool> {
                     .iter()
                     .all(|(_, value)| value.starts_with(['{', '[']))
             });
-    let is_object = (has(&["id", "uuid", "_additional"]) || source.has_name_of_lines())
+    let is_object = (has(&["id", "uuid", "_additional"]) || source.has_jsonl_extension())
         && !has(&LISTS)
         && !is_by_columns;
     Ok(!is_document(&names) && (is_object || matches!(text.peek_token(), Ok(Some(b'{')))))

@@ -89,7 +89,7 @@ impl Source {
     }
 
     /// True if the name of the file says that it has one object in each line.
-    pub fn has_name_of_lines(&self) -> bool {
+    pub fn has_jsonl_extension(&self) -> bool {
         let extension = self.file().map(|file| table::extension(file.name()));
         matches!(extension.as_deref(), Some("jsonl" | "ndjson"))
     }

@@ -256,7 +256,7 @@ impl Survey {
         );
         columns.has_vectors = findings.has_vectors || findings.columns.has_vectors(&mapping);
         findings.check(&columns.advice)?;
-        foreign.notes.extend(findings.invented_ids(&mapping));
+        foreign.notes.extend(findings.invented_ids_note(&mapping));
         if !foreign.lacks_definition && findings.flat == 0 && file_options.columns.is_plain() {
             columns.lines.clear();
         }
@@ -265,7 +265,7 @@ impl Survey {
             &unread_files_with_rows,
             &columns,
         ));
-        foreign.notes.extend(findings.read_as_empty(&mapping));
+        foreign.notes.extend(findings.missing_values_note(&mapping));
         doubts.extend(unread_files_doubt(&unread_files_with_rows));
         if findings.objects > 0 {
             header.contents = Contents::Full;
@@ -343,9 +343,11 @@ impl Survey {
             first.get_or_insert(refusal);
         }
         let which = format!("none of the first {}", counted(objects.ordinal, "object"));
-        Err(self
-            .findings
-            .none_fits(&which, &first.unwrap_or_default(), &self.columns.advice))
+        Err(self.findings.nothing_restorable_error(
+            &which,
+            &first.unwrap_or_default(),
+            &self.columns.advice,
+        ))
     }
 
     /// Opens a reader of the file's objects, from the first one.

@@ -222,7 +222,7 @@ impl Envelope {
             None => &contents.state.integrity.frames,
             Some(_) => &contents.parts,
         };
-        if contents.state.frame_count() != self.manifest.outline.object_count
+        if contents.state.objects_in_frames() != self.manifest.outline.object_count
             || contents.state.object_count != self.manifest.outline.object_count
             || parts.iter().any(|part| !counted.contains(&part.path))
         {

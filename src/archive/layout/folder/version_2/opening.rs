@@ -72,7 +72,7 @@ impl Opening {
 /// The text of `metadata.json`.
 pub(super) fn metadata_json_text(shown: &Header, features: &Features) -> Result<String> {
     let features = String::from_utf8_lossy(&to_bytes(features)?).into_owned();
-    let metadata = shown.lasting_metadata();
+    let metadata = shown.write_once_metadata();
     let schema = shown.definition.text();
     Ok(format!(
         r#"{{"metadata":{metadata},"schema":{schema},"features":{features}}}"#

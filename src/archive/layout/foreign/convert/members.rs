@@ -15,7 +15,7 @@ use crate::format::values::json::{
 const MAX_NAME: usize = 1_000;
 
 /// The names of the metadata members that a search reply adds to an object.
-const OF_SEARCHES: [&str; 16] = [
+const SEARCH_METADATA: [&str; 16] = [
     "distance",
     "certainty",
     "score",
@@ -186,7 +186,7 @@ impl<'a> MembersByMeaning<'a> {
                 "vectors" => self.take_vectors(value)?,
                 "creationTimeUnix" => self.put(|parts| &mut parts.created, &name, value),
                 "lastUpdateTimeUnix" => self.put(|parts| &mut parts.updated, &name, value),
-                name if OF_SEARCHES.contains(&name) => {}
+                name if SEARCH_METADATA.contains(&name) => {}
                 _ => self.unknown.push((name, value)),
             }
         }
