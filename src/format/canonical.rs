@@ -61,8 +61,8 @@ impl Hint {
             .collect()
     }
 
-    /// Changes `all` for a comparison with a collection that has the `others`. An `int` that is no `int` there is compared like
-    /// a `number`, because the same value would otherwise have two forms.
+    /// Adjusts the hints in `all` for a comparison with a collection whose hints are `others`. An `int` that has
+    /// another type there is compared like a `number`, because the same value would otherwise have two forms.
     pub(crate) fn align(all: &mut HashMap<String, Hint>, others: &HashMap<String, Hint>) {
         for (name, hint) in all {
             match (&mut *hint, others.get(name)) {

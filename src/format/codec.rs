@@ -135,7 +135,7 @@ fn gzip_stored(text: &[u8]) -> Vec<u8> {
     out
 }
 
-/// RFC 8878: a frame without content size and checksum, with a window of 128 KB and raw blocks.
+/// Wraps `text` in a zstd frame (RFC 8878) of raw blocks, with a window of 128 KB and no content size or checksum.
 fn zstd_stored(text: &[u8]) -> Vec<u8> {
     let mut out = ZSTD_MAGIC.to_vec();
     out.extend_from_slice(&[0x00, 0x38]);
@@ -147,7 +147,8 @@ fn zstd_stored(text: &[u8]) -> Vec<u8> {
     out
 }
 
-/// LZ4 frame format 1.6: independent blocks of 4 MB, no checksums. 0x73 is the checksum of this descriptor.
+/// Wraps `text` in an uncompressed frame. LZ4 frame format 1.6: independent blocks of 4 MB, no checksums. 0x73 is the
+/// checksum of this descriptor.
 fn lz4_stored(text: &[u8]) -> Vec<u8> {
     let mut out = LZ4_MAGIC.to_vec();
     out.extend_from_slice(&[0x60, 0x70, 0x73]);
@@ -169,7 +170,8 @@ pub struct Encoder {
 enum Inner {
     None,
     Gzip(Option<Box<flate2::write::GzEncoder<Vec<u8>>>>),
-    /// Compressing a whole frame takes a fifth less time than streaming.
+    /// A zstd context that compresses each piece in one call. Compressing a whole frame takes a fifth less time than
+    /// streaming.
     Zstd(Box<zstd::bulk::Compressor<'static>>),
     Lz4(Option<Box<lz4_flex::frame::FrameEncoder<Vec<u8>>>>),
 }
@@ -265,14 +267,15 @@ fn lz4_encoder() -> Box<lz4_flex::frame::FrameEncoder<Vec<u8>>> {
     ))
 }
 
-/// Level 1 is smaller and faster than level 3 for vectors written as text.
+/// Creates a zstd compressor that writes checksums. Level 1 is smaller and faster than level 3 for vectors written as
+/// text.
 fn zstd_context() -> io::Result<zstd::bulk::Compressor<'static>> {
     let mut context = zstd::bulk::Compressor::new(1)?;
     context.include_checksum(true)?;
     Ok(context)
 }
 
-/// Appends a frame to `out`.
+/// Compresses `text` as one zstd frame and appends the frame to `out`.
 fn add_zstd(
     context: &mut zstd::bulk::Compressor<'static>,
     text: &[u8],

@@ -21,22 +21,23 @@ use crate::pipe::{CANNOT_BECOME, Convert, Page, Vector, Visit, Walk};
 /// The properties that change, by their names in the source.
 pub(crate) type PropertyChanges = BTreeMap<String, PropertyChange>;
 
-/// What becomes of a property.
+/// How a conversion changes one property: it is dropped, renamed or given a new type.
 #[derive(Debug)]
 pub(crate) enum PropertyChange {
     Dropped,
-    /// Another property takes its name. The source did not have it when the conversion was made.
+    /// Another property is renamed to this name, which the source did not use when the conversion was planned.
     Displaced,
     Kept {
         name: String,
-        /// Set if its type changes.
+        /// The new type of the property, if the type changes.
         new_type: Option<PropertyType>,
         /// The changes of its nested properties.
         members: PropertyChanges,
     },
 }
 
-/// What becomes of the objects of a source. Whatever it does not name stays as it is.
+/// The changes that are applied to each object of a source. Properties and vectors that are not listed stay as they
+/// are.
 #[derive(Debug, Default)]
 pub(crate) struct Conversion {
     pub properties: PropertyChanges,
@@ -71,19 +72,19 @@ impl Conversion {
         (!conversion.properties.is_empty()).then_some(conversion)
     }
 
-    /// The name in the source of a vector of the converted objects.
+    /// Maps the name of a vector after the conversion back to its name in the source.
     pub fn vector_in_source<'a>(&'a self, name: &'a str) -> &'a str {
         let mut all = self.vectors.iter();
         let found = all.find(|(_, new)| new.as_deref() == Some(name));
         found.map_or(name, |(old, _)| old)
     }
 
-    /// True if it renames or drops a vector.
+    /// True if the conversion renames or drops a vector.
     pub fn changes_vectors(&self) -> bool {
         !self.vectors.is_empty()
     }
 
-    /// True if it may reject an object because of a value.
+    /// True if the conversion changes the type of a property, and so may reject an object because of a value.
     pub fn changes_types(&self) -> bool {
         fn any_in(changes: &PropertyChanges) -> bool {
             changes.values().any(|change| match change {

@@ -45,7 +45,7 @@ impl Declared {
         known.or_else(|| self.properties.get(&stored_name(name)))
     }
 
-    /// True for the name of a property, and for the path of a nested one, such as `meta.source`.
+    /// True if the schema declares this property name, or this path of a nested property, such as `meta.source`.
     pub fn has_path(&self, path: &str) -> bool {
         let mut names = path.split('.');
         let outermost = names.next().and_then(|name| self.property(name));

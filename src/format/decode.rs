@@ -71,7 +71,7 @@ pub fn decode_exact(codec: Codec, stored: &[u8], limit: usize) -> Result<Vec<u8>
 /// Decodes the frame at the start of `stored` as far as possible. Returns at most `limit` bytes of its text, and its
 /// length if it is undamaged.
 pub fn decode_damaged(codec: Codec, stored: &[u8], limit: usize) -> (Vec<u8>, Option<usize>) {
-    /// A decoder discards what it has decoded in the same call as the damage.
+    /// The bytes decoded per call. Small, because a decoder discards the output of the call that finds the damage.
     const STEP: usize = 256;
     let mut rest = stored;
     let mut text = Vec::new();

@@ -28,13 +28,13 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// For the collection with this definition.
+    /// Creates the shape of the collection with this definition.
     pub fn of(definition: &Definition) -> Result<Arc<Self>> {
         Shape::renamed(definition, Renames::default())
     }
 
-    /// For a comparison with a collection whose references use other names. `others` maps the names in this
-    /// definition to those of the other collection. The collection's own name never matters.
+    /// Creates a shape for a comparison with a collection whose references use other names. `others` maps the names in
+    /// this definition to those of the other collection. The collection's own name never matters.
     pub fn renamed(definition: &Definition, others: Renames) -> Result<Arc<Self>> {
         let own = definition.name()?.as_str().to_owned();
         let hints = Hint::all(&definition.properties()?);
@@ -57,7 +57,7 @@ impl Shape {
         Ok(shape)
     }
 
-    /// This shape for a comparison with objects of the `other` one, in which a property may have another numeric type.
+    /// Copies this shape and adjusts it for a comparison with `other`, where a property may have another numeric type.
     pub(crate) fn aligned_with(&self, other: &Shape) -> Arc<Self> {
         let mut hints = self.hints.clone();
         Hint::align(&mut hints, &other.hints);

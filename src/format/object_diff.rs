@@ -112,7 +112,7 @@ fn write_vector(f: &mut fmt::Formatter<'_>, name: &Option<String>) -> fmt::Resul
     }
 }
 
-/// The number with its bits, because two different NaN values look the same as text.
+/// Formats an f32 with its bits in hexadecimal, because two different NaN values look the same as text.
 fn number(bits: u32) -> String {
     format!("{:?} (0x{bits:08x})", f32::from_bits(bits))
 }

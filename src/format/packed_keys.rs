@@ -5,7 +5,7 @@
 use crate::error::{Error, Kind, Result};
 use crate::model::{Key, ObjectId, Tenant};
 
-/// Stands for the length of a tenant's name if it is the same as before.
+/// The byte that replaces a tenant's length and name when a key has the same tenant as the previous key.
 const SAME_TENANT: u8 = u8::MAX;
 
 /// Writes or reads the keys of one sequence, from its start.

@@ -79,7 +79,7 @@ fn not_an_object(cause: &serde_json::Error) -> Error {
     damaged(format!("a line is not an object: {cause}"))
 }
 
-/// Consecutive objects of a tenant share one copy of its name.
+/// The tenant with this name. Reuses `last` if it matches, so that consecutive objects share one copy of the name.
 fn tenant(name: Option<&str>, last: &Tenant) -> Tenant {
     match name {
         Some(name) if name == last.as_str() => last.clone(),
@@ -210,7 +210,7 @@ impl PlainLines {
         })
     }
 
-    /// The next objects, while there is room for another one.
+    /// Reads objects into a new page until `has_room` returns false or the text ends.
     pub fn take_while(&mut self, has_room: impl Fn(&Lines) -> bool) -> Result<Lines> {
         let mut page = Lines::default();
         let start = self.at;

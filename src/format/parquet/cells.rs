@@ -25,12 +25,12 @@ pub(crate) enum Tagged {
     /// A list of floats, little-endian. Vectors would take much longer as decimal numbers.
     F32(Vec<u8>),
     F64(Vec<u8>),
-    /// Why no property can have the value.
+    /// A value that cannot be converted to any property, with the reason.
     Unreadable(String),
 }
 
 impl Tagged {
-    /// `None` for any other JSON value.
+    /// Parses a tagged value, such as `{"$day":"2024-03-01"}`. Returns `None` for any other JSON value.
     pub(crate) fn parse(json: &str) -> Option<Self> {
         let (tag, value) = json
             .strip_prefix("{\"$")?
@@ -205,7 +205,7 @@ fn write_clock(nanoseconds: i128, out: &mut String) -> Result<()> {
     Ok(())
 }
 
-/// Appends a list of floats that lacks none; false for any other list.
+/// Appends a list of floats as tagged bytes. Returns false and writes nothing if the list has a null or another type.
 fn write_floats(values: &ArrayRef, out: &mut String) -> bool {
     match values.data_type() {
         _ if values.null_count() > 0 => return false,
@@ -230,7 +230,8 @@ fn write_floats(values: &ArrayRef, out: &mut String) -> bool {
     true
 }
 
-/// The field with microseconds for its INT96 times. `is_int96` tells that for one leaf of the schema after another.
+/// Copies the field and changes the unit of its INT96 timestamps to microseconds. `is_int96` yields one flag for each
+/// leaf of the schema, in order.
 pub(super) fn with_microseconds(
     field: &FieldRef,
     is_int96: &mut dyn Iterator<Item = bool>,

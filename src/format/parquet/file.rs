@@ -24,7 +24,7 @@ pub(super) struct FileWriter {
 }
 
 impl FileWriter {
-    /// Writes to the empty buffer `room`.
+    /// Starts a Parquet file with these columns in the empty buffer `room`.
     pub(super) fn new(columns: Arc<Columns>, room: Vec<u8>) -> Result<Self> {
         let schema = columns.schema.clone();
         let settings = columns.settings.clone();

@@ -182,7 +182,7 @@ fn list(ends: &[usize], values: ArrayRef, nulls: Option<NullBuffer>) -> Result<A
 
 /// A column with vectors, or with lists of vectors.
 pub(super) enum VectorColumn {
-    /// Collects a whole row group.
+    /// A column with one vector per row. It collects the vectors of a whole row group.
     Single(VectorChunk),
     Multi(MultiVectorColumn),
 }

@@ -87,7 +87,8 @@ struct RangeIndex {
 }
 
 impl RangeIndex {
-    /// `None` if it only numbers the rows, or was written for other rows or columns.
+    /// Parses the index from the metadata of pandas. Returns `None` if the index only numbers the rows, or was written
+    /// for other rows or columns.
     fn of(note: &str, columns: &[&str], count: u64) -> Option<Self> {
         let note: serde_json::Value = serde_json::from_str(note).ok()?;
         let index = note.pointer("/index_columns/0")?;
@@ -114,9 +115,9 @@ enum Role {
     Id,
     Vector,
     Property(String),
-    /// A member of its own name.
+    /// The column becomes a top-level JSON member with the column's name.
     Cell(String),
-    /// A member with a time.
+    /// The column has the creation or update time, which becomes the JSON member with this name.
     Time(&'static str),
     /// All properties as JSON text.
     Properties,
@@ -130,12 +131,13 @@ impl ForeignReader {
         ForeignReader::open_as(Arc::new(input), Some(names))
     }
 
-    /// The same, but each column of a table becomes a member of the line.
+    /// Opens a file like [`ForeignReader::open`], but each column of a table becomes a top-level member of the JSON
+    /// line.
     pub(crate) fn open_table(input: impl Input) -> Result<Self> {
         ForeignReader::open_as(Arc::new(input), None)
     }
 
-    /// The names of these members.
+    /// The names of the columns that [`ForeignReader::open_table`] turns into top-level members.
     pub(crate) fn cell_names(&self) -> impl Iterator<Item = &str> {
         self.roles.iter().filter_map(|role| match role {
             Role::Cell(name) => Some(name.as_str()),
@@ -274,7 +276,8 @@ impl ForeignReader {
         Ok(())
     }
 
-    /// The index of the next row in the current batch.
+    /// Advances to the next row, reading a new batch if needed. Returns the row's index in its batch; `None` at the
+    /// end.
     fn next_row(&mut self) -> Result<Option<usize>> {
         while self.done == self.rows {
             let batch = guarded(|| self.batches.next().transpose());

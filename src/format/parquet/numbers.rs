@@ -10,12 +10,12 @@ use jiff::Timestamp;
 /// How a part writes its numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(super) enum NumberStyle {
-    /// Not known yet, because no number has shown the difference.
+    /// The style is not known yet, because all numbers so far look the same in both styles.
     #[default]
     Open,
-    /// `1.0`, `1e16`.
+    /// Whole numbers have a decimal point or an exponent: `1.0`, `1e16`.
     Point,
-    /// `1`, `10000000000000000`, as Go's encoder writes f64.
+    /// Whole numbers are plain digits, as Go's encoder writes f64: `1`, `10000000000000000`.
     Whole,
 }
 
@@ -82,7 +82,7 @@ fn is_written(text: &str, write: impl FnOnce(&mut Expected<'_>) -> fmt::Result) 
     write(&mut rest).is_ok() && rest.0.is_empty()
 }
 
-/// The text that is still to be written. Writing anything else fails.
+/// A writer that compares its input with the expected text, and fails at the first difference.
 struct Expected<'a>(&'a str);
 
 impl Write for Expected<'_> {

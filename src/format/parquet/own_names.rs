@@ -13,11 +13,12 @@ pub(crate) enum OwnColumn<'a> {
     Vector(&'a str),
 }
 
-/// What the names of all columns of a table show. The default is a table that does not come from an archive.
+/// Tells from a table's column names whether it comes from an archive, and which properties are named like a fixed
+/// column. The default is a table that does not come from an archive.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct OwnNames {
     pub is_ours: bool,
-    /// For each of the fixed columns, whether a property of its name has a column beside it.
+    /// For each fixed column, whether the table has a separate column for a property with the same name.
     has_namesake: [bool; FIXED.len()],
 }
 
@@ -38,7 +39,7 @@ impl OwnNames {
         found
     }
 
-    /// True if the column does not fill the property of its name, because that has another column.
+    /// True if `name` is a fixed column, such as `id`, and a property with the same name has a separate column.
     pub fn has_namesake(self, name: &str) -> bool {
         FIXED
             .iter()

@@ -23,10 +23,10 @@ const SIZES: u64 = 32;
 /// The most levels of groups in a schema. The decoder needs several kilobytes of the stack for each.
 const DEEPEST: usize = 64;
 
-/// A file whose pages are looked at before they are decoded.
+/// Wraps a Parquet file and rejects pages with excessive sizes before the decoder allocates memory for them.
 pub(super) struct CheckedPages<R>(pub R, pub KeptError);
 
-/// The reason for a failure that is no damage: a read has failed, or a page of another program is too large. The decoder
+/// Holds an error that does not mean damage: a read has failed, or a page of another program is too large. The decoder
 /// turns every error into text, so the error itself is kept here.
 #[derive(Clone, Default)]
 pub(super) struct KeptError(Arc<Mutex<Option<Error>>>);
@@ -52,7 +52,8 @@ impl<R: Length> Length for CheckedPages<R> {
 impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
     type T = Chain<Cursor<Vec<u8>>, R::T>;
 
-    /// The decoder reads the headers of pages by this call, and their data by the other one.
+    /// Checks the page header at `start` and returns a reader from there. The decoder reads page headers with this
+    /// method, and page data with `get_bytes`.
     fn get_read(&self, start: u64) -> parquet::errors::Result<Self::T> {
         let mut input = self.0.get_read(start)?;
         let mut header = Vec::new();
@@ -164,7 +165,7 @@ fn number_in(fields: &[u8], wanted: i64) -> Option<i64> {
     number(field(fields, wanted)?).map(|(value, _)| value)
 }
 
-/// The bytes of a struct from the value of one field on.
+/// Finds the field with the id `wanted` in a Thrift struct, and returns the bytes from its value onwards.
 fn field(mut fields: &[u8], wanted: i64) -> Option<&[u8]> {
     let mut id = 0;
     loop {
@@ -176,7 +177,8 @@ fn field(mut fields: &[u8], wanted: i64) -> Option<&[u8]> {
     }
 }
 
-/// The type of a field, which is 0 at the end of its struct, and what follows. `id` is that of the field before it.
+/// Reads a Thrift field header. Returns the field's type, which is 0 at the end of a struct, and the remaining bytes.
+/// Updates `id` from the previous field's id to this field's.
 fn next_field<'a>(fields: &'a [u8], id: &mut i64) -> Option<(u8, &'a [u8])> {
     let (first, mut rest) = fields.split_first()?;
     match first {
@@ -205,12 +207,12 @@ fn after_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
     }
 }
 
-/// A number of variable length, its sign in the lowest bit, and what follows it.
+/// Decodes a signed (zigzag) variable-length integer. Returns it with the remaining bytes.
 fn number(bytes: &[u8]) -> Option<(i64, &[u8])> {
     varint(bytes).map(|(bits, rest)| ((bits >> 1) ^ -(bits & 1), rest))
 }
 
-/// A number of variable length without a sign, and what follows it.
+/// Decodes an unsigned variable-length integer. Returns it with the remaining bytes.
 pub(super) fn varint(bytes: &[u8]) -> Option<(i64, &[u8])> {
     let end = bytes.iter().take(9).position(|byte| byte & 0x80 == 0)?;
     let (digits, rest) = bytes.split_at_checked(end + 1)?;

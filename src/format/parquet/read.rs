@@ -34,7 +34,8 @@ use crate::pipe::{Vector, Visit, Walk};
 /// The size of a decoded batch of objects, in bytes. The allocator reuses the memory of small batches better.
 const BATCH: u64 = 128 << 10;
 
-/// The vectors of larger parts are copied, because a slice keeps the whole part in memory.
+/// The size of the largest part whose vectors are read as slices, in bytes. The vectors of larger parts are copied,
+/// because a slice keeps the whole part in memory.
 const MAX_SLICED_PART: usize = 8 << 20;
 
 /// Reads the objects of one part in order.
@@ -125,12 +126,12 @@ impl PartReader {
     }
 }
 
-/// A column whose vectors are used where they lie in the part.
+/// A vector column that is read as slices of the part's bytes, without decoding or copying.
 struct SlicedColumn {
     leaf: usize,
     /// The name of the vector.
     name: Option<String>,
-    /// One for each row that was not read yet.
+    /// The vectors of the rows that were not read yet.
     vectors: std::vec::IntoIter<Bytes>,
 }
 
@@ -243,9 +244,9 @@ struct Batch {
     keys: Vec<Key>,
     created: TimestampMillisecondArray,
     updated: TimestampMillisecondArray,
-    /// Sorted by name.
+    /// The property columns, sorted by name.
     properties: Vec<(String, ShownProperty)>,
-    /// Sorted by name, the unnamed vector first.
+    /// The vector columns, sorted by name, the unnamed vector first.
     vectors: Vec<(Option<String>, Vectors)>,
     extra: StringArray,
     numbers: NumberStyle,

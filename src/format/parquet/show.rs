@@ -88,7 +88,8 @@ enum Values {
 }
 
 impl ShownProperty {
-    /// A column of text is JSON unless a second column with exact values exists.
+    /// Wraps the column of a property for reading. A column of text is JSON unless a second column with exact values
+    /// exists.
     pub(super) fn of(column: &ArrayRef, exact: Option<&ArrayRef>) -> Result<Self> {
         let values = match (column.data_type(), exact) {
             (DataType::Utf8, None) => Values::Json(column.as_string().clone()),
@@ -213,7 +214,7 @@ impl ShownVectors {
         Ok(Some(Vector::Multi { dimensions, rows }))
     }
 
-    /// The numbers as they are in memory, which is also their byte order in a file.
+    /// The bytes of the numbers `start..end`. Their byte order in memory is also that of a file.
     fn bytes(&self, start: usize, end: usize) -> &[u8] {
         &self.numbers.values().inner().as_slice()[start * 4..end * 4]
     }

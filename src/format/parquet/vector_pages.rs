@@ -51,7 +51,7 @@ impl VectorChunk {
         true
     }
 
-    /// Becomes the next column of a row group with this number of rows, and is empty afterwards.
+    /// Writes the collected vectors as the next column of `group`, which has `rows` rows, and empties this chunk.
     pub(super) fn move_to(
         &mut self,
         group: &mut SerializedRowGroupWriter<'_, Vec<u8>>,
@@ -122,7 +122,7 @@ impl<'a> ChunkReader for StoredPage<'a> {
     }
 }
 
-/// The start of a page with vectors of these lengths; 0 stands for null.
+/// Encodes the repetition and definition levels of a page with vectors of these lengths; 0 stands for null.
 fn encode_levels(lengths: &[usize]) -> Vec<u8> {
     let repetitions = lengths
         .iter()
@@ -205,7 +205,7 @@ fn slice_page(page: &Page) -> Option<Vec<Bytes>> {
     is_complete.then(|| vectors.collect())
 }
 
-/// The lengths according to the repetition levels, if every vector has two dimensions or more.
+/// Reads the length of each vector from a page's repetition levels; `None` unless all have two dimensions or more.
 fn vector_lengths(page: &[u8]) -> Option<Vec<usize>> {
     let (size, rest) = page.split_first_chunk()?;
     let mut runs = rest.get(..u32::from_le_bytes(*size) as usize)?;

@@ -40,11 +40,11 @@ pub struct PartWriter {
     numbers: NumberStyle,
     /// The number of complete objects that are not encoded yet.
     rows: usize,
-    /// Their size without plain vectors.
+    /// The size of the objects that are not encoded yet, in bytes, without plain vectors.
     bytes: usize,
     /// The number of complete objects in the open row group, encoded or not.
     group_rows: usize,
-    /// The size of their plain vectors.
+    /// The size of the plain vectors in the open row group, in bytes.
     vector_bytes: usize,
     is_inside: bool,
     ids: Pieces,

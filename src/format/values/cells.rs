@@ -39,7 +39,7 @@ pub(crate) enum Origin {
     /// A table of text with this separator.
     Text(u8),
     Parquet,
-    /// A property of another type. No word stands for a missing value there.
+    /// A property of a collection whose type is being changed. Words such as `n/a` do not mean a missing value there.
     Property,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct ValueConversion {
     pub depth: u8,
 }
 
-/// JSON text, or why the value has none.
+/// The converted value as JSON text, or the reason why it cannot be converted.
 type Converted = Result<String, String>;
 
 impl ValueConversion {
@@ -69,7 +69,8 @@ impl ValueConversion {
         Tagged::parse(json).filter(|_| self.origin == Origin::Parquet)
     }
 
-    /// The value as a property of this type, or in its natural form if it has none. `null` is no value.
+    /// Converts a value to the type of `property`, or to its natural JSON form without a property. `null` means no
+    /// value.
     pub fn property(mut self, json: &str, property: Option<&PropertyType>) -> Converted {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
@@ -111,7 +112,8 @@ impl ValueConversion {
         })
     }
 
-    /// A single value and a list of one stand for each other. A text that holds a list in JSON stands for that list.
+    /// Converts the value of an existing property to a new type. A single value and a list of one stand for each other.
+    /// A text that holds a list in JSON stands for that list.
     fn retyped(self, json: &str, property: &PropertyType) -> Converted {
         let one = |json: &str| {
             let is_of_server = !json.starts_with('"');
@@ -207,7 +209,7 @@ impl ValueConversion {
         }
     }
 
-    /// Reads a value that is not text.
+    /// Parses `text` as a value of a property whose type is not text, such as a number, a boolean or a date.
     fn parsed(self, text: &str, property: &PropertyType) -> Converted {
         let wrong = |reason: &str| shown(text, reason);
         match &property.data_type {
@@ -314,7 +316,7 @@ impl ValueConversion {
         Ok(object.close())
     }
 
-    /// The value as a vector in one of the forms of our lines.
+    /// Converts a value to a vector, in one of the forms that the JSON lines of an archive use.
     pub fn vector(self, json: &str) -> Converted {
         let vector = match self.tagged(json) {
             Some(Tagged::F32(bytes)) => of_bytes(&bytes, VectorType::F32)?,
@@ -340,7 +342,7 @@ impl ValueConversion {
         self.vector_type.unwrap_or(VectorType::F32)
     }
 
-    /// True if the value is bytes, whose type of numbers the file does not tell.
+    /// True if the value is raw bytes. The file does not say which type of numbers such a vector has.
     pub fn is_bytes(self, json: &str) -> bool {
         matches!(self.tagged(json), Some(Tagged::Bytes(_) | Tagged::Uuid(_)))
     }
@@ -373,7 +375,7 @@ impl ValueConversion {
     }
 }
 
-/// A JSON list with numbers in the place of its texts.
+/// Converts the quoted numbers in a JSON list to numbers: `["0.5"]` becomes `[0.5]`.
 fn unquoted_numbers(list: &str) -> Converted {
     let number = |(index, part): (usize, &str)| match part.parse::<f64>() {
         _ if index % 2 == 0 => Ok(part.to_owned()),
@@ -385,13 +387,14 @@ fn unquoted_numbers(list: &str) -> Converted {
     list.split('"').enumerate().map(number).collect()
 }
 
-/// The word in a JSON string that stands for a missing value, unless its property is text.
+/// Returns the word in a JSON string if it is a marker for a missing value, such as `n/a`. In a text property such a
+/// word is ordinary text.
 pub(crate) fn word_for_missing(json: &str) -> Option<String> {
     let text = (json.len() < 16 && json.starts_with('"')).then(|| plain_text(json))?;
     (is_missing(&text) && !text.trim().is_empty()).then(|| text.trim().to_owned())
 }
 
-/// True if such a word is no value in this property.
+/// True if words such as `n/a` and `null` mean a missing value in a property of this type.
 pub(crate) fn has_words_for_missing(property: &PropertyType) -> bool {
     let takes_any = matches!(
         property.data_type,

@@ -44,7 +44,7 @@ pub(crate) fn complete(text: &str) -> Option<Completed> {
     })
 }
 
-/// `+02`, `+0200` or `+02:00`.
+/// Converts a UTC offset such as `+02`, `+0200` or `+02:00` to its form in RFC 3339; `None` if it is invalid.
 fn offset(text: &str) -> Option<String> {
     let (sign, rest) = text.split_at_checked(1)?;
     let (hours, minutes) = rest.split_at_checked(2)?;

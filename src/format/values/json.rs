@@ -64,7 +64,7 @@ pub(crate) fn too_many_columns() -> Error {
     Error::new(Kind::Incompatible, message)
 }
 
-/// The first of these names, for a message.
+/// Lists the first 30 names in backticks for a message, followed by "others" if there are more.
 pub(crate) fn some_of<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> String {
     const NAMED: usize = 30;
     let others = (names.len() > NAMED).then(|| "others".to_owned());
@@ -166,7 +166,7 @@ pub(crate) fn is_uuid(value: &str) -> bool {
     text.is_some_and(|text| ObjectId::parse(text).is_ok())
 }
 
-/// Vectors by name; `{"f32":…}` is one vector.
+/// True if the JSON value is an object that maps names to vectors. `{"f32":…}` is a single vector instead.
 pub(crate) fn is_map_of_vectors(value: &str) -> bool {
     value.starts_with('{')
         && !members_of(value).is_ok_and(|members| {
@@ -198,24 +198,24 @@ pub(crate) fn is_client_metadata(value: &str) -> bool {
         })
 }
 
-/// A number, also one that was written as text.
+/// The digits of a JSON integer, which may be in quotes; `None` for any other value.
 pub(crate) fn number(value: &str) -> Option<&str> {
     let digits = value.trim_matches('"');
     digits.parse::<i64>().is_ok().then_some(digits)
 }
 
-/// Text without its quotes, and anything else as it is spelled.
+/// The content of a JSON string. Any other JSON value is returned unchanged.
 pub(crate) fn plain_text(value: &str) -> String {
     serde_json::from_str(value).unwrap_or_else(|_| value.to_owned())
 }
 
-/// Enough of a text to find it by.
+/// The first 60 characters of a text, which are enough to identify it in a message.
 pub(crate) fn beginning(text: &str) -> &str {
     let end = text.char_indices().nth(60).map(|(end, _)| end);
     &text[..end.unwrap_or(text.len())]
 }
 
-/// The id and the tenant of a line, which name an object that is not restored.
+/// Reduces a JSON line to its id, tenant and class, to identify an object that is not restored.
 pub(crate) fn key_alone(line: &str) -> Option<String> {
     let mut key = Line::default();
     for (name, value) in members_of(line).ok()? {
@@ -226,7 +226,8 @@ pub(crate) fn key_alone(line: &str) -> Option<String> {
     Some(key.close())
 }
 
-/// The text with `null` in the place of numbers that JSON does not have, and the first of them; `None` without any.
+/// Replaces unquoted `NaN`, `Infinity` and `-Infinity`, which JSON does not allow, with `null`. Returns the new text
+/// and the first word replaced; `None` if there is no such word.
 pub(crate) fn replace_bare_numbers(text: &str) -> Option<(String, &'static str)> {
     const NUMBERS: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
     let mut out = String::with_capacity(text.len());

@@ -5,7 +5,7 @@ use std::str::Chars;
 
 use super::json::quoted;
 
-/// Rows of a multi-vector are the deepest lists.
+/// The maximum nesting depth of a list. Rows of a multi-vector are the deepest lists.
 const MAX_DEPTH: usize = 2;
 
 /// The list as JSON. An element without quotes stays a number if it is one, and is text otherwise.
@@ -89,7 +89,7 @@ fn list(
     }
 }
 
-/// An element without quotes. Only PostgreSQL writes text in this way.
+/// Converts an unquoted list element to JSON; `None` if it is invalid. Only PostgreSQL writes text without quotes.
 fn bare(word: &str, is_postgres: bool) -> Option<String> {
     // numpy 2 prints the elements of a Python list as `np.float32(0.5)`.
     let typed = word

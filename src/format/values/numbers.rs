@@ -6,7 +6,7 @@ const SAFE_DIGITS: usize = 15;
 /// A finite number and the digits that it was written with.
 pub(crate) struct Number {
     value: f64,
-    /// Without zeros at both ends.
+    /// The significant digits, without leading and trailing zeros.
     digits: String,
 }
 
@@ -20,7 +20,7 @@ impl Number {
         Ok(Number { value, digits })
     }
 
-    /// The number as JSON, if these digits are those of an f64.
+    /// Formats the number as a JSON float. Fails if storing it as f64 would change its digits.
     pub fn as_float(&self) -> Result<String, String> {
         let count = self.digits.len();
         let is_kept = count == 0
@@ -86,7 +86,7 @@ fn not_a_number(text: &str) -> String {
     format!("is not a number{advice}")
 }
 
-/// True for `1.000`, which is a thousand in countries whose tables have semicolons.
+/// True if the point may separate thousands: `1.000` is a thousand in countries whose tables have semicolons.
 pub(crate) fn may_have_thousands(text: &str) -> bool {
     let text = text.trim_start_matches(['-', '+']);
     text.split_once('.').is_some_and(|(whole, rest)| {

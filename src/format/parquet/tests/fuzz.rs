@@ -44,7 +44,7 @@ fn parts() -> Vec<Vec<u8>> {
     columns.map(part).into()
 }
 
-/// Reads only the first rows, because a few bytes may rightly hold billions.
+/// True if the input can be read as a part. Reads only the first rows, because a few bytes may rightly hold billions.
 fn read_part(input: &[u8]) -> bool {
     let rows = PartReader::open(input.to_vec().into()).and_then(|mut part| part.take(200, 1 << 20));
     rows.is_ok_and(|rows| rows.walk(&mut Collect::default()).is_ok())
