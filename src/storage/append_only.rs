@@ -19,12 +19,12 @@ use crate::sync::Mutex;
 const WHY: &[u8] =
     b"Backups only create objects here. Later contents of the hidden files are in .revisions.\n";
 
-/// Wraps the storage of any destination.
+/// A storage wrapper that enforces `--append-only`, and keeps hidden files as revisions at a marked destination.
 pub(super) struct AppendAware {
     inner: Arc<dyn Storage>,
     /// True if this run may only create objects.
     is_append_only: bool,
-    /// Whether the destination has the mark, once that is known.
+    /// Whether the destination has the marker file `.append-only`, once that is known.
     is_marked: Mutex<Option<bool>>,
 }
 
@@ -37,7 +37,7 @@ impl AppendAware {
         }
     }
 
-    /// `None` if `key` is a plain object.
+    /// The revisions of the hidden file `key`; `None` if `key` is stored as a plain object.
     fn revisions<'a>(&'a self, key: &'a str) -> Result<Option<Revisions<'a>>> {
         if !key.starts_with('.') || is_staged(key) {
             return Ok(None);
@@ -59,7 +59,7 @@ impl AppendAware {
         })
     }
 
-    /// The storage for a change that no run with the flag makes.
+    /// Returns the inner storage in order to replace or delete `key`. Fails in a run with `--append-only`.
     fn changing(&self, key: &str) -> Result<&dyn Storage> {
         if self.is_append_only {
             return Err(self.unchangeable(key));
@@ -222,7 +222,8 @@ impl Storage for AppendAware {
         self.inner.sync_folder(key)
     }
 
-    /// A run with the flag could not remove a test file, so it writes the mark instead.
+    /// Checks that objects can be written. A run with `--append-only` could not remove a test file, so it writes the
+    /// destination's marker file instead.
     fn check_writable(&self) -> Result<Option<String>> {
         if !self.is_append_only {
             return self.inner.check_writable();

@@ -144,7 +144,7 @@ pub(crate) struct Writing {
     pub is_append_only: bool,
 }
 
-/// As [`open`], for a run that writes in this way.
+/// Opens the storage at a location like [`open`], with the group access and append-only mode of `writing`.
 pub(crate) fn open_for_backup(
     place: &Path,
     policy: &Policy,
@@ -161,7 +161,7 @@ pub(crate) struct Places {
 }
 
 impl Places {
-    /// As [`open_for_backup`].
+    /// Opens the storage at `place` like [`open_for_backup`], and reuses the connections of earlier jobs.
     pub fn open(
         &self,
         place: &Path,
@@ -200,12 +200,12 @@ impl Places {
     }
 }
 
-/// The revisions at a location that no longer count.
+/// Opens the superseded revisions of the hidden files at a location, so that a prune can delete them.
 pub(crate) fn old_revisions(place: &Path, policy: &Policy) -> Result<OldRevisions> {
     open_bare(place, policy, false).map(OldRevisions)
 }
 
-/// The objects at a location as they are stored.
+/// Opens the storage at a location without the append-only wrapper, so that revisions appear as plain objects.
 pub(crate) fn open_bare(
     place: &Path,
     policy: &Policy,

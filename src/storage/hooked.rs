@@ -35,13 +35,13 @@ pub enum Call {
     },
     Remove(String),
     SyncFolder(String),
-    /// Not a change. An error here simulates a full disk.
+    /// A query for the free space, which changes nothing. An error here simulates a full disk.
     FreeBytes,
 }
 
 type Listener = Arc<dyn Fn(&Call) -> Result<()> + Send + Sync>;
 
-/// Wraps a storage.
+/// A storage wrapper that reports each change to a listener first. The listener can make the change fail.
 #[derive(Clone)]
 pub struct Hooked {
     inner: Arc<dyn Storage>,

@@ -27,7 +27,7 @@ pub struct Local {
 }
 
 impl Local {
-    /// For the folder `root`, which may not exist yet.
+    /// Creates the storage for the folder `root`, which may not exist yet.
     pub fn at(root: impl Into<PathBuf>) -> Self {
         let root = root.into();
         disk::owner::respect(&root, Local::is_sign_of_backups);
@@ -38,8 +38,9 @@ impl Local {
         }
     }
 
-    /// True for the name of an archive, and for the folder with the records of runs. Other files prove nothing: a mount point may
-    /// hold a placeholder, and a listing writes its cache into any folder.
+    /// True if an entry with this name shows that its folder holds backups: an archive, or the folder with the records
+    /// of runs. Other files prove nothing: a mount point may hold a placeholder, and a listing writes its cache into
+    /// any folder.
     pub(crate) fn is_sign_of_backups(name: &str) -> bool {
         let is_archive = ["_full_", "_diff_", "_schema_"]
             .iter()
@@ -47,7 +48,7 @@ impl Local {
         name == ".runs" || is_archive && !name.starts_with('.')
     }
 
-    /// The same; the group of new files and folders may read them.
+    /// Makes the files and folders that this storage creates readable by their group.
     #[must_use]
     pub fn readable_by_group(self) -> Self {
         Local {
@@ -56,7 +57,8 @@ impl Local {
         }
     }
 
-    /// Opens the file `path` with `open`, which makes it private.
+    /// Opens `path` for writing with `open`, which makes the file private. Then lets the group read it, if that is
+    /// enabled.
     fn writable(&self, path: &Path, open: fn(&Path) -> io::Result<File>) -> Result<LocalFile> {
         let file = opened(path, open(path))?;
         if self.is_group_readable {
@@ -66,7 +68,7 @@ impl Local {
         Ok(file)
     }
 
-    /// Writes a temporary file, to which `rename` gives its name.
+    /// Writes `bytes` to a temporary file and moves it to `key` with `rename`. Content and name are durable on return.
     fn put_by(
         &self,
         key: &str,
@@ -366,8 +368,8 @@ impl Written for LocalFile {
     }
 }
 
-/// Lets the next part reuse the page cache of this one. That is faster than taking new memory, and a large backup does not
-/// push the files of a server on the same machine out of the cache.
+/// Drops a written file from the page cache, so that the next part can reuse the memory. That is faster than taking new
+/// memory, and a large backup does not push the files of a server on the same machine out of the cache.
 #[cfg(target_os = "linux")]
 fn drop_from_cache(file: &File) {
     // It is only advice, and the file is durable.

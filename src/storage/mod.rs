@@ -59,7 +59,8 @@ pub trait Storage: Send + Sync {
         false
     }
 
-    /// True if a process that has lost its job may still write. A name must then never stand for other bytes.
+    /// True if a process whose job was taken over may still write here. A key must then never be reused for other
+    /// content.
     fn has_late_writers(&self) -> bool {
         false
     }
@@ -90,7 +91,7 @@ pub trait Storage: Send + Sync {
     /// Opens an object for reading.
     fn read(&self, key: &str) -> Result<Box<dyn Handle>>;
 
-    /// Lets a storage that downloads keep what its handles read in this empty file, as far as there is room.
+    /// Gives a remote storage an empty file in which to cache the downloads of its handles, as far as there is room.
     fn keep_downloads(&self, file: std::fs::File) {
         drop(file);
     }
@@ -110,7 +111,7 @@ pub trait Storage: Send + Sync {
     /// True if a file or folder with this name exists.
     fn exists(&self, key: &str) -> Result<bool>;
 
-    /// Like [`Storage::exists`] for a name that no folder has. This saves a request.
+    /// True if the file exists. Saves a request over [`Storage::exists`], but `key` must not name a folder.
     fn has_file(&self, key: &str) -> Result<bool> {
         self.exists(key)
     }
@@ -142,13 +143,13 @@ pub trait Storage: Send + Sync {
     /// Removes a file, or a folder with its content. A missing one is not an error.
     fn remove(&self, key: &str) -> Result<()>;
 
-    /// Like [`Storage::remove`] for a name that no folder has. This saves a request.
+    /// Removes a file. Saves a request over [`Storage::remove`], but `key` must not name a folder.
     fn remove_file(&self, key: &str) -> Result<()> {
         self.remove(key)
     }
 
-    /// The time until which the store keeps an object whatever is asked of it, if it says so. For a legal hold this is
-    /// the last possible time.
+    /// The time until which the store locks an object against deletion, if it reports one. For a legal hold this is the
+    /// last possible time.
     fn locked_until(&self, key: &str) -> Result<Option<jiff::Timestamp>> {
         let _ = key;
         Ok(None)
@@ -182,7 +183,7 @@ fn too_long(path: &Path, length: u64) -> Error {
     Error::new(Kind::Difference, message)
 }
 
-/// What became of [`Storage::swap`].
+/// The outcome of a conditional write with [`Storage::swap`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Swapped {
     /// The object has the new value.

@@ -12,10 +12,10 @@ use crate::error::{Error, Kind, Result};
 const FOLDER: &str = ".revisions";
 const ENDING: &str = ".rev";
 
-/// No file beside the archives is longer.
+/// The maximum size of a revision that is read, in bytes. No file beside the archives is longer.
 const LONGEST: u64 = 256 << 20;
 
-/// How often a file is looked at again because another run has changed it.
+/// The maximum number of attempts to read or change a file that other runs keep changing.
 const TRIES: u32 = 20;
 
 /// All contents that the file `key` has had.
@@ -79,7 +79,8 @@ impl Revisions<'_> {
         Err(self.busy())
     }
 
-    /// Gives the file the content `to`, or removes it, if `is_wanted` says so of its present content.
+    /// Writes `to` as the file's next revision, or removes the file for `None`, if `is_wanted` accepts its present
+    /// content.
     pub fn change(
         &self,
         to: Option<&[u8]>,
@@ -118,7 +119,8 @@ impl Revisions<'_> {
         ))
     }
 
-    /// Deletes superseded revisions, and all objects of a removed file. The revision that says so goes last.
+    /// Deletes superseded revisions, and all objects of a removed file. The revision that records the removal is
+    /// deleted last.
     fn compact(&self) -> Result<()> {
         let later = self.later()?;
         let Some((last, earlier)) = later.split_last() else {
@@ -141,7 +143,8 @@ impl OldRevisions {
         Ok(entries.map(|(name, _)| name).collect())
     }
 
-    /// Deletes those of a file, or of all files in a folder. What is still locked stays for a later prune.
+    /// Deletes the superseded revisions of a file, or of all files in a folder. Locked revisions stay for a later
+    /// prune.
     pub fn remove(&self, key: &str) -> Result<()> {
         let storage = &*self.0;
         let folder = format!("{FOLDER}/{key}");

@@ -9,7 +9,7 @@ use crate::storage::Storage;
 /// The largest size, in bytes, that is read of a file with a fixed number of members.
 pub(crate) const SMALL_FILE_BYTES: u64 = 64 << 10;
 
-/// The bytes of a file; `None` if it does not exist, and none if it is longer than `limit`.
+/// Reads a file. Returns `None` if it does not exist, and an empty vector if it is longer than `limit`.
 pub(crate) fn read_bytes(storage: &dyn Storage, key: &str, limit: u64) -> Result<Option<Vec<u8>>> {
     // In one request, because another run may replace or delete it at any moment.
     match storage.read_whole(key, limit) {
@@ -20,7 +20,7 @@ pub(crate) fn read_bytes(storage: &dyn Storage, key: &str, limit: u64) -> Result
     }
 }
 
-/// The value of a file; `None` if it does not exist or this version cannot read it.
+/// Reads and parses a JSON file; `None` if it does not exist or this version cannot parse it.
 pub(crate) fn read<T: DeserializeOwned>(storage: &dyn Storage, key: &str) -> Result<Option<T>> {
     let bytes = read_bytes(storage, key, SMALL_FILE_BYTES)?;
     Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))

@@ -15,7 +15,7 @@ pub(super) const APPEND_ONLY_MARK: &str = ".append-only";
 /// The marker file of an unfinished archive, for stores that cannot rename.
 pub const UNFINISHED: &str = "_UNFINISHED";
 
-/// The manifest makes a folder an archive.
+/// The file name of the manifest, which makes a folder an archive.
 pub(crate) const MANIFEST: &str = "manifest.json";
 
 /// The content of the marker file.
@@ -29,7 +29,7 @@ pub struct Staging<'a> {
 }
 
 impl<'a> Staging<'a> {
-    /// Creates the value without accessing the storage.
+    /// Refers to the archive `name` in `storage`, without accessing the storage.
     pub fn of(storage: &'a dyn Storage, name: &'a str) -> Self {
         Staging { storage, name }
     }
@@ -47,8 +47,8 @@ impl<'a> Staging<'a> {
         format!("{}/{UNFINISHED}", self.name)
     }
 
-    /// Must be called before anything else of the archive is written, so that the archive is always recognised as
-    /// unfinished.
+    /// Prepares the destination for the archive, and writes the marker file if the storage needs one. Must be called
+    /// before anything else of the archive is written, so that the archive is always recognised as unfinished.
     pub fn begin(&self) -> Result<()> {
         if self.storage.can_rename() || self.storage.is_append_only() {
             self.storage.make_folder("")
@@ -79,7 +79,7 @@ impl<'a> Staging<'a> {
         Ok(self.storage.has_file(APPEND_ONLY_MARK)? && self.lacks_manifest()?)
     }
 
-    /// True if it has the marker file, whether a report overrules that or not.
+    /// True if the archive has the marker file [`UNFINISHED`], even if a report shows that its backup has finished.
     pub(crate) fn is_marked(&self) -> Result<bool> {
         self.storage.has_file(&self.mark())
     }
@@ -95,7 +95,7 @@ impl<'a> Staging<'a> {
         ["", ".age"].map(|ending| format!(".{}.report.json{ending}", self.name))
     }
 
-    /// True if the backup of this archive came to its end.
+    /// True if the backup of this archive has finished, which its report file shows.
     pub(crate) fn was_finished(&self) -> Result<bool> {
         let [plain, encrypted] = self.reports();
         Ok(self.storage.has_file(&plain)? || self.storage.has_file(&encrypted)?)

@@ -1,4 +1,4 @@
-//! The names in a destination, of which each backup of a run wants only those of its collection.
+//! Caches the file names of a local destination, because each backup of a run needs only those of its collection.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,12 +10,12 @@ use crate::disk::Watch;
 #[derive(Debug, Default)]
 pub(super) struct Names {
     watch: Watch,
-    /// All that exist, and some that are gone.
+    /// The names of all entries of the folder, and of some that were deleted since.
     seen: BTreeSet<String>,
 }
 
 impl Names {
-    /// Sorted, with their lengths in bytes.
+    /// Lists the entries of `folder` whose names start with `start`, sorted, with their lengths in bytes.
     pub fn starting(&mut self, folder: &Path, start: &str) -> io::Result<Vec<(String, u64)>> {
         if let Some(names) = self.watch.new_names(folder) {
             self.seen.extend(names);
@@ -38,7 +38,7 @@ impl Names {
     }
 }
 
-/// `None` if the path does not exist. Nothing can exist below a file.
+/// Converts the error for a missing path to `None`. A path below a file also counts as missing.
 pub(super) fn unless_missing<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     match outcome {
         Err(cause) if matches!(cause.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {

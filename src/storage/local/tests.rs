@@ -1,4 +1,4 @@
-//! What a local folder promises.
+//! Tests the guarantees of the storage in a local folder.
 
 use super::*;
 use std::os::unix::fs::PermissionsExt as _;

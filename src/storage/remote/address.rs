@@ -39,14 +39,14 @@ impl fmt::Display for Address {
     }
 }
 
-/// What some stores with the API of S3 lack.
+/// The optional features of S3 that a client uses. Some S3-compatible stores lack them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Features {
     pub bulk_delete: bool,
     pub checksums: bool,
 }
 
-/// A store that also lists the keys with any start.
+/// An object store that can also list keys by any prefix, not only by folder.
 pub(super) trait Bucket: ObjectStore + PaginatedListStore {}
 
 impl<T: ObjectStore + PaginatedListStore> Bucket for T {}
@@ -104,7 +104,8 @@ impl Address {
         ))
     }
 
-    /// Environment variables win over the profile, as in the AWS tools.
+    /// Configures an S3 client from the environment and the AWS profile. Environment variables win over the profile, as
+    /// in the AWS tools.
     fn amazon(&self, features: Features) -> Result<AmazonS3Builder> {
         let profile = Profile::of_environment()?;
         // The variables are checked first, so only a value of the profile can fail here.
@@ -174,8 +175,8 @@ fn has_credentials_in_variables() -> bool {
         .any(|name| std::env::var_os(name).is_some())
 }
 
-/// The options that the variables with this beginning set. Without one a request may take long, as a part may be large, and
-/// ends when nothing arrives.
+/// Reads the HTTP client options from the environment variables whose names start with `beginning`. By default a
+/// request has no total time limit, because a part may be large; it times out when nothing arrives.
 fn client_options(beginning: &str) -> Result<ClientOptions> {
     settings::check_variables(beginning)?;
     let usual = ClientOptions::new()
@@ -205,7 +206,7 @@ fn certificates(path: &Path) -> Result<Vec<Certificate>> {
     }
 }
 
-/// No retries in the client, because `Policy` does them.
+/// A configuration that turns off the client's own retries, because `Policy` does them.
 fn once() -> RetryConfig {
     RetryConfig {
         max_retries: 0,

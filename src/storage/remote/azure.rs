@@ -10,8 +10,8 @@ use crate::error::{Error, Kind, Result};
 
 const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
 
-/// The variables of the client win over those of the `az` tool, and both win over a connection string. Credentials for
-/// another account are never used.
+/// Configures an Azure client from the environment. The variables of the client win over those of the `az` tool, and
+/// both win over a connection string. Credentials for another account are never used.
 pub(super) fn of_environment(options: ClientOptions) -> Result<MicrosoftAzureBuilder> {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let of_tool = [
@@ -65,7 +65,7 @@ fn completed(
     })
 }
 
-/// The settings in a connection string. No error shows a part of it.
+/// Parses an Azure connection string into settings. Errors never quote the string, because it holds a secret.
 fn parse(text: &str) -> Result<Vec<(Key, String)>> {
     let pairs = text.split(';').filter_map(|it| it.split_once('='));
     let pairs = BTreeMap::from_iter(

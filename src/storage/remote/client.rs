@@ -1,4 +1,4 @@
-//! The client of a bucket. It does without what a store with the API of S3 turns out to lack.
+//! The client of a bucket. It stops using a feature when an S3-compatible store turns out to lack it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,8 +13,8 @@ use super::service::Service;
 use crate::error::Result;
 use crate::sync::Mutex;
 
-/// For each [`Service`], whether it has served this process. All clients of a service have the same source of
-/// credentials, and later jobs of a command get new clients.
+/// For each [`Service`], whether a request of this process has succeeded. All clients of a service have the same source
+/// of credentials, and later jobs of a command get new clients.
 static HAS_SERVED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
 
 pub(super) struct Client {
@@ -42,7 +42,7 @@ impl Connection {
 }
 
 impl Client {
-    /// Sends no request.
+    /// Creates a client for the bucket at `address`. Sends no request.
     pub fn new(address: &Address) -> Result<Self> {
         let features = Features {
             bulk_delete: true,

@@ -15,15 +15,15 @@ use object_store::{
 use super::reply::{Reply, Trouble};
 use crate::storage::Swapped;
 
-/// How often a value is looked at again because it changed before it was written.
+/// The maximum number of attempts at a conditional write, when the object changes between the read and the write.
 const TRIES: u32 = 8;
 
-/// Google and R2 allow one write of a key in a second.
+/// The pause before a throttled write is repeated. Google and R2 allow one write of a key in a second.
 const BETWEEN_WRITES: Duration = Duration::from_millis(1_100);
 
 type Outcome<T> = object_store::Result<T>;
 
-/// Puts `to` in place of `from`.
+/// Writes `to` only if the object's content is `from`, or if the object is missing and `from` is `None`.
 pub(super) async fn swap(
     store: Arc<dyn ObjectStore>,
     location: Path,
@@ -113,7 +113,7 @@ async fn value(
     Ok(Some((found.bytes().await?, version)))
 }
 
-/// True if the store refuses to write where a condition does not hold. `probe` is there afterwards.
+/// Tests whether the store refuses writes whose condition does not hold. Leaves the test object `probe` behind.
 pub(super) async fn are_honoured(store: Arc<dyn ObjectStore>, probe: Path) -> Outcome<bool> {
     let put = |mode| put_probe(&*store, &probe, mode);
     put(PutMode::Overwrite).await?;
@@ -124,7 +124,8 @@ pub(super) async fn are_honoured(store: Arc<dyn ObjectStore>, probe: Path) -> Ou
     Ok(is_refused(put(PutMode::Update(other)).await)? && is_refused(put(PutMode::Create).await)?)
 }
 
-/// Waits if the key is written too often. A retry would repeat the whole probe, and be too fast again.
+/// Writes the empty test object. If the store throttles the write, waits and tries once more: an ordinary retry would
+/// repeat the whole probe, and be too fast again.
 async fn put_probe(store: &dyn ObjectStore, probe: &Path, mode: PutMode) -> Outcome<()> {
     // Without a body: a store that refuses a request before it has read the body closes the connection.
     let put = || store.put_opts(probe, PutPayload::new(), mode.clone().into());
@@ -150,13 +151,14 @@ fn is_refused<T>(outcome: Outcome<T>) -> Outcome<bool> {
     }
 }
 
-/// Stores that do not know a condition may say so.
+/// True if the error says that the store does not support the condition of a write.
 fn is_unsupported(cause: &Cause) -> bool {
     let says_so = |it: Reply| matches!(it.status, 400 | 501) && it.trouble() == Trouble::Unknown;
     matches!(cause, Cause::NotImplemented { .. }) || Reply::of(cause).is_some_and(says_so)
 }
 
-/// True if the condition does not hold. Some stores answer with the same status for an object that they have locked.
+/// True if a write failed because its condition does not hold. False for a locked object, for which some stores answer
+/// with the same status.
 fn is_refusal(cause: &Cause) -> bool {
     let is_locked = Reply::of(cause).is_some_and(|it| it.trouble() == Trouble::Locked);
     let is_conflict = matches!(

@@ -8,9 +8,11 @@ use object_store::{GetOptions, ObjectStore, Result};
 
 use crate::retry::Route;
 
-/// A broken attempt with fewer bytes is a failure, so that it is repeated after a delay and not forever.
+/// The minimum number of bytes after which a broken download continues. A broken attempt with fewer bytes is a failure,
+/// so that it is repeated after a delay and not forever.
 const WORTH_KEEPING: usize = 16 << 10;
-/// Memory beyond this is taken only for bytes that have arrived.
+/// The most memory that is reserved before a download, in bytes. Memory beyond this is taken only for bytes that have
+/// arrived.
 const TAKEN_AT_ONCE: u64 = 16 << 20;
 
 pub(super) struct Download {
@@ -27,7 +29,7 @@ pub(super) struct Download {
 pub(super) struct Wanted {
     /// `None` for the whole object.
     pub range: Option<Range<u64>>,
-    /// Nothing of a longer object is downloaded.
+    /// The maximum length of the object, in bytes. Nothing of a longer object is downloaded.
     pub limit: u64,
     /// False if a broken attempt is a failure, however far it got.
     pub may_continue: bool,

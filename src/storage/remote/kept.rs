@@ -10,7 +10,8 @@ use bytes::Bytes;
 
 use crate::sync::Mutex;
 
-/// This much is kept even in memory or on a rather full disk, if it is a small share of the free space.
+/// The cache size in bytes that is allowed even on tmpfs or a rather full disk, if it is a small share of the free
+/// space.
 const LITTLE: u64 = 16 << 20;
 
 pub(super) struct Kept {
@@ -20,7 +21,7 @@ pub(super) struct Kept {
 
 #[derive(Default)]
 struct Contents {
-    /// By the hashes of their names.
+    /// The position of each cached download in the file, by the hash of its name.
     places: HashMap<blake3::Hash, CachedDownload>,
     length: u64,
 }
@@ -73,7 +74,7 @@ impl Kept {
         }
     }
 
-    /// The maximum length of the file now.
+    /// The size in bytes to which the cache file may grow, given the current free space.
     fn room(&self) -> u64 {
         let Ok(disk) = rustix::fs::fstatvfs(&self.file) else {
             return 0;
@@ -89,7 +90,8 @@ impl Kept {
     }
 }
 
-/// The server may use the same disk. It needs space for the objects, and becomes read-only when a tenth is left.
+/// The number of bytes that the download cache may take on a disk. The server may use the same disk. It needs space for
+/// the objects, and becomes read-only when a tenth is left.
 fn room_on_disk(free: u64, total: u64) -> u64 {
     (free.saturating_sub(total / 5) / 4).max(LITTLE.min(free / 64))
 }

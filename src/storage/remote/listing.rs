@@ -40,7 +40,7 @@ pub(super) fn without_foreign_keys(listing: &[u8]) -> String {
     text
 }
 
-/// `key` is escaped for XML.
+/// True if the client cannot represent this key, such as `a//b`. `key` is escaped for XML.
 fn is_foreign(key: &str) -> bool {
     let mut escaped = key.split("&#").skip(1).filter_map(|rest| {
         let (number, _) = rest.split_once(';')?;

@@ -10,7 +10,7 @@ use super::reply::{Reply, Trouble, causes};
 use super::service::Service;
 use crate::error::{Error, Kind, Reaction};
 
-/// What the words of a refused certificate begin with; its type does not get through.
+/// The start of the error message for a refused certificate. The client does not pass on the error's type.
 const WRONG_CERTIFICATE: &str = "invalid peer certificate";
 
 /// The addresses at which a machine, a container or a pod in a cloud gets its credentials.
@@ -36,8 +36,8 @@ impl Action {
     }
 }
 
-/// Converts the error. `doing` is the failed operation. `has_served` is true if the store has served this process
-/// before. The settings are right then, so a refused certificate or a wrong clock is an outage.
+/// Converts an object store's error to ours. `doing` is the failed operation. `has_served` is true if the store has
+/// served this process before. The settings are right then, so a refused certificate or a wrong clock is an outage.
 pub(super) fn of(
     cause: Cause,
     doing: &str,
@@ -134,7 +134,8 @@ fn refused(reply: &Reply, doing: &str, action: Action, service: Service) -> Erro
     }
 }
 
-/// MinIO forgets temporary credentials that have expired, and calls them unknown. Its session tokens are JSON web tokens.
+/// True if the S3 session token in the environment has expired. MinIO forgets temporary credentials that have expired,
+/// and calls them unknown. Its session tokens are JSON web tokens.
 fn has_session_ended() -> bool {
     let end = || {
         let token = std::env::var(Service::S3.token()).ok()?;
@@ -145,7 +146,7 @@ fn has_session_ended() -> bool {
     end().is_some_and(|end| end <= jiff::Timestamp::now().as_second())
 }
 
-/// A store does not say which rule of a policy refuses a request.
+/// The hint for a denied request. It lists likely causes, because a store does not say which rule of a policy applies.
 fn permission_hint(action: Action, service: Service) -> String {
     let key = format!("check the permissions of {}", service.credentials());
     match (action, service) {
@@ -203,7 +204,7 @@ pub(super) fn is_cut(error: &Error) -> bool {
     error.is_transient() && of_http.any(|it| it.kind() != HttpErrorKind::Connect)
 }
 
-/// A short reason. The full chain is available as the cause.
+/// The message of the innermost error, as a short reason. The full chain is available as the cause.
 pub(super) fn innermost(cause: &Cause) -> String {
     causes(cause).last().unwrap_or(cause).to_string()
 }
@@ -213,7 +214,7 @@ pub(crate) fn is_locked(error: &Error) -> bool {
     trouble_of(error) == Some(Trouble::Locked)
 }
 
-/// True if the store has said that the object is archived.
+/// True if the error says that the object is in cold storage, such as Glacier.
 pub(crate) fn is_cold(error: &Error) -> bool {
     trouble_of(error) == Some(Trouble::ColdStorage)
 }

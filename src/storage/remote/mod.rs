@@ -51,13 +51,13 @@ use crate::sync::Mutex;
 /// The minimum number of bytes that a read of a large object requests.
 const WINDOW: u64 = 4 << 20;
 
-/// An object that this process has put is looked for again this many times before it counts as gone.
+/// How often a read is retried if the store does not find an object that this process has written.
 const LOOKS: u32 = 3;
 
-/// How long new jobs take over a client. A new one reads credentials again that were renewed in their file.
+/// How long a client is reused for new jobs. A new client picks up credentials that were renewed in their file.
 const SHARED_FOR: Duration = Duration::from_mins(5);
 
-/// What a killed run leaves under this name is removed by the next one.
+/// The key of the test object for write checks. If a killed run leaves the object behind, the next run removes it.
 const PROBE: &str = ".elysiactl-probe";
 
 /// A prefix of a bucket, used as a destination. Cheap to clone.
@@ -69,7 +69,7 @@ pub(super) struct Remote {
     written: Arc<Mutex<HashSet<u64>>>,
     /// Whether the store honours conditions, once that is known.
     has_conditions: Arc<Mutex<Option<bool>>>,
-    /// See [`Storage::impatient`].
+    /// True if an upload that is cut or times out is not retried; see [`Storage::impatient`].
     is_impatient: bool,
     kept: Arc<OnceLock<Kept>>,
 }
@@ -86,7 +86,7 @@ impl Remote {
         })
     }
 
-    /// The same connections for another job; `None` if it should open its own.
+    /// A storage for another job that shares these connections; `None` if the client is too old to be reused.
     pub fn for_next_job(&self, policy: &Policy) -> Option<Self> {
         (self.client.created.elapsed() < SHARED_FOR).then(|| Remote {
             requests: self.requests.with_policy(policy.clone()),
@@ -135,8 +135,8 @@ impl Remote {
         })?
     }
 
-    /// As [`Remote::ask`], to read an object. Some stores show a new object only after a moment: one that this process has
-    /// put is not called missing at once.
+    /// Sends a read request with [`Remote::ask`]. Retries "not found" for an object that this process has written,
+    /// because some stores show a new object only after a moment.
     fn look<T, F>(
         &self,
         key: &str,
@@ -167,8 +167,8 @@ impl Remote {
         })
     }
 
-    /// Bytes of one version of an object that is at most `limit` long. After a broken connection, the download continues
-    /// at its offset.
+    /// Downloads an object of at most `limit` bytes, or a range of it. All bytes come from one version of the object.
+    /// After a broken connection, the download continues at its offset.
     fn download(&self, key: &str, range: Option<Range<u64>>, limit: u64) -> Result<Vec<u8>> {
         let attempt = |range, may_continue| {
             let wanted = Wanted {
@@ -199,7 +199,7 @@ impl Remote {
         Ok(all.bytes)
     }
 
-    /// Asks the store once; the answer holds for all clones.
+    /// True if the store honours conditional writes. Asks the store once; the answer holds for all clones.
     fn has_conditions(&self) -> Result<bool> {
         if let Some(known) = *self.has_conditions.lock() {
             return Ok(known);
@@ -235,7 +235,8 @@ fn entries(pages: &[ListResult], folder: &Path) -> Vec<(String, u64)> {
     found
 }
 
-/// Asks about an object. A refusal of HEAD has no body, so a GET finds out the reason, or that it has passed.
+/// Requests the metadata of an object. A refused HEAD has no body, so a GET follows, which gives the reason or
+/// succeeds.
 async fn head(store: &dyn ObjectStore, location: &Path) -> object_store::Result<GetResult> {
     let options = GetOptions::new().with_head(true);
     match store.get_opts(location, options).await {
@@ -266,7 +267,7 @@ async fn head_of_readable(
     })
 }
 
-/// Keys of parts are many: their hashes take less memory.
+/// A 64-bit hash of a key. An archive has many parts, and their hashes take less memory than their keys.
 fn hash(key: &str) -> u64 {
     let hash = blake3::hash(key.as_bytes());
     hash.as_bytes()[..8]
@@ -274,7 +275,7 @@ fn hash(key: &str) -> u64 {
         .fold(0, |sum, byte| sum << 8 | u64::from(*byte))
 }
 
-/// An error that is tried again.
+/// The transient error for an object that was written but is not visible yet.
 fn not_shown_yet() -> object_store::Error {
     let why = std::io::Error::other("the store does not show the object yet");
     object_store::Error::Generic {
@@ -373,7 +374,7 @@ impl Storage for Remote {
         self.kept.get_or_init(|| Kept::new(file));
     }
 
-    /// Does not ask for the length first, because a small object may be replaced at any time.
+    /// Downloads a whole object. Does not ask for the length first, because a small object may be replaced at any time.
     fn read_whole(&self, key: &str, limit: u64) -> Result<Vec<u8>> {
         self.download(key, None, limit)
     }
@@ -516,7 +517,7 @@ struct RemoteObject {
     remote: Remote,
     key: String,
     length: u64,
-    /// Differs after the object was replaced.
+    /// Identifies the version of the object; it differs after the object was replaced.
     version: String,
     /// The bytes that were read last, and their offset.
     window: Mutex<(u64, Bytes)>,
@@ -566,7 +567,8 @@ impl Handle for RemoteObject {
         Ok(())
     }
 
-    /// A small object is read with one request whatever its length was, because it may be replaced at any time.
+    /// Reads from the buffered range, and downloads a new range if `offset` is outside it. A small object is read with
+    /// one request whatever its length was, because it may be replaced at any time.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> std::io::Result<usize> {
         let mut window = self.window.lock();
         let end = window.0 + window.1.len() as u64;

@@ -20,7 +20,7 @@ const INDIRECT: [&str; 5] = [
 pub(super) struct Profile {
     name: String,
     settings: BTreeMap<String, String>,
-    /// The section that its setting `services` names.
+    /// The section of the AWS config file that the profile's setting `services` names.
     services: Option<BTreeMap<String, String>>,
 }
 
@@ -83,8 +83,8 @@ impl Profile {
         self.settings.get(name).map(String::as_str)
     }
 
-    /// The key, its secret and the session token, if the profile has them. Credentials that only the AWS tools can get are
-    /// refused by name: the ones of the machine would be those of somebody else.
+    /// The access key, its secret and the session token, if the profile has them. Fails if only the AWS tools can get
+    /// the profile's credentials, because falling back to those of the machine would use another identity.
     pub fn credentials(&self) -> Result<Option<(&str, &str, Option<&str>)>> {
         let key = self.get("aws_access_key_id");
         if let (Some(key), Some(secret)) = (key, self.get("aws_secret_access_key")) {
@@ -106,7 +106,7 @@ impl Profile {
     }
 }
 
-/// The text of a file; nothing if there is none.
+/// Reads a text file. Returns an empty string if there is no path or no such file.
 fn text(path: Option<PathBuf>) -> Result<String> {
     let Some(path) = path else {
         return Ok(String::new());

@@ -11,7 +11,8 @@ use super::reply::{Reply, Trouble};
 use super::service::Service;
 use crate::retry::Progress;
 
-/// Each object that is deleted counts as `progress`, because a large folder can take longer than the retries may last.
+/// Deletes the object at `location` and all objects below it. Each object that is deleted counts as `progress`, because
+/// a large folder can take longer than the retries may last.
 pub(super) async fn remove(
     store: Arc<dyn ObjectStore>,
     location: Path,
@@ -37,7 +38,8 @@ pub(super) async fn remove(
     Ok(())
 }
 
-/// Another run may have been faster. A directory that stays holds nothing of what was to be removed.
+/// Treats a delete as successful if the object is missing or is a directory. Another run may have been faster, and a
+/// directory that stays holds nothing of what was to be removed.
 pub(super) fn gone<T>(outcome: Result<T>) -> Result<()> {
     let is_directory = |it: Reply| it.trouble() == Trouble::Directory;
     match outcome {

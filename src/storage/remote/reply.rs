@@ -11,12 +11,12 @@ use object_store::Error as Cause;
 /// The longest text of a store that is shown, in characters.
 const LONGEST: usize = 240;
 
-/// The refusal of a store.
+/// The reply of an object store to a request that it refused.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reply {
-    /// 200 for an error about one key within the reply to a bulk delete.
+    /// The HTTP status; 200 for an error about one key within the reply to a bulk delete.
     pub status: u16,
-    /// Such as `AccessDenied`; empty if the reply has none.
+    /// The store's error code, such as `AccessDenied`; empty if the reply has none.
     pub code: String,
     pub message: String,
     /// Further explanations of Azure and Google; never shown.
@@ -91,7 +91,8 @@ const CODES: [(Trouble, &str); 11] = [
     ),
 ];
 
-/// Stores report these troubles under general codes, such as `AccessDenied` and `InvalidRequest`.
+/// The phrases that identify a trouble in a store's message. Stores report these troubles under general codes, such as
+/// `AccessDenied` and `InvalidRequest`.
 const PHRASES: [(Trouble, &[&str]); 6] = [
     (
         Trouble::Locked,
@@ -134,7 +135,7 @@ const PHRASES: [(Trouble, &[&str]); 6] = [
 ];
 
 impl Reply {
-    /// `None` if the store did not answer.
+    /// Extracts the store's reply from an error of the client; `None` if the store did not answer.
     pub fn of(cause: &Cause) -> Option<Reply> {
         let typed = causes(cause).find_map(|error| error.downcast_ref::<Reply>());
         typed.cloned().or_else(|| Reply::parse(&cause.to_string()))
@@ -195,14 +196,14 @@ impl Reply {
         }
     }
 
-    /// True if the store's words contain `phrase`, which is in lower case.
+    /// True if the message or the details of the reply contain `phrase`, which is in lower case.
     pub fn mentions(&self, phrase: &str) -> bool {
         let texts = [&self.message, &self.details];
         texts.iter().any(|it| it.to_lowercase().contains(phrase))
     }
 }
 
-/// The start of the first line of a text in XML.
+/// The first line of an XML text, unescaped and cut to [`LONGEST`] characters.
 fn line(text: &str) -> String {
     let first = text.trim().chars().take_while(|it| !it.is_control());
     let entities = [

@@ -21,7 +21,8 @@ const AFTER_STOP: Duration = Duration::from_secs(4);
 pub(super) struct Requests {
     thread: Arc<IoThread>,
     policy: Policy,
-    /// Cancelled once that time has not been enough. No request is sent any more, as after a crash.
+    /// Cancelled when a request is still unanswered [`AFTER_STOP`] after a stop. No more requests are sent then, as
+    /// after a crash.
     given_up: CancellationToken,
 }
 
@@ -50,7 +51,7 @@ impl Requests {
         })
     }
 
-    /// Requests on the same thread, for another job.
+    /// Creates a sender for another job, with its own retry policy and the same I/O thread.
     pub fn with_policy(&self, policy: Policy) -> Self {
         Requests {
             thread: self.thread.clone(),

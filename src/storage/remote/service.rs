@@ -19,7 +19,7 @@ impl Service {
         }
     }
 
-    /// The scheme of its URLs.
+    /// The URL scheme of the service, such as `s3`.
     pub fn scheme(self) -> &'static str {
         match self {
             Service::S3 => "s3",
@@ -28,7 +28,7 @@ impl Service {
         }
     }
 
-    /// The environment variables with its credentials.
+    /// The names of the environment variables with the service's credentials, for a hint.
     pub fn credentials(self) -> &'static str {
         match self {
             Service::S3 => "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",

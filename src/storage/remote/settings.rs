@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::error::{Error, Kind, Result};
 use crate::storage::read_small_text;
 
-/// The names of settings without the prefix of their service, by what they hold.
+/// The names of the settings that hold an endpoint URL, without the prefix of their service.
 const ENDPOINTS: [&str; 10] = [
     "endpoint",
     "endpoint_url",

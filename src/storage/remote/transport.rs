@@ -30,10 +30,11 @@ use crate::sync::Mutex;
 /// The default time for a reply.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// An upload gets a second for this many bytes, in addition to the time for a reply.
+/// The slowest expected upload rate, in bytes per second. An upload gets a second for this many bytes, in addition to
+/// the time for a reply.
 const SLOWEST: usize = 16 << 10;
 
-/// But the upload of a usual part counts as stalled after this time.
+/// The time after which the upload of a part of the usual size counts as stalled, in spite of [`SLOWEST`].
 const STALL: Duration = Duration::from_secs(60);
 const USUAL_PART: usize = 8 << 20;
 
@@ -51,10 +52,10 @@ const HOLDS: [&str; 2] = ["x-amz-object-lock-legal-hold", "x-ms-legal-hold"];
 /// Makes the HTTP clients of one store.
 #[derive(Clone, Debug)]
 pub(super) enum Connector {
-    /// Its client sends checksums itself.
+    /// For S3, whose client sends checksums itself.
     S3,
     Google,
-    /// With the credentials of the store, because a signature covers the checksum.
+    /// For Azure, with the credentials to sign a request again, because the signature covers the added checksum.
     Azure(AzureCredentialProvider),
 }
 
@@ -77,7 +78,7 @@ struct Transport {
     usual: HttpClient,
     /// The clients with changed options, by the origin of their requests and by whether they upload.
     others: Mutex<HashMap<(String, bool), HttpClient>>,
-    /// By the paths of uploads that have not arrived yet.
+    /// The number of time-outs of each upload that has not arrived yet, by its path.
     time_outs: Mutex<HashMap<String, u32>>,
 }
 
@@ -241,7 +242,8 @@ fn upload_time(bytes: usize, for_reply: Duration, time_outs: u32) -> Duration {
     first.saturating_mul(1 << time_outs.min(MOST_DOUBLINGS))
 }
 
-/// MinIO closes the connection after a condition that does not hold, and does not say so. The next request would fail.
+/// Adds `Connection: close` to an empty conditional write. MinIO closes the connection after a condition that does not
+/// hold, and does not say so. The next request would fail.
 fn close_after_probe(request: &mut HttpRequest) {
     let headers = request.headers();
     let is_conditional = headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH);
