@@ -75,7 +75,11 @@ pub(crate) fn undeclared_members(property: &PropertyType, json: &str) -> BTreeSe
         return BTreeSet::new();
     }
     let is_list = json.trim_start().starts_with('[');
-    let elements = is_list.then(|| elements_of(json).ok()).flatten();
+    let elements = if is_list {
+        elements_of(json).ok()
+    } else {
+        None
+    };
     let mut paths = BTreeSet::new();
     // The server judges a value that is not an object.
     let objects = elements.unwrap_or_else(|| vec![json]).into_iter();

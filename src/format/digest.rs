@@ -51,8 +51,8 @@ impl Shape {
         let vectors = definition.vectors()?;
         let is_sole = !vectors.has_legacy && vectors.named.len() == 1;
         let mut shape = Shape::renamed(definition, others)?;
-        if let Some(shape) = Arc::get_mut(&mut shape) {
-            shape.sole_vector = vectors.named.into_iter().next().filter(|_| is_sole);
+        if is_sole && let Some(shape) = Arc::get_mut(&mut shape) {
+            shape.sole_vector = vectors.named.into_iter().next();
         }
         Ok(shape)
     }

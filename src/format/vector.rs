@@ -247,7 +247,8 @@ mod tests {
         #[test]
         fn every_bit_pattern_can_be_read_back(numbers in prop::collection::vec(any::<u32>(), 1..40), rows in 1usize..4) {
             let mut all: Vec<u8> = numbers.iter().flat_map(|bits| bits.to_le_bytes()).collect();
-            let (mut buffer, mut scratch) = (Vec::new(), Vec::new());
+            let mut buffer = Vec::new();
+            let mut scratch = Vec::new();
             for text in [decimal(Vector::Single(&all)), text(|out| write_base64_vector(out, Vector::Single(&all), &mut scratch).unwrap())] {
                 prop_assert_eq!(decode_vector(&text, &mut buffer).unwrap(), Some(Vector::Single(&all)));
                 prop_assert_eq!(count_numbers(&text).unwrap(), Some(numbers.len()));

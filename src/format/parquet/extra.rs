@@ -44,19 +44,16 @@ impl Extra {
                 Ok(())
             })?;
         }
-        extra.properties.sort_by(|one, two| one.0.cmp(&two.0));
-        extra.vectors.sort_by(|one, two| one.0.cmp(&two.0));
+        extra.properties.sort_by(|(one, _), (two, _)| one.cmp(two));
+        extra.vectors.sort_by(|(one, _), (two, _)| one.cmp(two));
         Ok(extra)
     }
 }
 
 /// Passes a vector of the column to `visit`.
-pub(super) fn show_vector(
-    (name, json): &(Option<String>, String),
-    visit: &mut dyn Visit,
-) -> Result<()> {
+pub(super) fn show_vector(name: Option<&str>, json: &str, visit: &mut dyn Visit) -> Result<()> {
     match decode_vector(json, &mut Vec::new())? {
-        Some(vector) => visit.vector(name.as_deref(), vector),
+        Some(vector) => visit.vector(name, vector),
         None => Ok(()),
     }
 }

@@ -181,7 +181,16 @@ impl ForeignReader {
             .iter()
             .map(|field| field.name().as_str())
             .collect();
-        let collection = note("collection").filter(|_| is_export(&columns));
+        let collection = if is_export(&columns) {
+            note("collection")
+        } else {
+            None
+        };
+        let tenant = if collection.is_some() {
+            note("tenant")
+        } else {
+            None
+        };
         let roles = match (&collection, names) {
             (Some(_), _) => columns.iter().map(|name| export_role(name)).collect(),
             (None, Some(names)) => roles(&columns, names)?,
@@ -191,9 +200,11 @@ impl ForeignReader {
                 .collect(),
         };
         let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;
-        let index = note("pandas")
-            .filter(|_| collection.is_none() && names.is_none())
-            .and_then(|note| RangeIndex::of(&note, &columns, count));
+        let index = if collection.is_none() && names.is_none() {
+            note("pandas").and_then(|note| RangeIndex::of(&note, &columns, count))
+        } else {
+            None
+        };
         let rows = batch_rows(&metadata, count, 0);
         let builder = |file| {
             ParquetRecordBatchReaderBuilder::new_with_metadata(input(), file).with_batch_size(rows)
@@ -221,7 +232,7 @@ impl ForeignReader {
             )
         };
         Ok(ForeignReader {
-            tenant: note("tenant").filter(|_| collection.is_some()),
+            tenant,
             batches: guarded(|| builder(file).build())?,
             fine,
             kept_error,

@@ -311,7 +311,7 @@ impl Batch {
         };
         let mut unknown = extra.properties.iter().peekable();
         for (name, property) in &self.properties {
-            while let Some((name, json)) = unknown.next_if(|unknown| unknown.0 < *name) {
+            while let Some((name, json)) = unknown.next_if(|(other, _)| other < name) {
                 visit.property(name, json)?;
             }
             if let Some(json) = property.json(row, self.numbers, scratch)? {
@@ -326,14 +326,14 @@ impl Batch {
     fn show_vectors(&self, row: usize, extra: &Extra, visit: &mut dyn Visit) -> Result<()> {
         let mut unknown = extra.vectors.iter().peekable();
         for (name, vectors) in &self.vectors {
-            while let Some(vector) = unknown.next_if(|unknown| unknown.0 < *name) {
-                show_vector(vector, visit)?;
+            while let Some((name, json)) = unknown.next_if(|(other, _)| other < name) {
+                show_vector(name.as_deref(), json, visit)?;
             }
             if let Some(vector) = vectors.vector(row)? {
                 visit.vector(name.as_deref(), vector)?;
             }
         }
-        unknown.try_for_each(|vector| show_vector(vector, visit))
+        unknown.try_for_each(|(name, json)| show_vector(name.as_deref(), json, visit))
     }
 }
 

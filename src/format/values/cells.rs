@@ -66,7 +66,11 @@ type Converted = Result<String, String>;
 
 impl ValueConversion {
     fn tagged(self, json: &str) -> Option<Tagged> {
-        Tagged::parse(json).filter(|_| self.origin == Origin::Parquet)
+        if self.origin == Origin::Parquet {
+            Tagged::parse(json)
+        } else {
+            None
+        }
     }
 
     /// Converts a value to the type of `property`, or to its natural JSON form without a property. `null` means no
@@ -330,10 +334,11 @@ impl ValueConversion {
         let Some(refusal) = vector_refusal(&vector) else {
             return Ok(vector);
         };
-        let unquoted = unquoted_numbers(&vector)
+        if !vector.starts_with('[') {
+            return Err(refusal);
+        }
+        unquoted_numbers(&vector)
             .ok()
-            .filter(|_| vector.starts_with('['));
-        unquoted
             .filter(|it| vector_refusal(it).is_none())
             .ok_or(refusal)
     }

@@ -52,7 +52,11 @@ fn list(
     is_cut: &mut bool,
     depth: usize,
 ) -> Option<()> {
-    let end = match letters.next().filter(|_| depth <= MAX_DEPTH)? {
+    let opening = letters.next()?;
+    if depth > MAX_DEPTH {
+        return None;
+    }
+    let end = match opening {
         '[' => ']',
         '(' => ')',
         '{' => '}',
@@ -95,9 +99,10 @@ fn bare(word: &str, is_postgres: bool) -> Option<String> {
     let typed = word
         .strip_prefix("np.")
         .and_then(|it| it.strip_suffix(')')?.split_once('('));
-    let word = typed
-        .filter(|_| !is_postgres)
-        .map_or(word, |(_, inner)| inner);
+    let word = match typed {
+        Some((_, inner)) if !is_postgres => inner,
+        _ => word,
+    };
     match word {
         "" => None,
         "NULL" => Some("null".to_owned()),

@@ -46,9 +46,10 @@ fn id_in_reply(element: &str) -> Option<String> {
         return None;
     }
     let object: Value = serde_json::from_str(element).ok()?;
-    let id = object["_additional"]["id"].as_str();
-    id.filter(|_| object.get("beacon").is_none())
-        .map(str::to_owned)
+    if object.get("beacon").is_some() {
+        return None;
+    }
+    object["_additional"]["id"].as_str().map(str::to_owned)
 }
 
 /// Why a value is no reference to one of `targets`, with the forms that are accepted.
