@@ -265,7 +265,7 @@ pub(crate) fn text_lines(path: &Path) -> io::Result<io::Lines<impl io::BufRead +
     let mut start = Vec::new();
     let is_whole =
         file.by_ref().take(LONGEST_TEXT).read_to_end(&mut start)? < LONGEST_TEXT as usize;
-    if let Some(text) = is_whole.then(|| decode_text(&start)).flatten() {
+    if is_whole && let Some(text) = decode_text(&start) {
         start = text.into_bytes();
     } else if start.starts_with("\u{feff}".as_bytes()) {
         start.drain(..3);
@@ -279,8 +279,11 @@ pub(crate) fn text_lines(path: &Path) -> io::Result<io::Lines<impl io::BufRead +
 pub(crate) fn decode_text(bytes: &[u8]) -> Option<String> {
     let wide = |unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks();
+        if !rest.is_empty() {
+            return None;
+        }
         let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+        String::from_utf16(&units).ok()
     };
     let text = match bytes {
         [0xff, 0xfe, ..] => wide(u16::from_le_bytes)?,

@@ -126,10 +126,14 @@ impl Revisions<'_> {
         let Some((last, earlier)) = later.split_last() else {
             return Ok(());
         };
-        let earlier = earlier.iter().map(|revision| revision.number);
-        let rest = [0, last.number].into_iter().filter(|_| last.is_removal);
-        let mut numbers = earlier.chain(rest);
-        numbers.try_for_each(|number| self.storage.remove(&self.key_of(number)))
+        for revision in earlier {
+            self.storage.remove(&self.key_of(revision.number))?;
+        }
+        if last.is_removal {
+            self.storage.remove(&self.key_of(0))?;
+            self.storage.remove(&self.key_of(last.number))?;
+        }
+        Ok(())
     }
 }
 

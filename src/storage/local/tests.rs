@@ -25,7 +25,7 @@ fn a_rename_never_replaces() {
             .list("")
             .unwrap()
             .iter()
-            .map(|entry| entry.0.as_str())
+            .map(|(name, _)| name.as_str())
             .collect::<Vec<_>>(),
         ["b", "c", "d", "e"]
     );

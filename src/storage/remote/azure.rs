@@ -25,9 +25,10 @@ pub(super) fn of_environment(options: ClientOptions) -> Result<MicrosoftAzureBui
     let builder = completed(builder, of_tool.collect());
     let has_account = builder.get_config_value(&Key::AccountName).is_some()
         || variable("AZURE_STORAGE_USE_EMULATOR").is_some();
-    let Some(text) =
-        variable(CONNECTION_STRING).filter(|_| !(has_account && has_credentials(&builder)))
-    else {
+    if has_account && has_credentials(&builder) {
+        return Ok(builder);
+    }
+    let Some(text) = variable(CONNECTION_STRING) else {
         return Ok(builder);
     };
     match parse(&text) {
@@ -51,7 +52,7 @@ fn completed(
     let account = builder.get_config_value(&Key::AccountName);
     if account.is_some_and(|own| {
         more.iter()
-            .any(|it| it.0 == Key::AccountName && it.1 != own)
+            .any(|(key, value)| *key == Key::AccountName && *value != own)
     }) {
         return builder;
     }

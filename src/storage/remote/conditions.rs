@@ -62,7 +62,7 @@ pub(super) async fn swap(
         match written.await {
             Ok(_) => return Ok(Swapped::Yes),
             Err(cause) if is_refusal(&cause) && tries > 0 => {
-                refused = tag.filter(|_| has_status(&cause, 412))
+                refused = if has_status(&cause, 412) { tag } else { None };
             }
             Err(cause) if is_bare && is_unsupported(&cause) && tries > 0 => {}
             Err(cause) => return Err(cause),

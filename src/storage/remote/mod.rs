@@ -526,11 +526,11 @@ struct RemoteObject {
 impl RemoteObject {
     fn range(&self, from: u64, to: u64) -> Result<Bytes> {
         // Hidden files, such as leases, change at any time.
-        let kept = self
-            .remote
-            .kept
-            .get()
-            .filter(|_| !self.key.starts_with('.'));
+        let kept = if self.key.starts_with('.') {
+            None
+        } else {
+            self.remote.kept.get()
+        };
         let name = format!("{from} {to} {} {}", self.version, self.key);
         let name = blake3::hash(name.as_bytes());
         if let Some(bytes) = kept.and_then(|kept| kept.get(&name)) {

@@ -27,7 +27,9 @@ pub(super) async fn remove(
     // With a hierarchical namespace, directories remain, and only an empty one can be deleted.
     let mut paths = vec![location];
     let mut next = 0;
-    while let Some(folder) = paths.get(next).filter(|_| service == Service::Azure) {
+    while service == Service::Azure
+        && let Some(folder) = paths.get(next)
+    {
         let below = store.list_with_delimiter(Some(folder)).await?;
         paths.extend(below.common_prefixes);
         next += 1;

@@ -202,8 +202,11 @@ impl Transport {
     /// connection whose data are not acknowledged.
     fn time_for(&self, request: &HttpRequest) -> Option<Duration> {
         let bytes = request.body().content_length();
+        if bytes < SLOWEST {
+            return None;
+        }
         let for_reply = self.options.get_config_value(&ClientConfigKey::ReadTimeout);
-        let for_reply = humantime::parse_duration(&for_reply.filter(|_| bytes >= SLOWEST)?).ok()?;
+        let for_reply = humantime::parse_duration(&for_reply?).ok()?;
         let time_outs = self.time_outs.lock().get(request.uri().path()).copied();
         Some(upload_time(bytes, for_reply, time_outs.unwrap_or(0)))
     }
