@@ -128,16 +128,16 @@ pub struct Lz4Frames<R: BufRead> {
 
 enum Lz4State<R: BufRead> {
     Between(R),
-    Inside(lz4_flex::frame::FrameDecoder<Watched<R>>),
+    Inside(lz4_flex::frame::FrameDecoder<EofTracker<R>>),
     Over,
 }
 
-struct Watched<R> {
+struct EofTracker<R> {
     input: R,
     saw_end: bool,
 }
 
-impl<R: Read> Read for Watched<R> {
+impl<R: Read> Read for EofTracker<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.input.read(buffer)?;
         self.saw_end |= count == 0 && !buffer.is_empty();
@@ -163,7 +163,7 @@ impl<R: BufRead> Read for Lz4Frames<R> {
                     if input.fill_buf()?.is_empty() {
                         return Ok(0);
                     }
-                    self.state = Lz4State::Inside(lz4_flex::frame::FrameDecoder::new(Watched {
+                    self.state = Lz4State::Inside(lz4_flex::frame::FrameDecoder::new(EofTracker {
                         input,
                         saw_end: false,
                     }));
@@ -174,7 +174,7 @@ impl<R: BufRead> Read for Lz4Frames<R> {
                         self.state = Lz4State::Inside(frame);
                         return Ok(count);
                     }
-                    let Watched { input, saw_end } = frame.into_inner();
+                    let EofTracker { input, saw_end } = frame.into_inner();
                     if saw_end {
                         return Err(ErrorKind::UnexpectedEof.into());
                     }

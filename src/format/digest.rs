@@ -11,7 +11,7 @@ use std::sync::Arc;
 use ahash::HashMap;
 
 use super::canonical::{Hint, Names, write_bytes, write_canonical};
-use super::tally::{Digest, Tallies, place_of};
+use super::tally::{Digest, Tallies, vector_tally_mut};
 use crate::error::{Error, Kind, Result};
 use crate::job::VectorTally;
 use crate::model::{Centroids, Definition, Key, Renames, Times};
@@ -154,7 +154,7 @@ impl Digester {
             dimensions
         };
         let dimensions = u32::try_from(numbers).unwrap_or(u32::MAX);
-        place_of(&mut self.vectors, name, dimensions).count += 1;
+        vector_tally_mut(&mut self.vectors, name, dimensions).count += 1;
     }
 
     fn sort(&mut self) {

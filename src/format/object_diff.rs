@@ -16,9 +16,9 @@ use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit, decode_vector};
 
 /// The maximum number of characters that are shown of a value.
-const SHOWN: usize = 60;
+const EXCERPT_CHARS: usize = 60;
 /// The number of characters that are shown before the first difference.
-const LEAD: usize = 16;
+const CONTEXT_CHARS: usize = 16;
 
 /// The properties and vectors of one object.
 #[derive(Debug, Default)]
@@ -99,7 +99,12 @@ impl fmt::Display for Part {
                 two,
             } => {
                 write_vector(f, name)?;
-                write!(f, "[{index}] {} in A, {} in B", number(*one), number(*two))
+                write!(
+                    f,
+                    "[{index}] {} in A, {} in B",
+                    format_with_bits(*one),
+                    format_with_bits(*two)
+                )
             }
         }
     }
@@ -113,7 +118,7 @@ fn write_vector(f: &mut fmt::Formatter<'_>, name: &Option<String>) -> fmt::Resul
 }
 
 /// Formats an f32 with its bits in hexadecimal, because two different NaN values look the same as text.
-fn number(bits: u32) -> String {
+fn format_with_bits(bits: u32) -> String {
     format!("{:?} (0x{bits:08x})", f32::from_bits(bits))
 }
 
@@ -121,12 +126,12 @@ impl ObjectContent {
     /// The differences to `other`, properties first, each sorted by name.
     pub fn parts_that_differ(&self, other: &ObjectContent) -> Vec<Part> {
         let mut parts = Vec::new();
-        for (name, one, two) in both(&self.properties, &other.properties) {
+        for (name, one, two) in join_by_name(&self.properties, &other.properties) {
             if one.map(|value| &value.canonical) != two.map(|value| &value.canonical) {
                 parts.push(property(name, one, two));
             }
         }
-        for (name, one, two) in both(&self.vectors, &other.vectors) {
+        for (name, one, two) in join_by_name(&self.vectors, &other.vectors) {
             parts.extend(vector(name, one, two));
         }
         parts
@@ -134,7 +139,7 @@ impl ObjectContent {
 }
 
 /// Every name in either map, with its values in both.
-fn both<'a, K: Ord, V>(
+fn join_by_name<'a, K: Ord, V>(
     one: &'a BTreeMap<K, V>,
     two: &'a BTreeMap<K, V>,
 ) -> impl Iterator<Item = (&'a K, Option<&'a V>, Option<&'a V>)> {
@@ -161,16 +166,16 @@ fn first_difference(one: &str, two: &str) -> usize {
     pairs.take_while(|(one, two)| one == two).count()
 }
 
-/// At most [`SHOWN`] characters around `place`.
+/// At most [`EXCERPT_CHARS`] characters around `place`.
 fn excerpt(text: &str, place: usize) -> String {
     let length = text.chars().count();
-    let most_skipped = length.saturating_sub(SHOWN);
-    let skipped = place.saturating_sub(LEAD).min(most_skipped);
-    let mut shown: String = text.chars().skip(skipped).take(SHOWN).collect();
+    let most_skipped = length.saturating_sub(EXCERPT_CHARS);
+    let skipped = place.saturating_sub(CONTEXT_CHARS).min(most_skipped);
+    let mut shown: String = text.chars().skip(skipped).take(EXCERPT_CHARS).collect();
     if skipped > 0 {
         shown.insert(0, '…');
     }
-    if skipped + SHOWN < length {
+    if skipped + EXCERPT_CHARS < length {
         shown.push('…');
     }
     shown
@@ -371,7 +376,7 @@ mod tests {
             panic!("{parts:?}");
         };
         assert!(one.contains('é') && two.contains('è'), "{one} {two}");
-        assert!(one.chars().count() <= SHOWN + 2);
+        assert!(one.chars().count() <= EXCERPT_CHARS + 2);
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl Record {
             serde_json::from_str(line).map_err(|cause| not_an_object(&cause))?;
         let id = members.id.ok_or_else(|| damaged("an object has no `id`"))?;
         let within = |part: Option<&RawValue>| {
-            part.map(|part| place(line.as_bytes(), part.get().as_bytes(), at))
+            part.map(|part| range_within(line.as_bytes(), part.get().as_bytes(), at))
         };
         Ok(Record {
             key: Key {
@@ -89,7 +89,7 @@ fn tenant(name: Option<&str>, last: &Tenant) -> Tenant {
 }
 
 /// The position of `part`, which is borrowed from `whole`, if `whole` starts at `at`.
-fn place(whole: &[u8], part: &[u8], at: usize) -> Range<usize> {
+fn range_within(whole: &[u8], part: &[u8], at: usize) -> Range<usize> {
     let start = at + (part.as_ptr() as usize - whole.as_ptr() as usize);
     start..start + part.len()
 }
@@ -220,7 +220,7 @@ impl PlainLines {
             let length = memchr::memchr(b'\n', rest).map_or(rest.len(), |end| end + 1);
             let object = trim_commas(&rest[..length]);
             if !object.is_empty() {
-                let object = place(rest, object, self.at);
+                let object = range_within(rest, object, self.at);
                 page.record(&text[object.clone()], object.start - start)?;
             }
             self.at += length;

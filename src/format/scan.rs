@@ -234,9 +234,9 @@ mod tests {
     use super::*;
 
     /// Returns one byte at a time, so that the buffer ends at every possible position.
-    struct Drops<'a>(&'a [u8]);
+    struct OneByteReader<'a>(&'a [u8]);
 
-    impl Read for Drops<'_> {
+    impl Read for OneByteReader<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
             let count = self.0.len().min(1);
             buffer[..count].copy_from_slice(&self.0[..count]);
@@ -256,7 +256,7 @@ mod tests {
             "null",
         ];
         let text = format!(" [ {} ] ", values.join(" ,\n "));
-        let mut scanner = Scanner::new(Drops(text.as_bytes()));
+        let mut scanner = Scanner::new(OneByteReader(text.as_bytes()));
         scanner.token(b'[').unwrap();
         for (index, value) in values.iter().enumerate() {
             if index > 0 {

@@ -71,7 +71,7 @@ impl Tallies {
     ) {
         let at = match self.list.last() {
             Some(last) if last.tenant == *tenant => self.list.len() - 1,
-            _ => self.place(tenant),
+            _ => self.tenant_index(tenant),
         };
         let tally = &mut self.list[at];
         tally.count += count;
@@ -80,13 +80,13 @@ impl Tallies {
         let known = tally.vectors.take();
         tally.vectors = known.zip(vectors).and_then(|(mut known, vectors)| {
             for more in vectors.iter().filter(|more| more.count > 0) {
-                place_of(&mut known, &more.name, more.dimensions).count += more.count;
+                vector_tally_mut(&mut known, &more.name, more.dimensions).count += more.count;
             }
             (known.len() <= MAX_VECTOR_LENGTHS).then_some(known)
         });
     }
 
-    fn place(&mut self, tenant: &Tenant) -> usize {
+    fn tenant_index(&mut self, tenant: &Tenant) -> usize {
         let next = self.list.len();
         let is_in_order = self.list.last().is_none_or(|last| last.tenant < *tenant);
         if self.index.is_empty() && !is_in_order {
@@ -164,7 +164,7 @@ fn in_order(mut list: Vec<TenantTally>) -> Vec<TenantTally> {
 }
 
 /// The tally for vectors with this name and length; it is added if missing.
-pub(super) fn place_of<'a>(
+pub(super) fn vector_tally_mut<'a>(
     known: &'a mut Vec<VectorTally>,
     name: &str,
     dimensions: u32,

@@ -13,7 +13,7 @@ use base64_simd::STANDARD;
 use jiff::SignedDuration;
 use jiff::civil::date;
 
-use super::show::checked;
+use super::show::validated_json;
 use super::unreadable;
 use crate::error::{Error, Kind, Result};
 use crate::model::write_json_string;
@@ -183,7 +183,7 @@ fn write_struct(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
 /// lists of such lists, the bytes of little-endian f32, or JSON text. An empty vector counts as absent.
 pub(super) fn write_vector(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
     if let Some(texts) = column.as_string_opt::<i32>() {
-        out.push_str(checked(texts.value(row))?);
+        out.push_str(validated_json(texts.value(row))?);
         return Ok(());
     }
     if let Some(bytes) = binary(column, row) {

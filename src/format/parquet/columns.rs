@@ -19,26 +19,26 @@ use crate::model::{Definition, PropertyType};
 
 /// The type of the column for a property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sort {
+pub(super) enum ColumnType {
     One(Scalar),
     List(Scalar),
     Json,
 }
 
-impl Sort {
+impl ColumnType {
     fn of(property: &PropertyType) -> Self {
         match Scalar::of(&property.data_type) {
-            Some(scalar) if property.is_list => Sort::List(scalar),
-            Some(scalar) => Sort::One(scalar),
-            None => Sort::Json,
+            Some(scalar) if property.is_list => ColumnType::List(scalar),
+            Some(scalar) => ColumnType::One(scalar),
+            None => ColumnType::Json,
         }
     }
 
     fn arrow(self) -> DataType {
         match self {
-            Sort::One(scalar) => scalar.arrow(),
-            Sort::List(scalar) => DataType::List(element(scalar.arrow())),
-            Sort::Json => DataType::Utf8,
+            ColumnType::One(scalar) => scalar.arrow(),
+            ColumnType::List(scalar) => DataType::List(element(scalar.arrow())),
+            ColumnType::Json => DataType::Utf8,
         }
     }
 }
@@ -61,7 +61,7 @@ pub(super) fn vectors(is_multi: bool) -> DataType {
 /// The columns of all parts of an archive and their storage settings. Created once and shared by all writers.
 pub struct Columns {
     pub(super) schema: SchemaRef,
-    pub(super) properties: Vec<Sort>,
+    pub(super) properties: Vec<ColumnType>,
     /// True for each column with lists of vectors. The first entry is the unnamed vector.
     pub(super) vectors: Vec<bool>,
     pub(super) property_places: HashMap<String, usize>,
@@ -86,13 +86,13 @@ impl Columns {
             if columns.property_places.contains_key(&property.name) {
                 continue;
             }
-            let sort = Sort::of(&property);
+            let sort = ColumnType::of(&property);
             fields.push(Field::new(
                 property_column(&property.name),
                 sort.arrow(),
                 true,
             ));
-            if sort != Sort::Json {
+            if sort != ColumnType::Json {
                 let name = format!("{EXACT}{}", property.name);
                 exact.push(Field::new(name, DataType::Utf8, true));
             }

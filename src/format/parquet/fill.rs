@@ -8,9 +8,9 @@ use std::sync::Arc;
 use arrow_array::{Array, ArrayRef, Float32Array, ListArray};
 use arrow_buffer::{NullBuffer, NullBufferBuilder};
 
-use super::columns::{Sort, element};
+use super::columns::{ColumnType, element};
 use super::numbers::NumberStyle;
-use super::scalars::{Pieces, Scalars, again_as_long, offsets};
+use super::scalars::{Pieces, Scalars, offsets, take_and_reserve};
 use super::unwritable;
 use super::vector_pages::VectorChunk;
 use crate::error::Result;
@@ -79,11 +79,11 @@ pub(super) struct TypedColumn {
 }
 
 impl PropertyColumn {
-    pub(super) fn new(sort: &Sort) -> Self {
+    pub(super) fn new(sort: &ColumnType) -> Self {
         let (scalar, lists) = match sort {
-            Sort::Json => return PropertyColumn::Json(TextColumn::default()),
-            Sort::One(scalar) => (*scalar, None),
-            Sort::List(scalar) => (*scalar, Some(Vec::new())),
+            ColumnType::Json => return PropertyColumn::Json(TextColumn::default()),
+            ColumnType::One(scalar) => (*scalar, None),
+            ColumnType::List(scalar) => (*scalar, Some(Vec::new())),
         };
         PropertyColumn::Typed(Box::new(TypedColumn {
             values: Scalars::new(scalar),
@@ -158,7 +158,7 @@ impl TypedColumn {
         for _ in 0..rows {
             match &mut self.lists {
                 Some(lists) => lists.push(self.values.len()),
-                None => self.values.push_nothing(),
+                None => self.values.push_placeholder(),
             }
         }
         self.nulls.0.append_n_nulls(rows);
@@ -170,7 +170,7 @@ impl TypedColumn {
         let Some(lists) = &mut self.lists else {
             return self.values.finish(nulls);
         };
-        list(&again_as_long(lists), self.values.finish(None)?, nulls)
+        list(&take_and_reserve(lists), self.values.finish(None)?, nulls)
     }
 }
 
@@ -243,12 +243,12 @@ impl MultiVectorColumn {
     pub(super) fn finish(&mut self, rows: usize) -> Result<ArrayRef> {
         let (_, nulls) = self.nulls.finish(rows);
         self.row_ends.resize(rows, self.vector_ends.len());
-        let numbers = Float32Array::new(again_as_long(&mut self.numbers).into(), None);
+        let numbers = Float32Array::new(take_and_reserve(&mut self.numbers).into(), None);
         let vectors = list(
-            &again_as_long(&mut self.vector_ends),
+            &take_and_reserve(&mut self.vector_ends),
             Arc::new(numbers),
             None,
         )?;
-        list(&again_as_long(&mut self.row_ends), vectors, nulls)
+        list(&take_and_reserve(&mut self.row_ends), vectors, nulls)
     }
 }

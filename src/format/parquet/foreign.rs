@@ -22,8 +22,8 @@ use parquet::file::reader::{ChunkReader, Length};
 use super::any_value::{write_id, write_value, write_vector};
 use super::cells::{Cells, with_microseconds};
 use super::pages::{CheckedPages, KeptError};
-use super::read::{batch_rows, guarded};
-use super::show::checked;
+use super::read::{batch_rows, catch_decoder_panic};
+use super::show::validated_json;
 use super::{NOTE, unreadable};
 use crate::error::{Error, Kind, Result};
 use crate::format::line::write_string;
@@ -160,7 +160,7 @@ impl ForeignReader {
         };
         // Ignore the Arrow types that the writer recorded: they are variants of the types in the file.
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
-        let file = guarded(|| ArrowReaderMetadata::load(&input(), options))
+        let file = catch_decoder_panic(|| ArrowReaderMetadata::load(&input(), options))
             .map_err(|error| kept_error.explain(error))?;
         let metadata = file.metadata().clone();
         let note = |key: &str| {
@@ -223,17 +223,17 @@ impl ForeignReader {
             (file.clone(), None)
         } else {
             let mask = ProjectionMask::roots(file.parquet_schema(), changed.iter().copied());
-            let fine = guarded(|| builder(file.clone()).with_projection(mask).build())?;
+            let fine = catch_decoder_panic(|| builder(file.clone()).with_projection(mask).build())?;
             let options =
                 ArrowReaderOptions::new().with_schema(Arc::new(arrow_schema::Schema::new(coarse)));
             (
-                guarded(|| ArrowReaderMetadata::try_new(metadata.clone(), options))?,
+                catch_decoder_panic(|| ArrowReaderMetadata::try_new(metadata.clone(), options))?,
                 Some((fine, changed)),
             )
         };
         Ok(ForeignReader {
             tenant,
-            batches: guarded(|| builder(file).build())?,
+            batches: catch_decoder_panic(|| builder(file).build())?,
             fine,
             kept_error,
             roles,
@@ -291,7 +291,7 @@ impl ForeignReader {
     /// end.
     fn next_row(&mut self) -> Result<Option<usize>> {
         while self.done == self.rows {
-            let batch = guarded(|| self.batches.next().transpose());
+            let batch = catch_decoder_panic(|| self.batches.next().transpose());
             let Some(batch) = batch.map_err(|error| self.kept_error.explain(error))? else {
                 return Ok(None);
             };
@@ -303,7 +303,7 @@ impl ForeignReader {
             self.rows = batch.num_rows();
             self.done = 0;
             if let Some((reader, indexes)) = &mut self.fine {
-                let fine = guarded(|| reader.next().transpose())
+                let fine = catch_decoder_panic(|| reader.next().transpose())
                     .map_err(|error| self.kept_error.explain(error))?
                     .filter(|it| it.num_rows() == self.rows);
                 let fine = fine.ok_or_else(|| unreadable("the columns differ in length"))?;
@@ -433,8 +433,8 @@ impl Line {
                 write_value(column, row, &mut json)?;
                 self.times.push_str(&format!(",\"{name}\":{json}"));
             }
-            Role::Properties => push_members(&mut self.properties, checked(&text()?)?)?,
-            Role::Vectors => push_members(&mut self.vectors, checked(&text()?)?)?,
+            Role::Properties => push_members(&mut self.properties, validated_json(&text()?)?)?,
+            Role::Vectors => push_members(&mut self.vectors, validated_json(&text()?)?)?,
         }
         Ok(())
     }

@@ -15,13 +15,13 @@ use crate::error::{Error, Kind};
 use crate::sync::Mutex;
 
 /// The longest page that is decoded. Writers end a page at about a megabyte; only long values make longer ones.
-const LONGEST: i64 = 256 << 20;
+const MAX_PAGE_BYTES: i64 = 256 << 20;
 
 /// The sizes at the start of the header of a page take at most this number of bytes.
-const SIZES: u64 = 32;
+const HEADER_PREFIX_BYTES: u64 = 32;
 
 /// The most levels of groups in a schema. The decoder needs several kilobytes of the stack for each.
-const DEEPEST: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// Wraps a Parquet file and rejects pages with excessive sizes before the decoder allocates memory for them.
 pub(super) struct CheckedPages<R>(pub R, pub KeptError);
@@ -57,15 +57,18 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
     fn get_read(&self, start: u64) -> parquet::errors::Result<Self::T> {
         let mut input = self.0.get_read(start)?;
         let mut header = Vec::new();
-        input.by_ref().take(SIZES).read_to_end(&mut header)?;
-        match claims(&header) {
+        input
+            .by_ref()
+            .take(HEADER_PREFIX_BYTES)
+            .read_to_end(&mut header)?;
+        match claimed_sizes(&header) {
             (Some(size), Some(values)) if values > size => Err(ParquetError::General(format!(
                 "a page of {size} bytes claims to hold {values} values"
             ))),
-            (Some(size), _) if size > LONGEST => {
+            (Some(size), _) if size > MAX_PAGE_BYTES => {
                 let message = format!(
                     "a page holds {size} bytes; the limit is {} MiB",
-                    LONGEST >> 20
+                    MAX_PAGE_BYTES >> 20
                 );
                 self.1.keep(Error::new(Kind::Incompatible, message));
                 Err(ParquetError::General(format!(
@@ -81,7 +84,7 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
         // Only its length and the mark follow the footer.
         let is_footer = start + length as u64 + 8 == self.len();
         if is_footer && is_too_deep(&bytes) == Some(true) {
-            let message = format!("the columns are nested more than {DEEPEST} levels deep");
+            let message = format!("the columns are nested more than {MAX_DEPTH} levels deep");
             return Err(ParquetError::General(message));
         }
         Ok(bytes)
@@ -125,7 +128,7 @@ pub(super) fn push_varint(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// What the header of a page says: its size once it is decoded, and the number of values if it is a dictionary.
-fn claims(header: &[u8]) -> (Option<i64>, Option<i64>) {
+fn claimed_sizes(header: &[u8]) -> (Option<i64>, Option<i64>) {
     const SIZE: i64 = 2;
     const DICTIONARY: i64 = 7;
     const VALUES: i64 = 1;
@@ -136,7 +139,7 @@ fn claims(header: &[u8]) -> (Option<i64>, Option<i64>) {
     )
 }
 
-/// True if the schema in a footer, which is a tree in preorder, has more than [`DEEPEST`] levels.
+/// True if the schema in a footer, which is a tree in preorder, has more than [`MAX_DEPTH`] levels.
 fn is_too_deep(footer: &[u8]) -> Option<bool> {
     const SCHEMA: i64 = 2;
     const CHILDREN: i64 = 5;
@@ -150,11 +153,11 @@ fn is_too_deep(footer: &[u8]) -> Option<bool> {
     while let Some(left) = missing.last_mut() {
         *left -= 1;
         missing.extend(number_in(rest, CHILDREN).filter(|count| *count > 0));
-        if missing.len() > DEEPEST + 1 {
+        if missing.len() > MAX_DEPTH + 1 {
             return Some(true);
         }
         while missing.pop_if(|left| *left == 0).is_some() {}
-        rest = after_value(STRUCT, rest, 0)?;
+        rest = skip_value(STRUCT, rest, 0)?;
     }
     Some(false)
 }
@@ -162,7 +165,7 @@ fn is_too_deep(footer: &[u8]) -> Option<bool> {
 const STRUCT: u8 = 12;
 
 fn number_in(fields: &[u8], wanted: i64) -> Option<i64> {
-    number(field(fields, wanted)?).map(|(value, _)| value)
+    signed_varint(field(fields, wanted)?).map(|(value, _)| value)
 }
 
 /// Finds the field with the id `wanted` in a Thrift struct, and returns the bytes from its value onwards.
@@ -173,7 +176,7 @@ fn field(mut fields: &[u8], wanted: i64) -> Option<&[u8]> {
         if id == wanted {
             return Some(value);
         }
-        fields = after_value(kind, value, 0)?;
+        fields = skip_value(kind, value, 0)?;
     }
 }
 
@@ -183,24 +186,24 @@ fn next_field<'a>(fields: &'a [u8], id: &mut i64) -> Option<(u8, &'a [u8])> {
     let (first, mut rest) = fields.split_first()?;
     match first {
         0 => {}
-        1..16 => (*id, rest) = number(rest)?,
+        1..16 => (*id, rest) = signed_varint(rest)?,
         _ => *id += i64::from(first >> 4),
     }
     Some((first & 15, rest))
 }
 
 /// Skips a value of a type that occurs in headers and schemas.
-fn after_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
+fn skip_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
     match kind {
         // Booleans, a byte, integers, and bytes with their length.
         1 | 2 => Some(bytes),
         3 => bytes.get(1..),
         4..=6 => varint(bytes).map(|(_, rest)| rest),
         8 => varint(bytes).and_then(|(length, rest)| rest.get(length as usize..)),
-        STRUCT if depth < DEEPEST => loop {
+        STRUCT if depth < MAX_DEPTH => loop {
             match next_field(bytes, &mut 0)? {
                 (0, rest) => return Some(rest),
-                (kind, value) => bytes = after_value(kind, value, depth + 1)?,
+                (kind, value) => bytes = skip_value(kind, value, depth + 1)?,
             }
         },
         _ => None,
@@ -208,7 +211,7 @@ fn after_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
 }
 
 /// Decodes a signed (zigzag) variable-length integer. Returns it with the remaining bytes.
-fn number(bytes: &[u8]) -> Option<(i64, &[u8])> {
+fn signed_varint(bytes: &[u8]) -> Option<(i64, &[u8])> {
     varint(bytes).map(|(bits, rest)| ((bits >> 1) ^ -(bits & 1), rest))
 }
 
@@ -234,7 +237,7 @@ mod tests {
     use crate::format::parquet::{ColumnNames, ForeignReader};
 
     fn decoded_size(header: &[u8]) -> Option<i64> {
-        claims(header).0
+        claimed_sizes(header).0
     }
 
     /// A file of one page, which says that it has two gigabytes.

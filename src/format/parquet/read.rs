@@ -21,7 +21,7 @@ use super::columns;
 use super::extra::{Extra, show_vector};
 use super::numbers::NumberStyle;
 use super::pages::{CheckedPages, KeptError};
-use super::show::{ShownProperty, ShownVectors, text_column};
+use super::show::{PropertyReader, VectorReader, text_column};
 use super::vector_pages::slice_vectors;
 use super::{
     CREATED, EXACT, EXTRA, FIXED, ID, NAMED_VECTOR, NOTE, PROPERTY, TENANT, UPDATED, VECTOR,
@@ -32,7 +32,7 @@ use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, Visit, Walk};
 
 /// The size of a decoded batch of objects, in bytes. The allocator reuses the memory of small batches better.
-const BATCH: u64 = 128 << 10;
+const BATCH_BYTES: u64 = 128 << 10;
 
 /// The size of the largest part whose vectors are read as slices, in bytes. The vectors of larger parts are copied,
 /// because a slice keeps the whole part in memory.
@@ -50,17 +50,18 @@ pub struct PartReader {
 impl PartReader {
     /// Reads the footer of a part.
     pub fn open(part: Bytes) -> Result<Self> {
-        let file = guarded(|| {
+        let file = catch_decoder_panic(|| {
             ParquetRecordBatchReaderBuilder::try_new(CheckedPages(
                 part.clone(),
                 KeptError::default(),
             ))
         })?;
         let metadata = file.metadata().clone();
-        let numbers = note(&metadata)?;
+        let numbers = read_number_style(&metadata)?;
         let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;
-        let sliced =
-            guarded(|| Ok::<_, Error>(SlicedColumn::all(&part, &metadata, file.schema())))?;
+        let sliced = catch_decoder_panic(|| {
+            Ok::<_, Error>(SlicedColumn::all(&part, &metadata, file.schema()))
+        })?;
         let decoded = (0..file.parquet_schema().num_columns())
             .filter(|leaf| sliced.iter().all(|column| column.leaf != *leaf));
         let decoded = ProjectionMask::leaves(file.parquet_schema(), decoded);
@@ -69,7 +70,9 @@ impl PartReader {
             .map(|column| bytes_in(column.vectors.as_slice()));
         let rows = batch_rows(&metadata, count, sliced_bytes.sum());
         Ok(PartReader {
-            batches: guarded(|| file.with_projection(decoded).with_batch_size(rows).build())?,
+            batches: catch_decoder_panic(|| {
+                file.with_projection(decoded).with_batch_size(rows).build()
+            })?,
             sliced,
             numbers,
             current: None,
@@ -114,7 +117,7 @@ impl PartReader {
     fn current(&mut self) -> Result<Option<(Arc<Batch>, usize)>> {
         while self.current.is_none() {
             let batches = &mut self.batches;
-            let Some(batch) = guarded(|| batches.next().transpose())? else {
+            let Some(batch) = catch_decoder_panic(|| batches.next().transpose())? else {
                 return Ok(None);
             };
             if batch.num_rows() > 0 {
@@ -178,12 +181,12 @@ fn bytes_in(vectors: &[Bytes]) -> usize {
 /// One vector column of a batch.
 enum Vectors {
     Sliced(Vec<Bytes>),
-    Decoded(Box<ShownVectors>),
+    Decoded(Box<VectorReader>),
 }
 
 impl Vectors {
     fn decoded(column: &ArrayRef) -> Result<Self> {
-        Ok(Vectors::Decoded(Box::new(ShownVectors::of(column)?)))
+        Ok(Vectors::Decoded(Box::new(VectorReader::of(column)?)))
     }
 
     fn vector(&self, row: usize) -> Result<Option<Vector<'_>>> {
@@ -195,7 +198,7 @@ impl Vectors {
 }
 
 /// Runs the Parquet decoder and turns its panics into errors; it panics on some damaged files.
-pub(super) fn guarded<T, E: std::fmt::Display>(
+pub(super) fn catch_decoder_panic<T, E: std::fmt::Display>(
     decode: impl FnOnce() -> std::result::Result<T, E>,
 ) -> Result<T> {
     match catch_unwind(AssertUnwindSafe(decode)) {
@@ -211,11 +214,11 @@ pub(super) fn batch_rows(metadata: &ParquetMetaData, count: u64, skipped: usize)
         .map(|group| u64::try_from(group.total_byte_size()).unwrap_or(0))
         .fold(0, u64::saturating_add);
     let average = (bytes.saturating_sub(skipped as u64) / count.max(1)).max(1);
-    (BATCH / average).clamp(1, 8192) as usize
+    (BATCH_BYTES / average).clamp(1, 8192) as usize
 }
 
 /// Reads the metadata that the [`PartWriter`](super::PartWriter) stored in the file.
-fn note(metadata: &ParquetMetaData) -> Result<NumberStyle> {
+fn read_number_style(metadata: &ParquetMetaData) -> Result<NumberStyle> {
     #[derive(Deserialize)]
     struct Wire {
         version: String,
@@ -245,7 +248,7 @@ struct Batch {
     created: TimestampMillisecondArray,
     updated: TimestampMillisecondArray,
     /// The property columns, sorted by name.
-    properties: Vec<(String, ShownProperty)>,
+    properties: Vec<(String, PropertyReader)>,
     /// The vector columns, sorted by name, the unnamed vector first.
     vectors: Vec<(Option<String>, Vectors)>,
     extra: StringArray,
@@ -275,7 +278,7 @@ impl Batch {
             } else if !FIXED.contains(&name) && !name.starts_with(EXACT) {
                 let name = name.strip_prefix(PROPERTY).unwrap_or(name);
                 let exact = batch.column_by_name(&format!("{EXACT}{name}"));
-                properties.push((name.to_owned(), ShownProperty::of(values, exact)?));
+                properties.push((name.to_owned(), PropertyReader::of(values, exact)?));
             }
         }
         let mut bytes = batch.get_array_memory_size();

@@ -79,10 +79,10 @@ impl Pieces {
 
     /// Returns the offsets and the bytes, and leaves an empty buffer with the same capacity.
     fn take(&mut self) -> Result<(OffsetBuffer<i32>, Buffer)> {
-        let ends = again_as_long(&mut self.ends);
+        let ends = take_and_reserve(&mut self.ends);
         Ok((
             offsets(&ends)?,
-            Buffer::from_vec(again_as_long(&mut self.bytes)),
+            Buffer::from_vec(take_and_reserve(&mut self.bytes)),
         ))
     }
 
@@ -95,7 +95,7 @@ impl Pieces {
 
 /// Takes the values and leaves an empty vector with the same capacity, because the next chunk has about the same
 /// size.
-pub(super) fn again_as_long<T>(values: &mut Vec<T>) -> Vec<T> {
+pub(super) fn take_and_reserve<T>(values: &mut Vec<T>) -> Vec<T> {
     let room = Vec::with_capacity(values.len());
     std::mem::replace(values, room)
 }
@@ -150,7 +150,7 @@ impl Scalars {
     }
 
     /// Adds a placeholder for a null row.
-    pub(super) fn push_nothing(&mut self) {
+    pub(super) fn push_placeholder(&mut self) {
         match self {
             Scalars::Int(values) | Scalars::Date(values) => values.push(0),
             Scalars::Number(values) => values.push(0.0),
@@ -182,19 +182,19 @@ impl Scalars {
     pub(super) fn finish(&mut self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         Ok(match self {
             Scalars::Int(values) => {
-                let values = again_as_long(values).into();
+                let values = take_and_reserve(values).into();
                 Arc::new(Int64Array::new(values, nulls))
             }
             Scalars::Number(values) => {
-                let values = again_as_long(values).into();
+                let values = take_and_reserve(values).into();
                 Arc::new(Float64Array::new(values, nulls))
             }
             Scalars::Boolean(values) => {
-                let values = BooleanBuffer::from(again_as_long(values));
+                let values = BooleanBuffer::from(take_and_reserve(values));
                 Arc::new(BooleanArray::new(values, nulls))
             }
             Scalars::Date(values) => {
-                let values = again_as_long(values).into();
+                let values = take_and_reserve(values).into();
                 let dates = TimestampNanosecondArray::new(values, nulls);
                 Arc::new(dates.with_timezone(UTC))
             }

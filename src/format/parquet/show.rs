@@ -70,13 +70,13 @@ impl Scalars {
 }
 
 /// Checks that text from a file is a single JSON value, because it is copied into requests unchanged.
-pub(super) fn checked(json: &str) -> Result<&str> {
+pub(super) fn validated_json(json: &str) -> Result<&str> {
     let raw: &RawValue = serde_json::from_str(json).map_err(unreadable)?;
     Ok(raw.get())
 }
 
 /// The values of a property.
-pub(super) struct ShownProperty {
+pub(super) struct PropertyReader {
     values: Values,
     exact: Option<StringArray>,
 }
@@ -87,7 +87,7 @@ enum Values {
     List(ListArray, Scalars),
 }
 
-impl ShownProperty {
+impl PropertyReader {
     /// Wraps the column of a property for reading. A column of text is JSON unless a second column with exact values
     /// exists.
     pub(super) fn of(column: &ArrayRef, exact: Option<&ArrayRef>) -> Result<Self> {
@@ -103,7 +103,7 @@ impl ShownProperty {
             }
             _ => Values::One(Scalars::of(column)?),
         };
-        Ok(ShownProperty {
+        Ok(PropertyReader {
             values,
             exact: exact.map(text_column).transpose()?,
         })
@@ -117,12 +117,12 @@ impl ShownProperty {
         scratch: &'a mut String,
     ) -> Result<Option<&'a str>> {
         if let Some(exact) = self.exact.as_ref().filter(|exact| exact.is_valid(row)) {
-            return checked(exact.value(row)).map(Some);
+            return validated_json(exact.value(row)).map(Some);
         }
         scratch.clear();
         match &self.values {
             Values::Json(texts) if texts.is_valid(row) => {
-                return checked(texts.value(row)).map(Some);
+                return validated_json(texts.value(row)).map(Some);
             }
             Values::One(values) if values.is_valid(row) => values.write(row, numbers, scratch)?,
             Values::List(lists, values) if lists.is_valid(row) => {
@@ -164,13 +164,13 @@ pub(super) fn text_column(column: &ArrayRef) -> Result<StringArray> {
 }
 
 /// A column with vectors, or with lists of vectors.
-pub(super) struct ShownVectors {
+pub(super) struct VectorReader {
     lists: ListArray,
     rows: Option<ListArray>,
     numbers: Float32Array,
 }
 
-impl ShownVectors {
+impl VectorReader {
     pub(super) fn of(column: &ArrayRef) -> Result<Self> {
         let list = |column: &ArrayRef| column.as_list_opt::<i32>().cloned();
         let no_vectors = || unreadable(format_args!("a vector is {}", column.data_type()));
@@ -182,7 +182,7 @@ impl ShownVectors {
         if numbers.null_count() > 0 || rows.as_ref().is_some_and(|rows| rows.null_count() > 0) {
             return Err(unreadable("a vector has a null in it"));
         }
-        Ok(ShownVectors {
+        Ok(VectorReader {
             lists,
             rows,
             numbers,

@@ -227,7 +227,7 @@ mod tests {
 
     use super::*;
     use crate::format::Codec;
-    use crate::format::parquet::read::guarded;
+    use crate::format::parquet::read::catch_decoder_panic;
     use crate::format::parquet::{Columns, PartWriter, VECTOR};
     use crate::model::{Definition, Key, ObjectId, Times};
     use crate::pipe::{Vector, Visit};
@@ -309,9 +309,9 @@ mod tests {
             let mut changed = part.to_vec();
             changed[bit as usize / 8] ^= 1 << (bit % 8);
             let changed = Bytes::from(changed);
-            if let Ok(sliced) =
-                guarded(|| slice_vectors(&changed, &metadata, LEAF).ok_or("left to the library"))
-            {
+            if let Ok(sliced) = catch_decoder_panic(|| {
+                slice_vectors(&changed, &metadata, LEAF).ok_or("left to the library")
+            }) {
                 assert_eq!(sliced, decoded_by_library(&changed), "bit {bit}");
             }
         }

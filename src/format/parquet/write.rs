@@ -13,7 +13,7 @@ use super::columns::Columns;
 use super::file::FileWriter;
 use super::fill::{PropertyColumn, TextColumn, VectorColumn};
 use super::numbers::NumberStyle;
-use super::scalars::{Pieces, UTC, again_as_long};
+use super::scalars::{Pieces, UTC, take_and_reserve};
 use super::{NOTE, VERSION, unwritable};
 use crate::error::{Error, Kind, Result};
 use crate::format::line::write_string;
@@ -54,7 +54,7 @@ pub struct PartWriter {
     properties: Vec<PropertyColumn>,
     vectors: Vec<VectorColumn>,
     extra: TextColumn,
-    unknown: Unknown,
+    unknown: ExtraMembers,
     scratch: Vec<u8>,
 }
 
@@ -79,7 +79,7 @@ impl PartWriter {
             updated: Vec::new(),
             tenants: TextColumn::default(),
             extra: TextColumn::default(),
-            unknown: Unknown::default(),
+            unknown: ExtraMembers::default(),
             scratch: Vec::new(),
         }
     }
@@ -159,7 +159,7 @@ impl PartWriter {
     fn arrays(&mut self) -> Result<Vec<ArrayRef>> {
         let rows = self.rows;
         let time = |times: &mut Vec<i64>| -> ArrayRef {
-            let times = TimestampMillisecondArray::new(again_as_long(times).into(), None);
+            let times = TimestampMillisecondArray::new(take_and_reserve(times).into(), None);
             Arc::new(times.with_timezone(UTC))
         };
         let mut arrays = vec![
@@ -302,13 +302,13 @@ impl PartWriter {
 
 /// The properties and vectors that do not fit into the columns, as members of a JSON object.
 #[derive(Default)]
-struct Unknown {
+struct ExtraMembers {
     properties: Vec<u8>,
     vector: Vec<u8>,
     vectors: Vec<u8>,
 }
 
-impl Unknown {
+impl ExtraMembers {
     fn add_property(&mut self, name: &str, json: &str) {
         begin_member(&mut self.properties, name);
         self.properties.extend_from_slice(json.as_bytes());

@@ -101,7 +101,7 @@ impl ValueConversion {
         if is_missing(&text) {
             return Ok("null".to_owned());
         }
-        let list = lists::as_json(&text).map_err(|reason| shown(&text, reason))?;
+        let list = lists::as_json(&text).map_err(|reason| value_error(&text, reason))?;
         // A list in a cell has its own separators, whatever those of the table are.
         let inner = match self.origin {
             Origin::Text(_) => ValueConversion {
@@ -110,8 +110,10 @@ impl ValueConversion {
             },
             _ => self,
         };
-        each(&list, |element| match inner.one(element, property)? {
-            value if value == "null" => Err(shown(&text, "lacks a value, which a list cannot do")),
+        convert_elements(&list, |element| match inner.one(element, property)? {
+            value if value == "null" => {
+                Err(value_error(&text, "lacks a value, which a list cannot do"))
+            }
             value => Ok(value),
         })
     }
@@ -134,7 +136,7 @@ impl ValueConversion {
             return match elements_of(json).as_deref() {
                 Ok([]) => Ok("null".to_owned()),
                 Ok([only]) => one(only),
-                _ => Err(shown(
+                _ => Err(value_error(
                     json,
                     "has several values; declare the property as a list",
                 )),
@@ -146,8 +148,8 @@ impl ValueConversion {
         if !json.starts_with('[') && !elements_of(&text).is_ok_and(|all| all.iter().all(fits)) {
             return Ok(format!("[{}]", one(json)?));
         }
-        each(&text, |element| match element {
-            "null" => Err(shown(&text, "lacks a value, which a list cannot do")),
+        convert_elements(&text, |element| match element {
+            "null" => Err(value_error(&text, "lacks a value, which a list cannot do")),
             element => one(element),
         })
     }
@@ -158,7 +160,9 @@ impl ValueConversion {
             Some(Tagged::Day(day)) => Ok(quoted(&format!("{day}T00:00:00Z"))),
             Some(_) => self.text(json).map(|text| quoted(&text)),
             None if self.origin != Origin::Parquet => Ok(json.to_owned()),
-            None if json.starts_with('[') => each(json, |element| self.property(element, None)),
+            None if json.starts_with('[') => {
+                convert_elements(json, |element| self.property(element, None))
+            }
             None if json.starts_with('{') => self.object(json, &[]),
             None => Ok(json.to_owned()),
         }
@@ -184,7 +188,7 @@ impl ValueConversion {
             _ if json == "null" => Ok(json.to_owned()),
             (_, Some(Tagged::F32(_) | Tagged::F64(_))) => Err("it is a list in a list".to_owned()),
             (DataType::Text, None) if json.starts_with('"') => Ok(json.to_owned()),
-            (DataType::Text, _) if is_nested => Err(shown(
+            (DataType::Text, _) if is_nested => Err(value_error(
                 json,
                 "is not text; declare the property as a list or as `object`",
             )),
@@ -215,7 +219,7 @@ impl ValueConversion {
 
     /// Parses `text` as a value of a property whose type is not text, such as a number, a boolean or a date.
     fn parsed(self, text: &str, property: &PropertyType) -> Converted {
-        let wrong = |reason: &str| shown(text, reason);
+        let wrong = |reason: &str| value_error(text, reason);
         match &property.data_type {
             DataType::Int | DataType::Number => self
                 .number(text, &property.data_type)
@@ -264,7 +268,7 @@ impl ValueConversion {
         if is_list && elements_of(text).is_ok_and(are_objects) {
             return Ok(text.to_owned());
         }
-        Err(shown(text, &references::refusal(targets)))
+        Err(value_error(text, &references::refusal(targets)))
     }
 
     fn number(self, text: &str, data_type: &DataType) -> Converted {
@@ -298,7 +302,8 @@ impl ValueConversion {
     }
 
     fn object(self, json: &str, nested: &[PropertyType]) -> Converted {
-        let members = members_of(json).map_err(|_| shown(json, "is not an object in JSON"))?;
+        let members =
+            members_of(json).map_err(|_| value_error(json, "is not an object in JSON"))?;
         let inner = match self.origin {
             Origin::Text(_) => ValueConversion {
                 origin: Origin::Json,
@@ -311,7 +316,7 @@ impl ValueConversion {
             let property = nested.iter().find(|property| property.name == name);
             if self.origin == Origin::Property && property.is_none() && !nested.is_empty() {
                 let reason = format!("has the undeclared member `{}`", beginning(&name));
-                return Err(shown(json, &reason));
+                return Err(value_error(json, &reason));
             }
             let value = inner.property(value, property);
             let value = value.map_err(|reason| format!("`{}`: {reason}", beginning(&name)))?;
@@ -323,11 +328,11 @@ impl ValueConversion {
     /// Converts a value to a vector, in one of the forms that the JSON lines of an archive use.
     pub fn vector(self, json: &str) -> Converted {
         let vector = match self.tagged(json) {
-            Some(Tagged::F32(bytes)) => of_bytes(&bytes, VectorType::F32)?,
-            Some(Tagged::F64(bytes)) => of_bytes(&bytes, VectorType::F64)?,
-            Some(Tagged::Bytes(bytes)) => of_bytes(&bytes, self.bytes_type())?,
-            Some(Tagged::Uuid(uuid)) => of_bytes(uuid.as_bytes(), self.bytes_type())?,
-            Some(_) => return Err(shown(&self.text(json)?, "is not a vector")),
+            Some(Tagged::F32(bytes)) => vector_from_bytes(&bytes, VectorType::F32)?,
+            Some(Tagged::F64(bytes)) => vector_from_bytes(&bytes, VectorType::F64)?,
+            Some(Tagged::Bytes(bytes)) => vector_from_bytes(&bytes, self.bytes_type())?,
+            Some(Tagged::Uuid(uuid)) => vector_from_bytes(uuid.as_bytes(), self.bytes_type())?,
+            Some(_) => return Err(value_error(&self.text(json)?, "is not a vector")),
             None if json.starts_with('"') => self.vector_in_text(json)?,
             None => json.to_owned(),
         };
@@ -364,14 +369,14 @@ impl ValueConversion {
         if !text.starts_with(['[', '(', '{']) {
             let bytes = STANDARD.decode_to_vec(text);
             let bytes = bytes.map_err(|_| {
-                shown(
+                value_error(
                     text,
                     "is not a vector; write it as a list, such as [0.5, 1]",
                 )
             })?;
-            return of_bytes(&bytes, self.bytes_type());
+            return vector_from_bytes(&bytes, self.bytes_type());
         }
-        let list = lists::as_json(text).map_err(|reason| shown(text, reason))?;
+        let list = lists::as_json(text).map_err(|reason| value_error(text, reason))?;
         if !list.contains('"') || list == text {
             return Ok(list);
         }
@@ -387,7 +392,7 @@ fn unquoted_numbers(list: &str) -> Converted {
         Ok(number) if number.is_finite() => {
             Ok(zmij::Buffer::new().format_finite(number).to_owned())
         }
-        _ => Err(shown(part, "is not a finite number")),
+        _ => Err(value_error(part, "is not a finite number")),
     };
     list.split('"').enumerate().map(number).collect()
 }
@@ -414,13 +419,13 @@ fn is_missing(text: &str) -> bool {
         .any(|word| text.trim().eq_ignore_ascii_case(word))
 }
 
-fn shown(value: &str, reason: &str) -> String {
+fn value_error(value: &str, reason: &str) -> String {
     format!("`{}` {reason}", beginning(value).replace(['\r', '\n'], " "))
 }
 
 /// Converts each element of a JSON list.
-fn each(list: &str, convert: impl Fn(&str) -> Converted) -> Converted {
-    let elements = elements_of(list).map_err(|error| shown(list, error.message()))?;
+fn convert_elements(list: &str, convert: impl Fn(&str) -> Converted) -> Converted {
+    let elements = elements_of(list).map_err(|error| value_error(list, error.message()))?;
     let converted: Result<Vec<String>, String> = elements.into_iter().map(convert).collect();
     Ok(format!("[{}]", converted?.join(",")))
 }
@@ -438,7 +443,7 @@ fn float_list(bytes: &[u8], size: usize) -> Converted {
             _ => buffer.format(f64::from_le_bytes(array(bytes))),
         };
         match text {
-            "NaN" | "inf" | "-inf" => Err(shown(text, "in the list is not a finite number")),
+            "NaN" | "inf" | "-inf" => Err(value_error(text, "in the list is not a finite number")),
             text => Ok(text.to_owned()),
         }
     };
@@ -447,7 +452,7 @@ fn float_list(bytes: &[u8], size: usize) -> Converted {
 }
 
 /// Numbers of this type as base64 of f32. Those of double precision are rounded as the server rounds them.
-fn of_bytes(bytes: &[u8], vector_type: VectorType) -> Converted {
+fn vector_from_bytes(bytes: &[u8], vector_type: VectorType) -> Converted {
     let (size, read): (usize, fn(&[u8]) -> f32) = match vector_type {
         VectorType::I8 => (1, |it| f32::from(i8::from_le_bytes(array(it)))),
         VectorType::F16 => (2, |it| half::f16::from_le_bytes(array(it)).to_f32()),
@@ -470,7 +475,7 @@ fn of_bytes(bytes: &[u8], vector_type: VectorType) -> Converted {
     if numbers.clone().any(f32::is_infinite) {
         return Err("a number of the vector is infinite, or too large for f32".to_owned());
     }
-    of_bytes(
+    vector_from_bytes(
         &numbers.flat_map(f32::to_le_bytes).collect::<Vec<u8>>(),
         VectorType::F32,
     )

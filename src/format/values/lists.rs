@@ -84,7 +84,7 @@ fn list(
                     |it: &char| ![',', end].contains(it) && (is_postgres || !it.is_whitespace());
                 let word: String = std::iter::from_fn(|| letters.next_if(is_part)).collect();
                 *is_cut |= word == "..." && !is_postgres;
-                json.push_str(&bare(word.trim_end(), is_postgres)?);
+                json.push_str(&unquoted_element(word.trim_end(), is_postgres)?);
             }
         }
         while letters.next_if(|it| it.is_whitespace()).is_some() {}
@@ -94,7 +94,7 @@ fn list(
 }
 
 /// Converts an unquoted list element to JSON; `None` if it is invalid. Only PostgreSQL writes text without quotes.
-fn bare(word: &str, is_postgres: bool) -> Option<String> {
+fn unquoted_element(word: &str, is_postgres: bool) -> Option<String> {
     // numpy 2 prints the elements of a Python list as `np.float32(0.5)`.
     let typed = word
         .strip_prefix("np.")

@@ -30,7 +30,7 @@ impl Number {
         if is_kept {
             Ok(zmij::Buffer::new().format_finite(self.value).to_owned())
         } else {
-            Err(rounded(self.value))
+            Err(rounding_error(self.value))
         }
     }
 
@@ -47,7 +47,7 @@ impl Number {
         if digits_of(&text) == self.digits {
             Ok(text)
         } else {
-            Err(rounded(exact))
+            Err(rounding_error(exact))
         }
     }
 }
@@ -70,7 +70,7 @@ fn digits_of(text: &str) -> String {
     digits.trim_matches('0').to_owned()
 }
 
-fn rounded(to: impl std::fmt::Display) -> String {
+fn rounding_error(to: impl std::fmt::Display) -> String {
     format!("would be rounded to {to} by the server; declare the property as `text` to keep it")
 }
 
