@@ -16,7 +16,7 @@ use super::{AppendFile, Durable, Handle, Storage, Swapped, Written};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::sync::Mutex;
 
-const WHY: &[u8] =
+const MARKER_TEXT: &[u8] =
     b"Backups only create objects here. Later contents of the hidden files are in .revisions.\n";
 
 /// A storage wrapper that enforces `--append-only`, and keeps hidden files as revisions at a marked destination.
@@ -60,14 +60,14 @@ impl AppendAware {
     }
 
     /// Returns the inner storage in order to replace or delete `key`. Fails in a run with `--append-only`.
-    fn changing(&self, key: &str) -> Result<&dyn Storage> {
+    fn storage_for_change(&self, key: &str) -> Result<&dyn Storage> {
         if self.is_append_only {
-            return Err(self.unchangeable(key));
+            return Err(self.append_only_error(key));
         }
         Ok(&*self.inner)
     }
 
-    fn unchangeable(&self, key: &str) -> Error {
+    fn append_only_error(&self, key: &str) -> Error {
         let message = format!(
             "`{}` already exists, and --append-only neither replaces nor deletes it",
             self.path(key).display()
@@ -100,7 +100,7 @@ impl Storage for AppendAware {
         };
         is_stored
             .then_some(())
-            .ok_or_else(|| self.unchangeable(key))
+            .ok_or_else(|| self.append_only_error(key))
     }
 
     fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
@@ -113,7 +113,7 @@ impl Storage for AppendAware {
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
         match self.revisions(key)? {
             Some(revisions) => revisions.change(Some(to), |present| present == from),
-            None => self.changing(key)?.swap(key, from, to),
+            None => self.storage_for_change(key)?.swap(key, from, to),
         }
     }
 
@@ -133,7 +133,7 @@ impl Storage for AppendAware {
     }
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
-        self.changing(key)?.append_file(key)
+        self.storage_for_change(key)?.append_file(key)
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
@@ -179,16 +179,16 @@ impl Storage for AppendAware {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        self.changing(from)?.rename(from, to)
+        self.storage_for_change(from)?.rename(from, to)
     }
 
     fn replace(&self, from: &str, to: &str) -> Result<()> {
-        self.changing(to)?.replace(from, to)
+        self.storage_for_change(to)?.replace(from, to)
     }
 
     fn remove(&self, key: &str) -> Result<()> {
         let Some(revisions) = self.revisions(key)? else {
-            return self.changing(key)?.remove(key);
+            return self.storage_for_change(key)?.remove(key);
         };
         if self.inner.is_folder(key)? {
             for (name, _) in self.inner.list(key)? {
@@ -203,7 +203,7 @@ impl Storage for AppendAware {
     fn remove_file(&self, key: &str) -> Result<()> {
         match self.revisions(key)? {
             Some(_) => self.remove(key),
-            None => self.changing(key)?.remove_file(key),
+            None => self.storage_for_change(key)?.remove_file(key),
         }
     }
 
@@ -231,7 +231,7 @@ impl Storage for AppendAware {
         self.inner.check_permitted()?;
         if !self.inner.exists(MARK)? {
             self.inner.make_folder("")?;
-            self.inner.create(MARK, WHY)?;
+            self.inner.create(MARK, MARKER_TEXT)?;
         }
         Ok(None)
     }

@@ -24,7 +24,7 @@ const SCHEMES: [&str; 12] = [
 ];
 
 /// Extensions of archives that are a single file. The name of a folder archive has none of them.
-const OF_FILES: [&str; 8] = [
+const FILE_EXTENSIONS: [&str; 8] = [
     ".json", ".jsonl", ".ndjson", ".gz", ".zst", ".lz4", ".parquet", ".csv",
 ];
 
@@ -103,7 +103,7 @@ impl Destination {
     /// slash.
     pub fn into_folder(self) -> Result<PathBuf> {
         let lower = self.typed.to_ascii_lowercase();
-        match OF_FILES.iter().find(|end| lower.ends_with(**end)) {
+        match FILE_EXTENSIONS.iter().find(|end| lower.ends_with(**end)) {
             Some(end) => Err(refused(
                 &self.typed,
                 &format!("ends in `{end}`, but must be a folder"),

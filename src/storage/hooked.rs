@@ -71,7 +71,7 @@ impl Hooked {
         }
     }
 
-    fn told(&self, call: Call) -> Result<&dyn Storage> {
+    fn notify(&self, call: Call) -> Result<&dyn Storage> {
         (self.listener)(&call)?;
         Ok(&*self.inner)
     }
@@ -87,15 +87,15 @@ impl Hooked {
 
 impl Storage for Hooked {
     fn make_folder(&self, key: &str) -> Result<()> {
-        self.told(Call::MakeFolder(key.into()))?.make_folder(key)
+        self.notify(Call::MakeFolder(key.into()))?.make_folder(key)
     }
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
-        self.told(Call::Put(key.into()))?.put(key, bytes)
+        self.notify(Call::Put(key.into()))?.put(key, bytes)
     }
 
     fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
-        self.told(Call::Put(key.into()))?.create(key, bytes)
+        self.notify(Call::Put(key.into()))?.create(key, bytes)
     }
 
     fn is_append_only(&self) -> bool {
@@ -103,7 +103,7 @@ impl Storage for Hooked {
     }
 
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
-        self.told(Call::Put(key.into()))?.swap(key, from, to)
+        self.notify(Call::Put(key.into()))?.swap(key, from, to)
     }
 
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
@@ -112,12 +112,12 @@ impl Storage for Hooked {
             offset: 0,
             length: bytes.len(),
         };
-        let written = self.told(call)?.write(key, bytes)?;
+        let written = self.notify(call)?.write(key, bytes)?;
         Ok(Box::new(self.hook(key, written)))
     }
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
-        let inner = self.told(Call::Open(key.into()))?.append_file(key)?;
+        let inner = self.notify(Call::Open(key.into()))?.append_file(key)?;
         Ok(Box::new(self.hook(key, inner)))
     }
 
@@ -150,7 +150,7 @@ impl Storage for Hooked {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        self.told(Call::Rename {
+        self.notify(Call::Rename {
             from: from.into(),
             to: to.into(),
         })?
@@ -162,19 +162,20 @@ impl Storage for Hooked {
             from: from.into(),
             to: to.into(),
         };
-        self.told(call)?.replace(from, to)
+        self.notify(call)?.replace(from, to)
     }
 
     fn remove(&self, key: &str) -> Result<()> {
-        self.told(Call::Remove(key.into()))?.remove(key)
+        self.notify(Call::Remove(key.into()))?.remove(key)
     }
 
     fn remove_empty(&self, folder: &str) -> Result<()> {
-        self.told(Call::Remove(folder.into()))?.remove_empty(folder)
+        self.notify(Call::Remove(folder.into()))?
+            .remove_empty(folder)
     }
 
     fn sync_folder(&self, key: &str) -> Result<()> {
-        self.told(Call::SyncFolder(key.into()))?.sync_folder(key)
+        self.notify(Call::SyncFolder(key.into()))?.sync_folder(key)
     }
 
     fn check_writable(&self) -> Result<Option<String>> {
@@ -186,7 +187,7 @@ impl Storage for Hooked {
     }
 
     fn free_bytes(&self) -> Result<u64> {
-        self.told(Call::FreeBytes)?.free_bytes()
+        self.notify(Call::FreeBytes)?.free_bytes()
     }
 
     fn path(&self, key: &str) -> PathBuf {

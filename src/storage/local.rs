@@ -69,7 +69,7 @@ impl Local {
     }
 
     /// Writes `bytes` to a temporary file and moves it to `key` with `rename`. Content and name are durable on return.
-    fn put_by(
+    fn put_via_temporary(
         &self,
         key: &str,
         bytes: &[u8],
@@ -118,13 +118,13 @@ impl Storage for Local {
     }
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
-        self.put_by(key, bytes, |temporary, path| {
+        self.put_via_temporary(key, bytes, |temporary, path| {
             fs::rename(temporary, path).doing(cannot("write", path))
         })
     }
 
     fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
-        match self.put_by(key, bytes, rename_without_replacing) {
+        match self.put_via_temporary(key, bytes, rename_without_replacing) {
             Err(error) if error.kind() == Kind::Mismatch => {
                 let is_as_long = self.read(key)?.length()? == bytes.len() as u64;
                 Ok(is_as_long && self.read_whole(key, bytes.len() as u64)? == bytes)
@@ -282,10 +282,10 @@ fn rename_without_replacing(from: &Path, to: &Path) -> Result<()> {
     use rustix::fs::{CWD, RenameFlags, renameat_with};
     use rustix::io::Errno;
     match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
-        Err(Errno::EXIST | Errno::NOTEMPTY) => Err(taken(to)),
+        Err(Errno::EXIST | Errno::NOTEMPTY) => Err(already_exists_error(to)),
         // Network file systems and old kernels do not support this flag. There, check the name before the rename.
         Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => match fs::symlink_metadata(to) {
-            Ok(_) => Err(taken(to)),
+            Ok(_) => Err(already_exists_error(to)),
             Err(_) => fs::rename(from, to).doing(|| cannot_rename(from, to)),
         },
         outcome => outcome
@@ -303,7 +303,7 @@ fn cannot_rename(from: &Path, to: &Path) -> String {
     format!("cannot rename `{}` to `{}`", from.display(), to.display())
 }
 
-fn taken(path: &Path) -> Error {
+fn already_exists_error(path: &Path) -> Error {
     Error::new(
         Kind::Mismatch,
         format!("`{}` already exists and is not replaced", path.display()),

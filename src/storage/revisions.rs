@@ -13,7 +13,7 @@ const FOLDER: &str = ".revisions";
 const ENDING: &str = ".rev";
 
 /// The maximum size of a revision that is read, in bytes. No file beside the archives is longer.
-const LONGEST: u64 = 256 << 20;
+const MAX_FILE_BYTES: u64 = 256 << 20;
 
 /// The maximum number of attempts to read or change a file that other runs keep changing.
 const TRIES: u32 = 20;
@@ -76,7 +76,7 @@ impl Revisions<'_> {
                 content => return Ok((number + 1, Some(content?))),
             }
         }
-        Err(self.busy())
+        Err(self.contention_error())
     }
 
     /// Writes `to` as the file's next revision, or removes the file for `None`, if `is_wanted` accepts its present
@@ -87,7 +87,8 @@ impl Revisions<'_> {
         is_wanted: impl Fn(Option<&[u8]>) -> bool,
     ) -> Result<Swapped> {
         for _ in 0..TRIES {
-            let (next, present) = self.present(|key| self.storage.read_whole(key, LONGEST))?;
+            let (next, present) =
+                self.present(|key| self.storage.read_whole(key, MAX_FILE_BYTES))?;
             if present.as_deref() == to {
                 return Ok(Swapped::Yes);
             }
@@ -108,10 +109,10 @@ impl Revisions<'_> {
             }
             return Ok(Swapped::Yes);
         }
-        Err(self.busy())
+        Err(self.contention_error())
     }
 
-    fn busy(&self) -> Error {
+    fn contention_error(&self) -> Error {
         let path = self.storage.path(self.key);
         Error::transient(format!(
             "other processes keep changing `{}`",

@@ -19,7 +19,7 @@ pub const UNFINISHED: &str = "_UNFINISHED";
 pub(crate) const MANIFEST: &str = "manifest.json";
 
 /// The content of the marker file.
-const WHY: &[u8] =
+const MARKER_TEXT: &[u8] =
     b"This backup is unfinished. The program that writes it removes this file at the end.\n";
 
 /// The unfinished archive `name` at a destination.
@@ -53,7 +53,7 @@ impl<'a> Staging<'a> {
         if self.storage.can_rename() || self.storage.is_append_only() {
             self.storage.make_folder("")
         } else {
-            self.storage.put(&self.mark(), WHY)
+            self.storage.put(&self.mark(), MARKER_TEXT)
         }
     }
 

@@ -58,7 +58,7 @@ impl Address {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let store: object_store::Result<Arc<dyn Bucket>> = match self.service {
             Service::S3 => {
-                let builder = self.amazon(features)?;
+                let builder = self.s3_builder(features)?;
                 builder.build().map(|store| Arc::new(store) as _)
             }
             Service::Google => {
@@ -66,7 +66,7 @@ impl Address {
                     .with_client_options(client_options("GOOGLE_")?)
                     .with_bucket_name(&self.bucket)
                     .with_http_connector(Connector::Google)
-                    .with_retry(once());
+                    .with_retry(no_retries());
                 let store = builder.build();
                 if store.is_err() {
                     settings::check_google_credentials()?;
@@ -76,7 +76,7 @@ impl Address {
             Service::Azure => {
                 let builder = super::azure::of_environment(client_options("AZURE_")?)?
                     .with_container_name(&self.bucket)
-                    .with_retry(once());
+                    .with_retry(no_retries());
                 let store = builder.clone().build().and_then(|plain| {
                     let connector = Connector::Azure(plain.credentials().clone());
                     builder.with_http_connector(connector).build()
@@ -106,7 +106,7 @@ impl Address {
 
     /// Configures an S3 client from the environment and the AWS profile. Environment variables win over the profile, as
     /// in the AWS tools.
-    fn amazon(&self, features: Features) -> Result<AmazonS3Builder> {
+    fn s3_builder(&self, features: Features) -> Result<AmazonS3Builder> {
         let profile = Profile::of_environment()?;
         // The variables are checked first, so only a value of the profile can fail here.
         let check = |setting, value: &str| {
@@ -138,7 +138,7 @@ impl Address {
             .with_client_options(options)
             .with_bucket_name(&self.bucket)
             .with_http_connector(Connector::S3)
-            .with_retry(once());
+            .with_retry(no_retries());
         if !features.bulk_delete {
             builder = builder.with_disable_bulk_delete(true);
         }
@@ -207,7 +207,7 @@ fn certificates(path: &Path) -> Result<Vec<Certificate>> {
 }
 
 /// A configuration that turns off the client's own retries, because `Policy` does them.
-fn once() -> RetryConfig {
+fn no_retries() -> RetryConfig {
     RetryConfig {
         max_retries: 0,
         ..RetryConfig::default()

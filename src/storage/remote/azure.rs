@@ -22,7 +22,7 @@ pub(super) fn of_environment(options: ClientOptions) -> Result<MicrosoftAzureBui
         .into_iter()
         .filter_map(|(key, name)| Some((key, variable(name)?)));
     let builder = MicrosoftAzureBuilder::from_env().with_client_options(options);
-    let builder = completed(builder, of_tool.collect());
+    let builder = with_missing_settings(builder, of_tool.collect());
     let has_account = builder.get_config_value(&Key::AccountName).is_some()
         || variable("AZURE_STORAGE_USE_EMULATOR").is_some();
     if has_account && has_credentials(&builder) {
@@ -32,7 +32,7 @@ pub(super) fn of_environment(options: ClientOptions) -> Result<MicrosoftAzureBui
         return Ok(builder);
     };
     match parse(&text) {
-        Ok(found) => Ok(completed(builder, found)),
+        Ok(found) => Ok(with_missing_settings(builder, found)),
         Err(_) if has_account => Ok(builder),
         Err(error) => Err(error.within(format_args!("`{CONNECTION_STRING}`"))),
     }
@@ -45,7 +45,7 @@ fn has_credentials(builder: &MicrosoftAzureBuilder) -> bool {
 }
 
 /// Adds the settings that the builder lacks, unless they are about another account.
-fn completed(
+fn with_missing_settings(
     builder: MicrosoftAzureBuilder,
     mut more: Vec<(Key, String)>,
 ) -> MicrosoftAzureBuilder {
@@ -165,7 +165,8 @@ mod tests {
     fn the_key_of_another_account_is_not_used() {
         for (account, is_used) in [("me", true), ("other", false)] {
             let builder = MicrosoftAzureBuilder::new().with_account(account);
-            let builder = completed(builder, parse("AccountName=me;AccountKey=k").unwrap());
+            let builder =
+                with_missing_settings(builder, parse("AccountName=me;AccountKey=k").unwrap());
             assert_eq!(has_credentials(&builder), is_used);
         }
     }

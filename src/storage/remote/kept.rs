@@ -12,9 +12,9 @@ use crate::sync::Mutex;
 
 /// The cache size in bytes that is allowed even on tmpfs or a rather full disk, if it is a small share of the free
 /// space.
-const LITTLE: u64 = 16 << 20;
+const SMALL_CACHE_BYTES: u64 = 16 << 20;
 
-pub(super) struct Kept {
+pub(super) struct DownloadCache {
     file: File,
     contents: Mutex<Contents>,
 }
@@ -33,9 +33,9 @@ struct CachedDownload {
     hash: blake3::Hash,
 }
 
-impl Kept {
+impl DownloadCache {
     pub fn new(file: File) -> Self {
-        Kept {
+        DownloadCache {
             file,
             contents: Mutex::default(),
         }
@@ -44,7 +44,7 @@ impl Kept {
     pub fn get(&self, name: &blake3::Hash) -> Option<Bytes> {
         let mut contents = self.contents.lock();
         // Others have filled the disk since.
-        if contents.length > LITTLE && self.room() <= LITTLE {
+        if contents.length > SMALL_CACHE_BYTES && self.room() <= SMALL_CACHE_BYTES {
             *contents = Contents::default();
             self.file.set_len(0).ok()?;
         }
@@ -83,7 +83,7 @@ impl Kept {
             [disk.f_bavail, disk.f_blocks].map(|it| it.saturating_mul(disk.f_frsize));
         let room = room_on_disk(free, total);
         if is_in_memory(&self.file) {
-            room.min(LITTLE)
+            room.min(SMALL_CACHE_BYTES)
         } else {
             room
         }
@@ -93,7 +93,7 @@ impl Kept {
 /// The number of bytes that the download cache may take on a disk. The server may use the same disk. It needs space for
 /// the objects, and becomes read-only when a tenth is left.
 fn room_on_disk(free: u64, total: u64) -> u64 {
-    (free.saturating_sub(total / 5) / 4).max(LITTLE.min(free / 64))
+    (free.saturating_sub(total / 5) / 4).max(SMALL_CACHE_BYTES.min(free / 64))
 }
 
 /// True on Linux's tmpfs, whose files count for the memory limit of a container.
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn damaged_bytes_are_not_returned() {
-        let kept = Kept::new(tempfile::tempfile().unwrap());
+        let kept = DownloadCache::new(tempfile::tempfile().unwrap());
         let name = blake3::hash(b"a");
         kept.put(name, b"part");
         assert_eq!(kept.get(&name).unwrap(), &b"part"[..]);
@@ -118,6 +118,6 @@ mod tests {
     #[test]
     fn the_last_fifth_of_a_disk_is_left_to_others() {
         let rooms = [60, 20, 0].map(|free| room_on_disk(free << 30, 100 << 30));
-        assert_eq!(rooms, [10 << 30, LITTLE, 0]);
+        assert_eq!(rooms, [10 << 30, SMALL_CACHE_BYTES, 0]);
     }
 }

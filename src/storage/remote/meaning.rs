@@ -120,7 +120,7 @@ fn refused(reply: &Reply, doing: &str, action: Action, service: Service) -> Erro
         Trouble::ColdStorage => error(Kind::SourceRefused, "the object is in cold storage")
             .with_hint(format!(
                 "{} for every object of the archive, wait until they can be read, then run the command again",
-                service.thaw()
+                service.cold_storage_hint()
             )),
         Trouble::Encryption => error(refusal, "the settings for server-side encryption do not fit")
             .with_hint(service.encryption()),
@@ -180,12 +180,12 @@ fn unanswered(cause: Cause, doing: &str, service: Service) -> Error {
         Cause::NotFound { .. } => Error::new(Kind::NotFound, format!("{doing}: not found")),
         _ if why.contains(WRONG_CERTIFICATE) => Error::new(Kind::Failed, message)
             .with_hint("set AWS_CA_BUNDLE to a file with the certificate of the store's authority"),
-        _ if is_of_the_network(&cause) && is_of_credential_service(&cause) => {
+        _ if is_network_error(&cause) && is_of_credential_service(&cause) => {
             let lack = "no credentials were found, and no service for credentials answers";
             Error::transient(format!("{doing}: {lack}: {why}"))
                 .with_hint(format!("set {}", service.credentials()))
         }
-        _ if is_of_the_network(&cause) => {
+        _ if is_network_error(&cause) => {
             Error::transient(message).with_hint("start the store or check its endpoint")
         }
         _ => Error::new(Kind::Failed, message),
@@ -194,7 +194,7 @@ fn unanswered(cause: Cause, doing: &str, service: Service) -> Error {
 }
 
 /// True if no complete reply arrived.
-fn is_of_the_network(cause: &Cause) -> bool {
+fn is_network_error(cause: &Cause) -> bool {
     causes(cause).any(|error| error.is::<HttpError>() || error.is::<std::io::Error>())
 }
 

@@ -38,7 +38,7 @@ use object_store::{
 use self::address::Address;
 use self::client::Client;
 use self::download::Wanted;
-use self::kept::Kept;
+use self::kept::DownloadCache;
 use self::meaning::Action;
 use self::reply::Reply;
 use self::requests::Requests;
@@ -52,10 +52,10 @@ use crate::sync::Mutex;
 const WINDOW: u64 = 4 << 20;
 
 /// How often a read is retried if the store does not find an object that this process has written.
-const LOOKS: u32 = 3;
+const NOT_FOUND_RETRIES: u32 = 3;
 
 /// How long a client is reused for new jobs. A new client picks up credentials that were renewed in their file.
-const SHARED_FOR: Duration = Duration::from_mins(5);
+const CLIENT_REUSE_TIME: Duration = Duration::from_mins(5);
 
 /// The key of the test object for write checks. If a killed run leaves the object behind, the next run removes it.
 const PROBE: &str = ".elysiactl-probe";
@@ -71,7 +71,7 @@ pub(super) struct Remote {
     has_conditions: Arc<Mutex<Option<bool>>>,
     /// True if an upload that is cut or times out is not retried; see [`Storage::impatient`].
     is_impatient: bool,
-    kept: Arc<OnceLock<Kept>>,
+    kept: Arc<OnceLock<DownloadCache>>,
 }
 
 impl Remote {
@@ -88,7 +88,7 @@ impl Remote {
 
     /// A storage for another job that shares these connections; `None` if the client is too old to be reused.
     pub fn for_next_job(&self, policy: &Policy) -> Option<Self> {
-        (self.client.created.elapsed() < SHARED_FOR).then(|| Remote {
+        (self.client.created.elapsed() < CLIENT_REUSE_TIME).then(|| Remote {
             requests: self.requests.with_policy(policy.clone()),
             written: Arc::default(),
             kept: Arc::default(),
@@ -105,7 +105,7 @@ impl Remote {
     }
 
     /// Sends a request about the object `key`.
-    fn ask<T, F>(
+    fn send<T, F>(
         &self,
         action: Action,
         key: &str,
@@ -135,9 +135,9 @@ impl Remote {
         })?
     }
 
-    /// Sends a read request with [`Remote::ask`]. Retries "not found" for an object that this process has written,
+    /// Sends a read request with [`Remote::send`]. Retries "not found" for an object that this process has written,
     /// because some stores show a new object only after a moment.
-    fn look<T, F>(
+    fn send_read<T, F>(
         &self,
         key: &str,
         request: impl Fn(Arc<dyn ObjectStore>, Path) -> F + Send + Sync + 'static,
@@ -147,8 +147,8 @@ impl Remote {
         F: Future<Output = object_store::Result<T>> + Send + 'static,
     {
         let is_ours = self.written.lock().contains(&hash(key));
-        let looks = Arc::new(AtomicU32::new(if is_ours { LOOKS } else { 0 }));
-        self.ask(Action::Read, key, move |store, location| {
+        let looks = Arc::new(AtomicU32::new(if is_ours { NOT_FOUND_RETRIES } else { 0 }));
+        self.send(Action::Read, key, move |store, location| {
             let outcome = request(store, location);
             let looks = looks.clone();
             let take_one = |left: u32| left.checked_sub(1);
@@ -176,7 +176,7 @@ impl Remote {
                 limit,
                 may_continue,
             };
-            self.look(key, move |store, location| {
+            self.send_read(key, move |store, location| {
                 let wanted = wanted.clone();
                 async move { download::attempt(&*store, &location, wanted).await }
             })
@@ -205,7 +205,7 @@ impl Remote {
             return Ok(known);
         }
         let probe = |key: &str| {
-            let are_honoured = self.ask(Action::Write, key, conditions::are_honoured)?;
+            let are_honoured = self.send(Action::Write, key, conditions::are_honoured)?;
             self.remove_file(key).map(|()| are_honoured)
         };
         // Another run may remove the common probe at any moment, which makes a store look careless.
@@ -291,7 +291,7 @@ impl Storage for Remote {
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         let payload = PutPayload::from(Bytes::copy_from_slice(bytes));
-        self.ask(Action::Write, key, move |store, location| {
+        self.send(Action::Write, key, move |store, location| {
             let payload = payload.clone();
             async move { store.put(&location, payload).await.map(drop) }
         })?;
@@ -302,7 +302,7 @@ impl Storage for Remote {
     fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
         if *self.has_conditions.lock() != Some(false) {
             let content = Bytes::copy_from_slice(bytes);
-            let created = self.ask(Action::Write, key, move |store, location| {
+            let created = self.send(Action::Write, key, move |store, location| {
                 conditions::create(store, location, content.clone())
             })?;
             match created {
@@ -323,7 +323,7 @@ impl Storage for Remote {
         }
         let from = from.map(Bytes::copy_from_slice);
         let to = Bytes::copy_from_slice(to);
-        let swapped = self.ask(Action::Write, key, move |store, location| {
+        let swapped = self.send(Action::Write, key, move |store, location| {
             conditions::swap(store, location, from.clone(), to.clone())
         })?;
         if swapped == Swapped::Yes {
@@ -353,7 +353,7 @@ impl Storage for Remote {
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
-        let about = self.look(key, |store, location| async move {
+        let about = self.send_read(key, |store, location| async move {
             head_of_readable(&*store, &location).await
         })?;
         Ok(Box::new(RemoteObject {
@@ -371,7 +371,7 @@ impl Storage for Remote {
     }
 
     fn keep_downloads(&self, file: std::fs::File) {
-        self.kept.get_or_init(|| Kept::new(file));
+        self.kept.get_or_init(|| DownloadCache::new(file));
     }
 
     /// Downloads a whole object. Does not ask for the length first, because a small object may be replaced at any time.
@@ -384,14 +384,14 @@ impl Storage for Remote {
     }
 
     fn has_file(&self, key: &str) -> Result<bool> {
-        let about = self.look(key, |store, location| async move {
+        let about = self.send_read(key, |store, location| async move {
             head(&*store, &location).await.map(drop)
         });
         Ok(if_found(about)?.is_some())
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
-        self.ask(Action::List, key, |store, location| async move {
+        self.send(Action::List, key, |store, location| async move {
             let mut objects = store.list(Some(&location));
             objects
                 .next()
@@ -402,7 +402,7 @@ impl Storage for Remote {
     }
 
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
-        self.ask(Action::List, folder, |store, location| async move {
+        self.send(Action::List, folder, |store, location| async move {
             let listed = store.list_with_delimiter(Some(&location)).await?;
             Ok(entries(&[listed], &location))
         })
@@ -417,7 +417,7 @@ impl Storage for Remote {
         }
         let client = self.client.clone();
         let start = self.location(start)?.to_string();
-        self.ask(Action::List, "", move |_, location| {
+        self.send(Action::List, "", move |_, location| {
             let bucket = client.bucket();
             let start = start.clone();
             async move {
@@ -460,20 +460,20 @@ impl Storage for Remote {
         self.written.lock().remove(&hash(key));
         let service = self.client.address.service;
         let progress = self.requests.progress();
-        self.ask(Action::Remove, key, move |store, location| {
+        self.send(Action::Remove, key, move |store, location| {
             removal::remove(store, location, service, progress.clone())
         })
     }
 
     fn remove_file(&self, key: &str) -> Result<()> {
         self.written.lock().remove(&hash(key));
-        self.ask(Action::Remove, key, |store, location| async move {
-            removal::gone(store.delete(&location).await)
+        self.send(Action::Remove, key, |store, location| async move {
+            removal::ignore_missing(store.delete(&location).await)
         })
     }
 
     fn locked_until(&self, key: &str) -> Result<Option<Timestamp>> {
-        let lock = self.look(key, |store, location| async move {
+        let lock = self.send_read(key, |store, location| async move {
             let about = head(&*store, &location).await?;
             Ok(about.extensions.get::<Lock>().map(|lock| lock.0))
         });

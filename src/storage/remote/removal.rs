@@ -22,7 +22,7 @@ pub(super) async fn remove(
     let within = store.list(Some(&location));
     let within = within.map_ok(|object| object.location).boxed();
     let removed = store.delete_stream(within);
-    let removed = removed.inspect_ok(|_| progress.touch()).map(gone);
+    let removed = removed.inspect_ok(|_| progress.touch()).map(ignore_missing);
     removed.try_for_each(|()| ready(Ok(()))).await?;
     // With a hierarchical namespace, directories remain, and only an empty one can be deleted.
     let mut paths = vec![location];
@@ -35,14 +35,14 @@ pub(super) async fn remove(
         next += 1;
     }
     for path in paths.iter().rev() {
-        gone(store.delete(path).await)?;
+        ignore_missing(store.delete(path).await)?;
     }
     Ok(())
 }
 
 /// Treats a delete as successful if the object is missing or is a directory. Another run may have been faster, and a
 /// directory that stays holds nothing of what was to be removed.
-pub(super) fn gone<T>(outcome: Result<T>) -> Result<()> {
+pub(super) fn ignore_missing<T>(outcome: Result<T>) -> Result<()> {
     let is_directory = |it: Reply| it.trouble() == Trouble::Directory;
     match outcome {
         Ok(_) | Err(Cause::NotFound { .. }) => Ok(()),

@@ -9,7 +9,7 @@ use std::fmt;
 use object_store::Error as Cause;
 
 /// The longest text of a store that is shown, in characters.
-const LONGEST: usize = 240;
+const MAX_MESSAGE_CHARS: usize = 240;
 
 /// The reply of an object store to a request that it refused.
 #[derive(Clone, Debug, Default)]
@@ -203,7 +203,7 @@ impl Reply {
     }
 }
 
-/// The first line of an XML text, unescaped and cut to [`LONGEST`] characters.
+/// The first line of an XML text, unescaped and cut to [`MAX_MESSAGE_CHARS`] characters.
 fn line(text: &str) -> String {
     let first = text.trim().chars().take_while(|it| !it.is_control());
     let entities = [
@@ -213,7 +213,7 @@ fn line(text: &str) -> String {
         ("&quot;", "\""),
         ("&amp;", "&"),
     ];
-    let first: String = first.take(LONGEST).collect();
+    let first: String = first.take(MAX_MESSAGE_CHARS).collect();
     let unescape = |text: String, (entity, letter): &(&str, &str)| text.replace(entity, letter);
     entities.iter().fold(first, unescape)
 }

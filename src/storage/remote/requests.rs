@@ -15,13 +15,13 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::retry::{Policy, Progress};
 
 /// How long a run that was asked to stop waits for an answer. It still has to undo its changes at the server.
-const AFTER_STOP: Duration = Duration::from_secs(4);
+const STOP_GRACE: Duration = Duration::from_secs(4);
 
 #[derive(Clone)]
 pub(super) struct Requests {
     thread: Arc<IoThread>,
     policy: Policy,
-    /// Cancelled when a request is still unanswered [`AFTER_STOP`] after a stop. No more requests are sent then, as
+    /// Cancelled when a request is still unanswered [`STOP_GRACE`] after a stop. No more requests are sent then, as
     /// after a crash.
     given_up: CancellationToken,
 }
@@ -84,7 +84,7 @@ impl Requests {
         runtime.spawn(async move {
             let too_late = async {
                 policy.stop.cancelled().await;
-                tokio::time::sleep(AFTER_STOP).await;
+                tokio::time::sleep(STOP_GRACE).await;
             };
             let outcome = tokio::select! {
                 biased;

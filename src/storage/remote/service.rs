@@ -49,7 +49,7 @@ impl Service {
     }
 
     /// How an object is brought back from cold storage.
-    pub fn thaw(self) -> &'static str {
+    pub fn cold_storage_hint(self) -> &'static str {
         match self {
             Service::S3 => "run `aws s3api restore-object`",
             Service::Google => "change the storage class",

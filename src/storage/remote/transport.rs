@@ -32,10 +32,10 @@ pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The slowest expected upload rate, in bytes per second. An upload gets a second for this many bytes, in addition to
 /// the time for a reply.
-const SLOWEST: usize = 16 << 10;
+const MIN_UPLOAD_RATE: usize = 16 << 10;
 
-/// The time after which the upload of a part of the usual size counts as stalled, in spite of [`SLOWEST`].
-const STALL: Duration = Duration::from_secs(60);
+/// The time after which the upload of a part of the usual size counts as stalled, in spite of [`MIN_UPLOAD_RATE`].
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const USUAL_PART: usize = 8 << 20;
 
 /// The time for an upload doubles after each of its time-outs, at most this often.
@@ -98,7 +98,7 @@ impl HttpService for Transport {
             }
             let is_listing = listing::is_listing(&request);
             let _under_way = Route::Store.begin_transfer();
-            let mut response = match self.time_for(&request) {
+            let mut response = match self.upload_timeout(&request) {
                 Some(limit) => self.upload(request, limit).await?,
                 None => self.client_for(&request, false)?.execute(request).await?,
             };
@@ -200,9 +200,9 @@ impl Transport {
     ///
     /// Progress cannot be watched, because the buffers of the system take a whole part at once. The system itself ends a
     /// connection whose data are not acknowledged.
-    fn time_for(&self, request: &HttpRequest) -> Option<Duration> {
+    fn upload_timeout(&self, request: &HttpRequest) -> Option<Duration> {
         let bytes = request.body().content_length();
-        if bytes < SLOWEST {
+        if bytes < MIN_UPLOAD_RATE {
             return None;
         }
         let for_reply = self.options.get_config_value(&ClientConfigKey::ReadTimeout);
@@ -235,11 +235,12 @@ impl Transport {
 }
 
 fn upload_time(bytes: usize, for_reply: Duration, time_outs: u32) -> Duration {
-    let at_slowest = for_reply.saturating_add(Duration::from_secs((bytes / SLOWEST) as u64));
+    let at_slowest =
+        for_reply.saturating_add(Duration::from_secs((bytes / MIN_UPLOAD_RATE) as u64));
     let stall = if for_reply > READ_TIMEOUT {
         for_reply
     } else {
-        STALL
+        STALL_TIMEOUT
     };
     let first = at_slowest.min(stall.saturating_mul(bytes.div_ceil(USUAL_PART) as u32));
     first.saturating_mul(1 << time_outs.min(MOST_DOUBLINGS))
