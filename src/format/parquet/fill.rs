@@ -189,7 +189,7 @@ pub(super) enum VectorColumn {
 
 impl VectorColumn {
     pub(super) fn new(is_multi: &bool) -> Self {
-        if is_multi {
+        if *is_multi {
             VectorColumn::Multi(MultiVectorColumn::default())
         } else {
             VectorColumn::Single(VectorChunk::default())
