@@ -40,8 +40,8 @@ const RENAMED_MODULES: [(&str, &str); 4] = [
 impl Meta {
     /// True if the server lists its modules, and this one is not among them under any of its names.
     pub(crate) fn lacks_module(&self, name: &str) -> bool {
-        let renamed = RENAMED_MODULES.iter().filter(|it| it.0 == name);
-        let mut names = renamed.map(|it| it.1).chain([name]);
+        let renamed = RENAMED_MODULES.iter().filter(|(old, _)| *old == name);
+        let mut names = renamed.map(|(_, listed)| *listed).chain([name]);
         let modules = self.modules.as_ref();
         modules.is_some_and(|all| !names.any(|it| all.contains_key(it)))
     }
@@ -93,11 +93,10 @@ impl Client {
             .answers
             .are_doubted
             .load(std::sync::atomic::Ordering::Relaxed);
-        let body = self
-            .answers
-            .meta
-            .get()
-            .filter(|_| self.is_successor && !is_doubted)?;
+        if !self.is_successor || is_doubted {
+            return None;
+        }
+        let body = self.answers.meta.get()?;
         let meta: Meta = serde_json::from_slice(body).ok()?;
         *self.version.lock() = meta.version.as_str().into();
         Some(meta)

@@ -206,7 +206,11 @@ impl Client {
         if self.count_methods.has_no_graphql.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        let fields: Vec<String> = each.iter().enumerate().map(graphql_count_field).collect();
+        let fields: Vec<String> = each
+            .iter()
+            .enumerate()
+            .map(|(at, request)| graphql_count_field(at, request))
+            .collect();
         let query = json!({"query": format!("{{Aggregate{{{}}}}}", fields.join(" "))});
         let reply = match self.graphql(&query).await {
             Err(error) if is_forbidden(&error) => None,
@@ -238,7 +242,7 @@ impl Client {
 }
 
 /// The query for one count, with the name `t` and its number.
-fn graphql_count_field((at, of): (usize, &CountRequest<'_>)) -> String {
+fn graphql_count_field(at: usize, of: &CountRequest<'_>) -> String {
     let tenant = of
         .tenant
         .name()

@@ -287,21 +287,29 @@ fn index_settings_of_types(
     let kind = kind_of(class);
     for (name, member) in class.as_object_mut().into_iter().flatten() {
         match name.as_str() {
-            "vectorIndexConfig" => found.push((String::new(), kind.clone(), member)),
+            "vectorIndexConfig" => found.push(Index {
+                owner: String::new(),
+                kind: kind.clone(),
+                config: member,
+            }),
             "vectorConfig" => {
                 for (name, vector) in member.as_object_mut().into_iter().flatten() {
                     let kind = kind_of(vector);
                     let owner = format!(" (vector `{name}`)");
                     let config = vector.get_mut("vectorIndexConfig");
-                    found.extend(config.map(|config| (owner, kind, config)));
+                    found.extend(config.map(|config| Index {
+                        owner,
+                        kind,
+                        config,
+                    }));
                 }
             }
             _ => {}
         }
     }
     let found = found.into_iter().flat_map(parts_of_dynamic);
-    let wanted = found.filter(|(_, kind, _)| is_wanted(kind));
-    wanted.map(|(owner, _, config)| (owner, config)).collect()
+    let wanted = found.filter(|index| is_wanted(&index.kind));
+    wanted.map(|index| (index.owner, index.config)).collect()
 }
 
 fn kind_of(vector: &Value) -> String {
@@ -309,16 +317,27 @@ fn kind_of(vector: &Value) -> String {
     kind.unwrap_or("hnsw").to_owned()
 }
 
-type Index<'a> = (String, String, &'a mut Value);
+/// A vector index in a definition.
+struct Index<'a> {
+    /// The words that name its vector in a message; empty for the unnamed vector.
+    owner: String,
+    kind: String,
+    config: &'a mut Value,
+}
 
-fn parts_of_dynamic((owner, kind, config): Index<'_>) -> Vec<Index<'_>> {
-    if kind != "dynamic" {
-        return vec![(owner, kind, config)];
+fn parts_of_dynamic(index: Index<'_>) -> Vec<Index<'_>> {
+    if index.kind != "dynamic" {
+        return vec![index];
     }
+    let Index { owner, config, .. } = index;
     let parts = config.as_object_mut().into_iter().flatten();
     let parts = parts.filter(|(_, part)| part.is_object());
     parts
-        .map(|(kind, part)| (owner.clone(), kind.clone(), part))
+        .map(|(kind, part)| Index {
+            owner: owner.clone(),
+            kind: kind.clone(),
+            config: part,
+        })
         .collect()
 }
 

@@ -22,10 +22,11 @@ const RESERVED_SUFFIXES: [&str; 6] = [
 
 /// The ending for which a server of this release refuses a new property with this name. A nested one may have any.
 pub(crate) fn reserved_suffix(property: &str, release: Release) -> Option<&'static str> {
+    if !Capability::ReservedSuffixes.is_in(release) {
+        return None;
+    }
     let suffix = RESERVED_SUFFIXES.iter().find(|it| property.ends_with(*it));
-    suffix
-        .copied()
-        .filter(|_| Capability::ReservedSuffixes.is_in(release))
+    suffix.copied()
 }
 
 /// The body of a refusal because of `ALLOWED_VECTOR_INDEX_TYPES` or `ALLOWED_COMPRESSION_TYPES`.
@@ -78,7 +79,7 @@ fn hint_for_violation(violation: &Violation, class: &Value) -> Option<String> {
     };
     let mut patch = json!({});
     let named = class["vectorConfig"].as_object().into_iter().flatten();
-    for (name, _) in named.filter(|it| is_refused(it.1)) {
+    for (name, _) in named.filter(|(_, vector)| is_refused(vector)) {
         patch["vectorConfig"][name]["vectorIndexType"] = kind.as_str().into();
     }
     if class["vectorIndexType"].is_string() || patch == json!({}) {

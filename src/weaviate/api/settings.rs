@@ -142,7 +142,7 @@ pub(super) fn is_zero_if_absent(pointer: &str) -> bool {
     };
     SETTINGS
         .iter()
-        .any(|it| it.1 == ZeroIfAbsent && is_it(it.0))
+        .any(|&(place, treatment)| treatment == ZeroIfAbsent && is_it(place))
 }
 
 /// True if servers of all these releases store the setting at this JSON pointer as it was sent.
@@ -158,7 +158,10 @@ pub(super) fn is_stored_by(pointer: &str, releases: &[Release]) -> bool {
 
 fn remove_settings_where(class: &mut Value, is_removed: impl Fn(Treatment) -> bool) {
     let has_tenants = class["multiTenancyConfig"]["enabled"] == true;
-    for (place, _) in SETTINGS.iter().filter(|it| is_removed(it.1)) {
+    for (place, _) in SETTINGS
+        .iter()
+        .filter(|(_, treatment)| is_removed(*treatment))
+    {
         match place {
             Named(name) => remove_everywhere(class, name),
             WithTenants(_) if !has_tenants => {}

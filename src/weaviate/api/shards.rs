@@ -228,7 +228,9 @@ impl Client {
         is_read_only: bool,
         has_time: &(dyn Fn() -> bool + Sync),
     ) -> Result<()> {
-        if let Some(collection) = self.replicated.get(name).filter(|_| !shards.is_empty()) {
+        if let Some(collection) = self.replicated.get(name)
+            && !shards.is_empty()
+        {
             let mut block = collection.block.lock();
             block.is_on = false;
             block.unlisted.clear();

@@ -66,7 +66,10 @@ impl Client {
         name: &CollectionName,
         tenants: &[String],
     ) -> Result<BTreeMap<String, TenantState>> {
-        let Some(grpc) = self.grpc().filter(|_| !tenants.is_empty()) else {
+        if tenants.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let Some(grpc) = self.grpc() else {
             return Ok(BTreeMap::new());
         };
         let request = told::encode_tenants_request(name, tenants);

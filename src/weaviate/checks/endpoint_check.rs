@@ -166,7 +166,8 @@ impl Client {
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<bool> {
-        if let Some(grpc) = self.grpc.get().filter(|_| self.grpc_for(name).is_none())
+        if let Some(grpc) = self.grpc.get()
+            && self.grpc_for(name).is_none()
             && self.agrees_at_all_cursors(grpc, name, tenant).await?
         {
             self.confirmations.add(name, Shown::Objects);

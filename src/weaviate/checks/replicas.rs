@@ -37,8 +37,8 @@ impl Shard {
     /// The nodes that have answered for it.
     pub fn nodes(&self) -> impl Iterator<Item = &String> {
         let all = self.per_node_status.iter().flatten();
-        all.filter(|it| it.1.as_str() != Some(UNAVAILABLE))
-            .map(|it| it.0)
+        all.filter(|(_, status)| status.as_str() != Some(UNAVAILABLE))
+            .map(|(node, _)| node)
     }
 
     fn is_down(&self) -> bool {

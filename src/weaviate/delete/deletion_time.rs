@@ -29,7 +29,10 @@ impl Client {
         keys: &[Key],
         until: Option<i64>,
     ) -> Result<Dated> {
-        let Some(first) = keys.first().filter(|_| self.replication(name).is_some()) else {
+        if self.replication(name).is_none() {
+            return Ok(Dated::default());
+        }
+        let Some(first) = keys.first() else {
             return Ok(Dated::default());
         };
         let request = PageRequest {

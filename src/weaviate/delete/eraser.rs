@@ -114,7 +114,10 @@ impl CollectionEraser {
 
     /// Removes objects from a repeated batch that were updated in the meantime.
     async fn skip_updated(&self, batch: &mut DeleteBatch) -> Result<()> {
-        let Some(until) = self.updated_until.filter(|_| batch.is_repeated) else {
+        if !batch.is_repeated {
+            return Ok(());
+        }
+        let Some(until) = self.updated_until else {
             return Ok(());
         };
         let left = &batch.keys[batch.done..];

@@ -72,13 +72,14 @@ impl Client {
         &self,
         grpc: &Grpc,
         message: Bytes,
-        (before, next): (Option<Pending>, Option<Next>),
+        before: Option<Pending>,
+        next: Option<Next>,
     ) -> Result<(Bytes, Option<Pending>)> {
         let method = Method::Search;
         let begin = || grpc.begin(method, message.clone(), self.key());
         let pending = before.unwrap_or_else(begin);
         match self
-            .finish(grpc, method, (pending, message.clone()), next)
+            .finish(grpc, method, pending, message.clone(), next)
             .await
         {
             Ok(replies) => Ok(replies),
@@ -128,7 +129,7 @@ impl Client {
         message: Bytes,
     ) -> Result<Bytes, Status> {
         let pending = grpc.begin(method, message.clone(), self.key());
-        let replies = self.finish(grpc, method, (pending, message), None).await;
+        let replies = self.finish(grpc, method, pending, message, None).await;
         replies.map(|(reply, _)| reply)
     }
 
@@ -137,7 +138,8 @@ impl Client {
         &self,
         grpc: &Grpc,
         method: Method,
-        (pending, message): (Pending, Bytes),
+        pending: Pending,
+        message: Bytes,
         next: Option<Next>,
     ) -> Answer {
         let key = pending.call().key.clone();

@@ -74,7 +74,7 @@ impl PaceState {
 
     fn record_refusal(&mut self, now: Instant) {
         self.forget_expired(now);
-        let reserved: u32 = self.recent.iter().map(|it| it.1).sum();
+        let reserved: u32 = self.recent.iter().map(|(_, tenants)| *tenants).sum();
         let gap = (RESERVATION * 2 / reserved.max(1)).min(LONGEST_GAP);
         // The refused request waits as any retry does.
         self.refusal = Some((now, gap));
@@ -82,7 +82,9 @@ impl PaceState {
     }
 
     fn forget_expired(&mut self, now: Instant) {
-        let expired = self.recent.partition_point(|it| now - it.0 > RESERVATION);
+        let expired = self
+            .recent
+            .partition_point(|&(accepted, _)| now - accepted > RESERVATION);
         self.recent.drain(..expired);
     }
 }

@@ -394,13 +394,15 @@ impl Client {
 
     /// The gRPC client, if any collection has confirmed it. It is not for objects.
     pub(in crate::weaviate) fn grpc(&self) -> Option<&Grpc> {
-        let grpc = self.grpc.get().filter(|_| self.confirmations.has_any());
-        grpc.map(Arc::as_ref)
+        let grpc = self.grpc.get()?;
+        self.confirmations.has_any().then_some(grpc.as_ref())
     }
 
     /// The gRPC client, if the objects of this collection have confirmed it.
     pub(in crate::weaviate) fn grpc_for(&self, name: &CollectionName) -> Option<&Grpc> {
-        let is_confirmed = self.confirmations.shown_by(name) == Some(Shown::Objects);
-        self.grpc.get().filter(|_| is_confirmed).map(Arc::as_ref)
+        if self.confirmations.shown_by(name) != Some(Shown::Objects) {
+            return None;
+        }
+        self.grpc.get().map(Arc::as_ref)
     }
 }

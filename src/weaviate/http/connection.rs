@@ -196,7 +196,9 @@ impl Connection {
         if let Some(proxy) = &proxy {
             builder = builder.proxy(proxy.of_reqwest()?);
         }
-        if let (Some(ca_cert), false) = (&self.ca_cert, self.insecure) {
+        if let Some(ca_cert) = &self.ca_cert
+            && !self.insecure
+        {
             let config = trust::tls_config(ca_cert, self.client_files(), protocols)?;
             return Ok(builder.tls_backend_preconfigured(config));
         }

@@ -203,10 +203,8 @@ impl Client {
             let refusal = self.refused(message).with_hint(trouble.hint);
             return certificates::outage_if_served(self.address(), refusal);
         }
-        if let Some(proxy) = self
-            .proxy
-            .as_ref()
-            .filter(|_| why.contains("proxy authorization"))
+        if let Some(proxy) = &self.proxy
+            && why.contains("proxy authorization")
         {
             return proxy::refused(proxy);
         }

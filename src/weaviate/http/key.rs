@@ -59,7 +59,11 @@ enum KeyAcceptance {
 
 impl RenewableKey {
     pub fn of(connection: &Connection) -> Arc<Self> {
-        if let Some((_, key)) = SHARED.lock().iter().find(|it| connection.has_key_of(&it.0)) {
+        if let Some((_, key)) = SHARED
+            .lock()
+            .iter()
+            .find(|(known, _)| connection.has_key_of(known))
+        {
             return key.clone();
         }
         let file = connection.key_file.clone().map(|path| {

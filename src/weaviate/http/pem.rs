@@ -14,7 +14,8 @@ pub(super) fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
     if file.is_file() {
         return std::fs::read(path);
     }
-    let (mut piped, id) = (PIPED.lock(), (file.dev(), file.ino()));
+    let mut piped = PIPED.lock();
+    let id = (file.dev(), file.ino());
     if let Some(pem) = piped.get(&id) {
         return Ok(pem.clone());
     }

@@ -75,9 +75,13 @@ impl TlsProblem {
     /// The description of the problem, with the text of rustls if it says more.
     pub fn describe(&self, why: &str) -> String {
         let more = why.trim_start_matches("invalid peer certificate: ");
-        match more.contains(char::is_whitespace) && !why.contains("fatal alert") {
-            true if !why.contains("InvalidContentType") => format!("{}: {more}", self.words),
-            _ => self.words.to_owned(),
+        if more.contains(char::is_whitespace)
+            && !why.contains("fatal alert")
+            && !why.contains("InvalidContentType")
+        {
+            format!("{}: {more}", self.words)
+        } else {
+            self.words.to_owned()
         }
     }
 }

@@ -70,7 +70,10 @@ impl Doubts {
 
     /// The objects whose nudge was not undone, sorted.
     pub fn nudged(&self) -> Vec<Key> {
-        let open = self.nudges.iter().filter(|it| it.1.1 != Progress::Undone);
+        let open = self
+            .nudges
+            .iter()
+            .filter(|(_, (_, progress))| *progress != Progress::Undone);
         open.map(|(key, _)| key.clone()).collect()
     }
 

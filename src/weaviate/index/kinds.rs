@@ -119,14 +119,21 @@ impl VectorIndex {
         VectorIndex {
             name,
             is_graph,
-            why_inexact: reasons.iter().find(|it| it.0).map(|it| it.1),
+            why_inexact: reasons
+                .iter()
+                .find(|(applies, _)| *applies)
+                .map(|(_, reason)| *reason),
             distance: distance.to_owned(),
             looks_up_below: looks_up.then_some(cutoff.unwrap_or(FLAT_SEARCH_CUTOFF)),
             is_metric_graph: is_graph && !is_on(multi) && distance != "dot",
             is_lossy: is_quantized || is_sparse,
             has_own_log: kind == "hnsw" && !is_on(multi),
             candidates: (kind == "hfresh").then(|| rescored.unwrap_or(RESCORE_LIMIT) as usize),
-            learner: TrainableQuantizer::of(graph).filter(|_| kind == "hnsw"),
+            learner: if kind == "hnsw" {
+                TrainableQuantizer::of(graph)
+            } else {
+                None
+            },
             is_quantized,
         }
     }
@@ -205,7 +212,10 @@ impl Indexes {
 
     /// False if the server replaces the value that is sent by one of its own.
     pub(super) fn is_stored_as_sent(&self, index: &Index) -> bool {
-        let mut derived = self.modules.iter().filter(|it| it.1.starts_with("ref2vec"));
-        !matches!(index, Index::Vector(name) if derived.any(|it| it.0 == *name))
+        let mut derived = self
+            .modules
+            .iter()
+            .filter(|(_, module)| module.starts_with("ref2vec"));
+        !matches!(index, Index::Vector(name) if derived.any(|(vector, _)| vector == name))
     }
 }

@@ -132,9 +132,9 @@ impl Mender {
     /// Records nudges that are about to be sent in a batch.
     pub(in crate::weaviate) fn intend_nudges(&self, nudges: Vec<(Key, Nudge)>) -> Result<()> {
         let add = |doubts: &mut Doubts| {
-            nudges
-                .into_iter()
-                .for_each(|it| doubts.add_nudge(it.0, it.1))
+            for (key, nudge) in nudges {
+                doubts.add_nudge(key, nudge);
+            }
         };
         self.record(add)
     }
@@ -187,7 +187,11 @@ impl Mender {
     /// The outages of replicas so far; `None` until this run has looked at the nodes.
     pub fn outages(&self) -> Option<u64> {
         let outages = &self.doubts.lock().outages;
-        outages.count.filter(|_| outages.is_current)
+        if outages.is_current {
+            outages.count
+        } else {
+            None
+        }
     }
 
     /// The server's time before the first write to replicas, in Unix milliseconds.

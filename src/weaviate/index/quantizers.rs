@@ -85,8 +85,11 @@ impl Quantizers {
     /// The tenants that an update has trained. It trains all vectors at once. `None` if the flag does not show that, because
     /// another quantizer sets it from the start.
     pub fn trained_by_update(&self, shards: &[ShardIndexes]) -> Option<BTreeSet<Tenant>> {
-        let trained = self.flags(shards).into_iter().filter(|it| it.1);
-        (self.quantized == self.learners.len()).then(|| trained.map(|it| it.0).collect())
+        let trained = self
+            .flags(shards)
+            .into_iter()
+            .filter(|(_, is_trained)| *is_trained);
+        (self.quantized == self.learners.len()).then(|| trained.map(|(tenant, _)| tenant).collect())
     }
 
     fn flags(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
@@ -97,7 +100,9 @@ impl Quantizers {
             *flag = flag.filter(|it| *it == shard.compressed);
         }
         let agreed = flags.into_iter();
-        agreed.filter_map(|it| Some((it.0, it.1?))).collect()
+        agreed
+            .filter_map(|(tenant, flag)| Some((tenant, flag?)))
+            .collect()
     }
 }
 

@@ -176,11 +176,11 @@ impl Client {
 
     /// This client, and that of each given node if the collection has replicas.
     pub(crate) fn clients_to_search(&self, name: &CollectionName) -> Vec<&Client> {
-        let nodes = self
-            .nodes
-            .iter()
-            .filter(|_| self.replication(name).is_some());
-        [self].into_iter().chain(nodes).collect()
+        let mut clients = vec![self];
+        if self.replication(name).is_some() {
+            clients.extend(&self.nodes);
+        }
+        clients
     }
 
     /// True if the collection has more replicas than this client has addresses of nodes.

@@ -63,9 +63,11 @@ impl Client {
         Ok(members.are_all_up().then(|| Uptime {
             starts: members.starts().into_iter().collect(),
             // A single node holds an election whenever it starts, so changes of the schema need not count.
-            entries: members
-                .entries()
-                .filter(|_| term.is_none() || !members.is_single()),
+            entries: if term.is_some() && members.is_single() {
+                None
+            } else {
+                members.entries()
+            },
             term,
         }))
     }

@@ -169,7 +169,7 @@ impl Client {
     ) -> Result<SearchPage> {
         let (before, follow) = read_ahead.step(request, parts);
         let next = follow.clone().map(NextPageRequest::next);
-        let turn = self.call_in_turn(grpc, request.search(parts), (before, next));
+        let turn = self.call_in_turn(grpc, request.search(parts), before, next);
         let (reply, behind) = turn.await?;
         let page = SearchPage::parse(reply, request.tenant)?;
         read_ahead.keep(follow, &page, behind);
@@ -416,7 +416,8 @@ impl ReadPage {
 
     fn walk_object<'a>(
         &'a self,
-        (key, place): &'a (Key, ObjectOrigin),
+        key: &'a Key,
+        place: &'a ObjectOrigin,
         scratch: &mut Scratch<'a>,
         visit: &mut dyn Visit,
     ) -> Result<()> {
@@ -452,7 +453,7 @@ impl Walk for ReadPage {
         let mut scratch = Scratch::default();
         self.objects
             .iter()
-            .try_for_each(|object| self.walk_object(object, &mut scratch, visit))
+            .try_for_each(|(key, place)| self.walk_object(key, place, &mut scratch, visit))
     }
 }
 

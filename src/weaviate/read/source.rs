@@ -226,10 +226,10 @@ impl CollectionSource {
         erased(async move {
             let plan = match purpose {
                 Purpose::Probe(plan) => plan,
-                Purpose::Page(_) => self
-                    .later_plan
-                    .filter(|_| self.client.grpc_for(&self.name).is_some())
-                    .unwrap_or(self.plan),
+                Purpose::Page(_) => match self.later_plan {
+                    Some(later) if self.client.grpc_for(&self.name).is_some() => later,
+                    _ => self.plan,
+                },
             };
             loop {
                 let request = PageRequest {
@@ -373,7 +373,7 @@ impl CollectionSource {
     ) -> Result<Page> {
         let (from, until) = range(lane, cursor)?;
         if let Some(ids) = self.few_ids() {
-            return self.page_of_ids(ids, (from, until), budget).await;
+            return self.page_of_ids(ids, from, until, budget).await;
         }
         let mut read_ahead = self.read_aheads().remove(&lane.id).unwrap_or_default();
         let objects = budget.objects.max(1);
@@ -382,7 +382,9 @@ impl CollectionSource {
             .page_after(from, until, budget, &mut read_ahead, counts)
             .await;
         if let Ok(page) = &page {
-            if let (Some(_), Some(key)) = (self.later_plan, page.keys.last()) {
+            if self.later_plan.is_some()
+                && let Some(key) = page.keys.last()
+            {
                 self.client
                     .retry_grpc(&self.name, &key.tenant, page.bytes)
                     .await?;
@@ -590,7 +592,8 @@ impl Source for CollectionSource {
         reason: &str,
     ) -> Result<Option<Page>> {
         if let Some(ids) = self.few_ids() {
-            let page = self.unreadable_id(ids, range(lane, cursor)?, reason);
+            let (from, until) = range(lane, cursor)?;
+            let page = self.unreadable_id(ids, from, until, reason);
             return Ok(page.map(|page| self.shown(page)));
         }
         let page = self.unreadable_after(lane, cursor, reason).await?;

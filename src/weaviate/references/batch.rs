@@ -155,9 +155,9 @@ impl ReferenceBatch {
             }
         });
         // An emptied list counts for more than the steps that its object repeats.
-        let mended = self.objects.iter().map(|it| {
-            it.emptied * (it.links.lists.len() + 3)
-                + usize::from(it.state == ReferenceWriteState::Settled && !it.is_doubted)
+        let mended = self.objects.iter().map(|object| {
+            object.emptied * (object.links.lists.len() + 3)
+                + usize::from(object.state == ReferenceWriteState::Settled && !object.is_doubted)
         });
         steps.chain(mended).sum()
     }

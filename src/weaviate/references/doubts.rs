@@ -14,9 +14,10 @@ impl ReferenceSink {
     /// Mends the objects in doubt, whose references must be complete. A new object without a vector loses its references
     /// instead: true if some must be written again.
     pub(super) async fn mend(&self, objects: &mut [Object]) -> Result<bool> {
-        let (Some(mender), mut is_open) = (&self.mender, false) else {
+        let Some(mender) = &self.mender else {
             return Ok(false);
         };
+        let mut is_open = false;
         let doubted = objects
             .iter_mut()
             .filter(|it| it.is_doubted && it.links.faults.is_empty());

@@ -237,9 +237,10 @@ impl ReferenceSink {
             let results = join_all(calls).await;
             let mut outcome = Ok(());
             for (index, result) in places.into_iter().zip(results) {
-                let (Err(error), object) = (result, &mut batch.objects[index]) else {
+                let Err(error) = result else {
                     continue;
                 };
+                let object = &mut batch.objects[index];
                 object.is_doubted = true;
                 if outcome.is_ok()
                     && object.suspicion.grows_certain(&error)

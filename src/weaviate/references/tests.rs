@@ -46,7 +46,7 @@ async fn expect_books(world: &World, how: &str) {
         (6, "once", Some(&[])),
     ];
     for (number, property, targets) in expected {
-        let found = world.found(("Book", "", number), property).await;
+        let found = world.found("Book", "", number, property).await;
         let targets = targets.map(|list| list.iter().map(|target| (*target).to_owned()).collect());
         assert_eq!(found, targets, "{property} of {number}, {how}");
     }
@@ -149,7 +149,7 @@ async fn a_later_run_appends_only_to_objects_that_show_no_references() {
     let given = books().with("", 7, json!({"by": list(&["Author/7", "Author/7"])}));
     assert_eq!(write(&later, given).await.rejects, []);
     expect_books(&world, "written by two runs").await;
-    let by = world.found(("Book", "", 7), "by").await;
+    let by = world.found("Book", "", 7, "by").await;
     assert_eq!(by.unwrap(), ["Author/7", "Author/7"]);
     assert_eq!(world.calls()[0], appended + 1);
 }
@@ -174,7 +174,7 @@ async fn check_tenants(world: &World, is_new: bool) {
     );
     assert!(reason.contains(&id(99).to_string()), "{reason}");
     let found =
-        async |tenant, number, property| world.found(("Novel", tenant, number), property).await;
+        async |tenant, number, property| world.found("Novel", tenant, number, property).await;
     let by = found("a", 1, "by").await;
     assert_eq!(by.unwrap(), ["Author/2", "Author/1", "Author/2"]);
     assert_eq!(found("a", 1, "sequel").await.unwrap(), ["Novel/2"]);
@@ -216,7 +216,7 @@ async fn an_object_that_is_gone_is_named_and_not_created() {
         assert_eq!(applied.rejects[0].key, Key::of(id(11)));
         assert!(applied.rejects[0].reason.contains("deleted"));
         assert_eq!(
-            world.found(("Book", "", 10), "by").await.unwrap(),
+            world.found("Book", "", 10, "by").await.unwrap(),
             ["Author/1"]
         );
         assert_eq!(world.sandbox().store().count(name("Book").as_str()), 10);
@@ -232,7 +232,7 @@ async fn references_follow_the_new_names_of_a_group() {
     let properties = json!({"sequel": list(&["Old/1", "Old/2"]), "about": about});
     let given = Given::default().with("", 1, properties);
     assert_eq!(write(&sink, given).await.rejects, []);
-    let found = async |property| world.found(("Book", "", 1), property).await.unwrap();
+    let found = async |property| world.found("Book", "", 1, property).await.unwrap();
     assert_eq!(found("sequel").await, ["Book/1", "Book/2"]);
     assert_eq!(found("about").await, ["Author/1", "Book/1", "1"]);
 }
@@ -252,7 +252,7 @@ async fn one_object_that_the_server_always_fails_at_is_named_and_the_others_are_
     assert_eq!(applied.rejects.len(), 1, "{:?}", applied.rejects);
     assert_eq!(applied.rejects[0].key, Key::of(id(2)));
     assert_eq!(
-        world.found(("Book", "", 3), "by").await.unwrap(),
+        world.found("Book", "", 3, "by").await.unwrap(),
         ["Author/1"]
     );
 }

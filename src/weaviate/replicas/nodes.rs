@@ -25,8 +25,10 @@ impl Client {
         &self,
         name: &CollectionName,
     ) -> Option<Arc<ReplicatedCollection>> {
-        let is_wanted = self.replicas().consistency != Consistency::One;
-        self.replicated.get(name).filter(|_| is_wanted)
+        if self.replicas().consistency == Consistency::One {
+            return None;
+        }
+        self.replicated.get(name)
     }
 
     /// True if the collection has several replicas and they are compared.
@@ -107,7 +109,10 @@ impl Client {
 
     /// Refuses addresses of nodes that lead to another cluster, or that may leave out a majority of some shard's replicas.
     pub(crate) async fn check_node_urls(&self, name: &CollectionName) -> Result<()> {
-        let Some(settings) = self.replication(name).filter(|_| self.lists_each_node()) else {
+        if !self.lists_each_node() {
+            return Ok(());
+        }
+        let Some(settings) = self.replication(name) else {
             return Ok(());
         };
         let members = self.node_addresses().await?;

@@ -167,7 +167,7 @@ impl Client {
         // Only the server sees tombstones, so only it can recognise a write that a single replica has acknowledged.
         let exists =
             says(LIVE_IS_NEWER) || !says(DELETION_IS_NEWER) && answers - holders < majority;
-        let newest = poll.newest().filter(|_| exists);
+        let newest = if exists { poll.newest() } else { None };
         if let Some(node) = poll.behind() {
             collection.dispute(request.key);
             let is_old = newest.is_some_and(|it| self.is_before_run(it.updated));

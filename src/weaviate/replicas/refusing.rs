@@ -16,7 +16,9 @@ const IN_MAINTENANCE: &str = "a node with a replica is in maintenance mode";
 impl Client {
     /// Learns from a failed request whether a replica refuses.
     pub(in crate::weaviate) fn note_refusing_replica(&self, error: &Error) {
-        if let Some(why) = refusal_in(error.message()).filter(|_| self.allows_degraded()) {
+        if let Some(why) = refusal_in(error.message())
+            && self.allows_degraded()
+        {
             self.continue_without_replica(why);
         }
     }
@@ -44,7 +46,7 @@ impl Client {
         let is_due = self.allows_degraded()
             && self.degraded().is_none()
             && !self.missing.are_asked.load(Ordering::Relaxed);
-        if let Some(collection) = self.checked(name).filter(|_| is_due) {
+        if is_due && let Some(collection) = self.checked(name) {
             let key = Key::last_in(tenant);
             let request = ObjectRequest::times(name, &key);
             // A node in maintenance need not hold a replica.

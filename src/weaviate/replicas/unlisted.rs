@@ -174,9 +174,8 @@ impl Search<'_> {
             .await;
         match sent.and_then(|reply| self.client.parse::<DryRun>("count ids", &reply)) {
             // Some servers stop counting at their limit.
-            Ok(DryRun { results }) => {
-                Ok(Some(results.matches).filter(|_| results.limit != Some(results.matches)))
-            }
+            Ok(DryRun { results }) if results.limit == Some(results.matches) => Ok(None),
+            Ok(DryRun { results }) => Ok(Some(results.matches)),
             Err(error) if error.is_unavailable() => Err(error),
             Err(_) => {
                 self.collection.block.lock().is_search_refused = true;

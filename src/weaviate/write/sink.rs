@@ -233,7 +233,8 @@ impl CollectionSink {
             .lookout
             .as_ref()
             .map_or(usize::MAX, |it| it.max_objects());
-        let (bytes, mut pace) = (batch.request.bytes_of(range.clone()), self.pace.lock());
+        let bytes = batch.request.bytes_of(range.clone());
+        let mut pace = self.pace.lock();
         pace.probe_before(bytes);
         let timely = range.len().div_ceil(bytes.div_ceil(pace.most()).max(1));
         let end = range.start + timely.min(self.portion().most()).min(watched);
@@ -300,7 +301,7 @@ impl CollectionSink {
             Ok(outcomes) => outcomes.contains(&Outcome::Accepted),
             Err(error) => error.is_transient() || error.reaction() == Reaction::Split,
         };
-        if let Some(repeats) = self.repeats.as_ref().filter(|_| may_have_stored) {
+        if may_have_stored && let Some(repeats) = &self.repeats {
             repeats.mender.note_stored();
         }
         outcomes

@@ -334,7 +334,11 @@ impl Client {
                 }
             };
             let answers = futures_util::future::join_all(some.iter().map(is_counted)).await;
-            silent.extend(some.iter().zip(answers).filter(|it| !it.1).map(|it| it.0));
+            for (tenant, has_answered) in some.iter().zip(answers) {
+                if !has_answered {
+                    silent.push(tenant);
+                }
+            }
             if !silent.is_empty() {
                 break;
             }
@@ -347,7 +351,7 @@ impl Client {
         lazy.retain(|shard| {
             silent
                 .iter()
-                .any(|it| it.name().is_none_or(|it| it == shard))
+                .any(|tenant| tenant.name().is_none_or(|name| name == shard))
         });
         Ok((!lazy.is_empty()).then(|| Evidence::Silent(lazy.into_iter().collect())))
     }
@@ -391,8 +395,11 @@ impl Client {
                 );
                 return Err(Error::transient(message));
             }
+            if !reply.status.is_success() {
+                return Ok(());
+            }
             let listed = Definition::parse(String::from_utf8_lossy(&reply.body).trim().to_owned());
-            let Some(definition) = listed.ok().filter(|_| reply.status.is_success()) else {
+            let Ok(definition) = listed else {
                 return Ok(());
             };
             let has_tenants = definition.has_tenants()?;
@@ -407,9 +414,11 @@ impl Client {
             };
             let members = self.members().await?;
             // A key may be shown nodes without their shards.
-            let is_shown = nodes
-                .iter()
-                .any(|it| it.shards.as_ref().is_some_and(|it| !it.is_empty()));
+            let is_shown = nodes.iter().any(|node| {
+                node.shards
+                    .as_ref()
+                    .is_some_and(|shards| !shards.is_empty())
+            });
             let is_known = members.are_all_up()
                 && nodes.iter().all(|it| it.status == "HEALTHY")
                 && (is_shown || members.is_single() && matches!(evidence, Evidence::NoIndex));
@@ -461,12 +470,15 @@ impl Client {
         let tenants = unloaded.tenants.iter().take(100);
         let body =
             Vec::from_iter(tenants.map(|it| json!({"name": it, "activityStatus": "INACTIVE"})));
+        if body.is_empty() {
+            return None;
+        }
         let url = format!(
             "{}/v1/schema/{}/tenants",
             self.address(),
             unloaded.collection
         );
-        let url = shlex::try_quote(&url).ok().filter(|_| !body.is_empty())?;
+        let url = shlex::try_quote(&url).ok()?;
         Some(format!(
             "`curl -X PUT {url} -H 'Content-Type: application/json' -d '{}'`, with your key",
             json!(body)
@@ -482,10 +494,10 @@ impl Evidence {
                 // What precedes the last of these words only repeats names.
                 let why = said
                     .rsplit_once("init shard \"")
-                    .and_then(|it| it.1.split_once(": "));
+                    .and_then(|(_, rest)| rest.split_once(": "));
                 Evidence::Failed(
                     vec![name.to_owned()],
-                    why.map_or(said, |it| it.1).to_owned(),
+                    why.map_or(said, |(_, cause)| cause).to_owned(),
                 )
             }
         })

@@ -40,8 +40,8 @@ impl Confirmations {
 
     /// `None` if the protocols were not compared in this collection, or gRPC belongs to another server.
     pub fn shown_by(&self, name: &CollectionName) -> Option<Shown> {
-        let shown = self.shown.lock().get(name).copied();
-        shown.filter(|_| self.other_server.get().is_none())
+        let shown = self.shown.lock().get(name).copied()?;
+        self.other_server.get().is_none().then_some(shown)
     }
 
     pub fn has_any(&self) -> bool {

@@ -53,9 +53,9 @@ impl Repeats<'_> {
         self.count += 1;
         let is_due = self.count <= MOST_REPEATS
             && self.began.elapsed() + asked < longest_retry_time(limit, self.patience);
-        match self.tries.as_mut().filter(|_| is_due) {
-            Some(tries) => tries.pause(refusal).await.is_ok(),
-            None => false,
+        match self.tries.as_mut() {
+            Some(tries) if is_due => tries.pause(refusal).await.is_ok(),
+            _ => false,
         }
     }
 }

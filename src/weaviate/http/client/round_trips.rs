@@ -45,7 +45,10 @@ impl Client {
         let changes = || self.shared.schema_changes.load(Ordering::Relaxed);
         let before = changes();
         let (done, answer) = tokio::try_join!(work, async { Ok(question.await.ok()) })?;
-        Ok((done, answer.filter(|_| changes() == before)))
+        if changes() != before {
+            return Ok((done, None));
+        }
+        Ok((done, answer))
     }
 
     /// Opens connections in the background for the checks at the end. Those of the start are closed by now.

@@ -22,7 +22,8 @@ impl Client {
         &self,
         plan: ReadPlan,
         collection: &CollectionName,
-        (tenant, keys): (&Tenant, &[Key]),
+        tenant: &Tenant,
+        keys: &[Key],
     ) -> Result<ReadPage> {
         let request = PageRequest {
             collection,

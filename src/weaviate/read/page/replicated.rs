@@ -29,12 +29,12 @@ fn end_of_search(
     longest: usize,
     limit: u32,
 ) -> ObjectId {
-    match last.filter(|_| longest >= limit as usize) {
-        Some(last) => {
+    match last {
+        Some(last) if longest >= limit as usize => {
             let near_last = ids.range(..=last).nth_back(longest / 16).copied();
             round_end(near_last.unwrap_or(last)..=last)
         }
-        None => ObjectId::MAX,
+        _ => ObjectId::MAX,
     }
 }
 

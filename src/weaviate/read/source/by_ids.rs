@@ -73,17 +73,19 @@ impl CollectionSource {
 
     /// The ids to read, if it is faster to request each of them than to read the whole collection.
     pub(super) fn few_ids(&self) -> Option<&IdSet> {
-        let is_alone = self.tenants == [Tenant::NONE];
+        if self.tenants != [Tenant::NONE] {
+            return None;
+        }
         let is_faster = |ids: &&IdSet| !Self::is_worth_reading_all(ids.len() as u64, self.total);
-        let ids = self.selection.ids.as_ref().filter(|_| is_alone);
-        ids.filter(is_faster)
+        self.selection.ids.as_ref().filter(is_faster)
     }
 
     /// The next objects with these ids.
     pub(super) async fn page_of_ids(
         &self,
         ids: &IdSet,
-        (from, until): (Option<&Key>, Option<&Key>),
+        from: Option<&Key>,
+        until: Option<&Key>,
         budget: Budget,
     ) -> Result<Page> {
         let ids = ids.between(from.map(|key| key.id), until.map(|key| key.id));
@@ -104,7 +106,8 @@ impl CollectionSource {
     pub(super) fn unreadable_id(
         &self,
         ids: &IdSet,
-        (from, until): (Option<&Key>, Option<&Key>),
+        from: Option<&Key>,
+        until: Option<&Key>,
         reason: &str,
     ) -> Option<Page> {
         let ids = ids.between(from.map(|key| key.id), until.map(|key| key.id));
@@ -130,7 +133,7 @@ impl CollectionSource {
                 while let Some(Key { tenant, .. }) = rest.first() {
                     let some = &rest[..rest.len().min(self.ids_at_once())];
                     let read =
-                        |plan| Box::pin(self.client.read_these(plan, &self.name, (tenant, some)));
+                        |plan| Box::pin(self.client.read_these(plan, &self.name, tenant, some));
                     let page = match read(self.plan).await {
                         Err(error) if error.reaction() != Reaction::TooLarge => return Err(error),
                         Err(_) if some.len() > 1 => {

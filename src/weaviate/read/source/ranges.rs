@@ -136,7 +136,7 @@ impl CollectionSource {
             let ids = match count_of(tenant).filter(|count| *count > (lane / 16.0).max(1.0)) {
                 _ if fractions.is_empty() => continue,
                 Some(count) => {
-                    let pieces = self.pieces(policy, tenant, (count, share)).await?;
+                    let pieces = self.pieces(policy, tenant, count, share).await?;
                     quantiles(&pieces, &fractions)
                 }
                 None => vec![u128::MAX],
@@ -154,7 +154,8 @@ impl CollectionSource {
         &self,
         policy: &Policy,
         tenant: &Tenant,
-        (count, share): (f64, f64),
+        count: f64,
+        share: f64,
     ) -> Result<Vec<Piece>> {
         let sample = async |after: Option<u128>, until: u128| {
             let list = || {
@@ -232,9 +233,9 @@ mod tests {
         keys.sort();
         let counts = tenants
             .iter()
-            .map(|it| (Tenant::named(it.0), it.1.len() as u64));
+            .map(|(name, ids)| (Tenant::named(name), ids.len() as u64));
         let client = Arc::new(Client::new(&sandbox.connection(), Role::Source).unwrap());
-        let names = counts.clone().map(|it| it.0).collect();
+        let names = counts.clone().map(|(tenant, _)| tenant).collect();
         let name = CollectionName::parse("A").unwrap();
         let source = CollectionSource::new(client, name, names, ReadPlan::KeysOverRest);
         let source = source.counted(counts);

@@ -233,7 +233,9 @@ impl World {
     /// The references of a property as `Class/number`; `None` if it is absent.
     pub(super) async fn found(
         &self,
-        (class, tenant, number): (&str, &str, u128),
+        class: &str,
+        tenant: &str,
+        number: u128,
         property: &str,
     ) -> Option<Vec<String>> {
         let key = Key {

@@ -124,7 +124,8 @@ fn add_value(message: &mut Vec<u8>, value: &Typed) {
 proptest! {
     #[test]
     fn every_value_is_converted_to_the_same_json(value in typed()) {
-        let (mut message, mut text) = (Vec::new(), String::new());
+        let mut message = Vec::new();
+        let mut text = String::new();
         add_value(&mut message, &value);
         let is_there = write_value(&message, &mut text).expect("a value");
         prop_assert_eq!(is_there, !matches!(value, Typed::Null));

@@ -117,10 +117,8 @@ impl Batch {
     }
 
     pub(super) fn doubted_in(&self, range: &Range<usize>) -> BTreeSet<Key> {
-        let (doubted, keys) = (
-            self.doubted.lock(),
-            range.clone().map(|at| self.request.key(at)),
-        );
+        let doubted = self.doubted.lock();
+        let keys = range.clone().map(|at| self.request.key(at));
         keys.filter(|key| doubted.contains(key)).cloned().collect()
     }
 

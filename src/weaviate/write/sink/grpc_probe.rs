@@ -120,19 +120,22 @@ impl CollectionSink {
                 shown = self.client.times_over_grpc(grpc, &self.name, &key).await?;
             }
         }
-        match shown == Some(after) {
-            true if before == Some(after) => Ok(GrpcTarget::Unknown),
-            true => Ok(GrpcTarget::Here),
-            // The object may have expired, and gRPC does not return such objects.
-            false if shown.is_none() && self.has_ttl => Ok(GrpcTarget::Hidden),
-            false => {
-                if before.is_none() {
-                    self.client.delete_object(&self.name, &key).await?;
-                }
-                let seen = format!("it does not show object {key} as it was stored over REST");
-                Ok(GrpcTarget::Elsewhere(seen))
-            }
+        if shown == Some(after) {
+            return Ok(if before == Some(after) {
+                GrpcTarget::Unknown
+            } else {
+                GrpcTarget::Here
+            });
         }
+        // The object may have expired, and gRPC does not return such objects.
+        if shown.is_none() && self.has_ttl {
+            return Ok(GrpcTarget::Hidden);
+        }
+        if before.is_none() {
+            self.client.delete_object(&self.name, &key).await?;
+        }
+        let seen = format!("it does not show object {key} as it was stored over REST");
+        Ok(GrpcTarget::Elsewhere(seen))
     }
 }
 

@@ -31,8 +31,10 @@ impl CollectionSink {
         batch: &Batch,
         range: &Range<usize>,
     ) -> Result<BTreeSet<Key>> {
+        if batch.displacements == 0 {
+            return Ok(BTreeSet::new());
+        }
         let mut doubted = batch.doubted_in(range);
-        doubted.retain(|_| batch.displacements > 0);
         let (Some(Repeats { mender, may_delete }), Some(first)) = (&self.repeats, doubted.first())
         else {
             return Ok(BTreeSet::new());
@@ -44,7 +46,9 @@ impl CollectionSink {
         let mut displaced = BTreeSet::new();
         for range in nudged.unsettled_ranges() {
             let outcomes = self.store(&mut nudged.request, &range).await?;
-            let accepted = range.zip(outcomes).filter(|it| it.1 == Outcome::Accepted);
+            let accepted = range
+                .zip(outcomes)
+                .filter(|(_, outcome)| *outcome == Outcome::Accepted);
             displaced.extend(accepted.map(|(at, _)| nudged.request.key(at).clone()));
         }
         for key in nudged.request.keys() {
@@ -147,7 +151,8 @@ impl CollectionSink {
         range: Range<usize>,
         displaced: &BTreeSet<Key>,
     ) -> Result<()> {
-        let (mut doubted, mut indexed) = (batch.doubted.lock(), Vec::new());
+        let mut doubted = batch.doubted.lock();
+        let mut indexed = Vec::new();
         for at in range {
             let key = batch.request.key(at);
             match &batch.settled[at] {

@@ -16,11 +16,10 @@ const AT_ONCE: usize = 8;
 impl CollectionSink {
     /// `None` if this batch is not written to several replicas.
     fn mender_if_replicated(&self, batch: &Batch) -> Option<&Mender> {
-        let has_replicas = batch.request.len() > 0 && self.client.checks_replicas(&self.name);
-        self.repeats
-            .as_ref()
-            .filter(|_| has_replicas)
-            .map(|it| &*it.mender)
+        if batch.request.len() == 0 || !self.client.checks_replicas(&self.name) {
+            return None;
+        }
+        self.repeats.as_ref().map(|it| &*it.mender)
     }
 
     /// Called before each attempt. After a failed one, it waits for a replica that is down.
@@ -28,9 +27,9 @@ impl CollectionSink {
         let Some(mender) = self.mender_if_replicated(batch) else {
             return Ok(());
         };
-        let outages = match mender.outages().filter(|_| batch.outages.is_none()) {
-            Some(known) => known,
-            None => mender.look_at_nodes(&batch.request.key(0).tenant).await?,
+        let outages = match mender.outages() {
+            Some(known) if batch.outages.is_none() => known,
+            _ => mender.look_at_nodes(&batch.request.key(0).tenant).await?,
         };
         if batch
             .outages

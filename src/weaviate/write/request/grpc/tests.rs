@@ -84,7 +84,8 @@ fn doubles(bytes: &[u8]) -> Value {
 /// Decodes the containers of both messages, whose field numbers differ.
 macro_rules! decoded {
     ($fields:expr) => {{
-        let (fields, mut object) = ($fields, Map::new());
+        let fields = $fields;
+        let mut object = Map::new();
         add_plain(&fields.plain, &mut object);
         for list in &fields.numbers {
             assert!(list.values.is_empty());
@@ -144,7 +145,8 @@ proptest! {
     #[test]
     fn decoded_properties_equal_the_encoded_ones(first in members(value()), second in members(value())) {
         // The writer is reused and must not keep data of the previous object.
-        let (mut object, mut request) = (GrpcObject::default(), Vec::new());
+        let mut object = GrpcObject::default();
+        let mut request = Vec::new();
         let key = Key { tenant: Tenant::named("blue"), id: ObjectId::from_u128(7) };
         request.extend(written(&mut object, &key, &first));
         request.extend(written(&mut object, &Key::of(ObjectId::MAX), &second));
