@@ -102,7 +102,7 @@ pub(crate) enum Capability {
 }
 
 impl Capability {
-    /// The first version of which every release has it.
+    /// The first version of which every release has this capability.
     pub const fn since(self) -> Version {
         let minor = match self {
             Self::Cursor => 18,
@@ -123,7 +123,7 @@ impl Capability {
         (1, minor)
     }
 
-    /// The earlier versions that have it from some patch release on.
+    /// The earlier versions that have this capability from some patch release on.
     const fn backported_in(self) -> &'static [(Version, u32)] {
         match self {
             Self::SkipDefaultQuantization => &[((1, 32), 5)],
@@ -138,7 +138,7 @@ impl Capability {
         }
     }
 
-    /// True if this release has it. Without a patch number, true if every release of the version has it.
+    /// True if this release has the capability. Without a patch number, true if every release of the version has it.
     pub fn is_in(self, release: impl Into<Release>) -> bool {
         let release: Release = release.into();
         let is_patched = |&(version, first): &(Version, u32)| {
@@ -147,7 +147,7 @@ impl Capability {
         release.version >= Some(self.since()) || self.backported_in().iter().any(is_patched)
     }
 
-    /// The first version that has it, such as `1.32`.
+    /// The first version that has this capability, such as `1.32`.
     pub fn first_release(self) -> String {
         let (major, minor) = self.since();
         format!("{major}.{minor}")

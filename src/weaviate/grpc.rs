@@ -35,12 +35,12 @@ use network::Network;
 pub(super) use pending::{Next, Pending};
 use tunnel::Tunnel;
 
-/// The server's default limit, for servers that do not report theirs.
+/// The server's default limit on the size of a message, for servers that do not report theirs.
 const MESSAGE_LIMIT: u64 = 104_858_000;
 /// The maximum size of a message that is read, whatever limit the server reports. Replies over REST have the same
 /// limit.
 const LONGEST_MESSAGE: u64 = 256 << 20;
-/// Every server supports at least this size, whatever limit it reports.
+/// Every server supports at least messages of this size, whatever limit it reports.
 const SHORTEST_LIMIT: u64 = 4 << 20;
 
 /// The maximum size of a received message, for the limit that the server reported.

@@ -10,7 +10,7 @@ use crate::weaviate::write::outcomes::{Outcome, error_if_postponed, outcomes_fro
 
 const TABLE: &str = include_str!("retries.md");
 
-/// The columns: where, answer, reaction.
+/// The rows of the table in `retries.md`. The columns are: where, answer, reaction.
 fn rows() -> Vec<[&'static str; 3]> {
     let cells = |line: &'static str| -> Option<[&'static str; 3]> {
         let line = line.strip_prefix("| ")?.strip_suffix(" |")?;

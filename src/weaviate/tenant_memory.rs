@@ -11,19 +11,19 @@ use crate::sync::Mutex;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum TenantStatus {
-    /// It can be read and written.
+    /// The tenant can be read and written.
     #[serde(alias = "ACTIVE")]
     Hot,
-    /// It is on disk only; reads, writes and counts are refused.
+    /// The tenant is on disk only; reads, writes and counts are refused.
     #[serde(alias = "INACTIVE")]
     Cold,
     /// Offloaded to cloud storage.
     #[serde(alias = "OFFLOADED")]
     Frozen,
-    /// It is being moved to cloud storage.
+    /// The tenant is being moved to cloud storage.
     #[serde(alias = "OFFLOADING")]
     Freezing,
-    /// It is being loaded from cloud storage.
+    /// The tenant is being loaded from cloud storage.
     #[serde(alias = "ONLOADING")]
     Unfreezing,
 }
@@ -31,9 +31,9 @@ pub enum TenantStatus {
 /// A tenant with its status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, Deserialize)]
 pub struct TenantState {
-    /// Its name.
+    /// The name of the tenant.
     pub name: String,
-    /// What it is doing. Servers before 1.21 do not report it: there, every tenant is active.
+    /// The activity status. Servers before 1.21 do not report it: there, every tenant is active.
     #[serde(rename = "activityStatus", default = "hot")]
     pub status: TenantStatus,
 }
@@ -51,7 +51,7 @@ pub(in crate::weaviate) struct TenantLists(Mutex<BTreeMap<CollectionName, Rememb
 struct RememberedList {
     /// The number of tenants in the last list that the server has sent; `None` if it has sent none.
     length: Option<usize>,
-    /// The tenants that were active in that list.
+    /// The tenants that were active in the last list that the server has sent.
     active: BTreeSet<String>,
     /// The number of active shards when the nodes last showed all of them.
     shards: usize,
@@ -64,12 +64,13 @@ struct RememberedList {
 #[derive(Default)]
 struct Focus {
     tenants: BTreeSet<String>,
-    /// Sorted by name; empty until the server has sent the list.
+    /// The states of all tenants, sorted by name; empty until the server has sent the list.
     states: Vec<TenantState>,
 }
 
 impl TenantLists {
-    /// Gives a collection a focus, unless it has one, and adds these tenants to it.
+    /// Adds these tenants to those that the job works on (the [`Focus`]), and creates the focus if the collection has
+    /// none.
     pub fn set_focus(&self, name: &CollectionName, tenants: impl Iterator<Item = String>) {
         let mut lists = self.0.lock();
         let list = lists.entry(name.clone()).or_default();

@@ -207,7 +207,7 @@ impl Client {
         Ok(reply.status != StatusCode::NOT_FOUND)
     }
 
-    /// Status 409 means that an earlier try has done it.
+    /// Fails unless the reply is a success or a conflict. Status 409 means that an earlier try has done it.
     fn require_success_or_conflict(&self, doing: &str, reply: &Reply) -> Result<()> {
         match reply.status {
             StatusCode::CONFLICT => Ok(()),
@@ -225,7 +225,7 @@ impl Client {
     }
 }
 
-/// A name as one segment of a path. The names of groups often have slashes.
+/// Encodes a name as one segment of a URL path. The names of groups often have slashes.
 fn encode_path_segment(name: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-');
     utf8_percent_encode(name, ESCAPED).to_string()

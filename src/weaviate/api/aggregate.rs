@@ -10,21 +10,21 @@ use crate::weaviate::wire::protobuf::{Add, Fields, Wire, malformed};
 pub(in crate::weaviate) struct CountRequest<'a> {
     pub collection: &'a CollectionName,
     pub tenant: &'a Tenant,
-    /// `None` counts all of them.
+    /// The range of ids to count; `None` counts all objects.
     pub ids: Option<Ids>,
 }
 
 /// A range of ids.
 #[derive(Clone, Copy)]
 pub(in crate::weaviate) struct Ids {
-    /// Exclusive; `None` starts at the first possible id.
+    /// The exclusive start of the range; `None` starts at the first possible id.
     pub after: Option<ObjectId>,
-    /// Inclusive.
+    /// The inclusive end of the range.
     pub until: ObjectId,
 }
 
 impl<'a> CountRequest<'a> {
-    /// All objects of the tenant.
+    /// A request to count all objects of the tenant.
     pub fn all(collection: &'a CollectionName, tenant: &'a Tenant) -> Self {
         CountRequest {
             collection,
@@ -71,7 +71,8 @@ impl Ids {
     }
 }
 
-/// False for more objects than any collection has. This prevents overflows when the counts of many tenants are added.
+/// True if a count is plausible: false for more objects than any collection has. This prevents overflows when the
+/// counts of many tenants are added.
 pub(in crate::weaviate) fn is_credible(count: u64) -> bool {
     count < 1 << 44
 }

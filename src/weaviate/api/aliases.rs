@@ -38,7 +38,8 @@ impl Client {
         Ok(all.map(|it| (it.alias, it.class)).collect())
     }
 
-    /// A server that has aliases always has their list. If that is not found, a gateway keeps it from this client.
+    /// Lists the aliases at `path`. A server that has aliases always has their list, so "not found" means that a
+    /// gateway hides it.
     async fn list_aliases(&self, path: &str) -> Result<Vec<Alias>> {
         let reply = self.get(path).await?;
         if reply.status != StatusCode::NOT_FOUND {

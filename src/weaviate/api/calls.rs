@@ -55,11 +55,11 @@ impl Meta {
 /// The result of a request for a collection by name.
 #[derive(Clone, Debug)]
 pub enum Collection {
-    /// It exists.
+    /// The collection exists and has this definition.
     Found(Definition),
     /// The name is an alias of this collection.
     Alias(CollectionName),
-    /// There is none.
+    /// No collection or alias has the name.
     Missing,
 }
 
@@ -87,7 +87,8 @@ impl Client {
         Ok(meta)
     }
 
-    /// What [`Client::meta`] has told an earlier client, if that still holds.
+    /// The reply that an earlier client got from [`Client::meta`]; `None` if there is none, or if it may be out of
+    /// date.
     fn known_meta(&self) -> Option<Meta> {
         let is_doubted = self
             .answers
@@ -193,7 +194,8 @@ impl Client {
         self.replicated.learn(&stored).map(|()| stored)
     }
 
-    /// Whether this server has `made` a collection with another repair of replicas than it was `asked` for.
+    /// The difference in the background repair of replicas between the definition that was `asked` for and the one that
+    /// this server has `made`, if any.
     pub(crate) fn repair_difference(
         &self,
         asked: &Definition,
@@ -362,7 +364,7 @@ impl Client {
         self.store_at(None, body).await
     }
 
-    /// The same at another level than the server's default.
+    /// Like [`Client::store`], at this consistency level; `None` is the server's default.
     pub(in crate::weaviate) async fn store_at(
         &self,
         level: Option<Level>,
@@ -440,7 +442,8 @@ impl Client {
         }
     }
 
-    /// For calls whose reply repeats what was done. Status 200 without that content is not a success.
+    /// Fails unless the reply is a success with JSON, for calls whose reply repeats what was done. Status 200 without
+    /// that content is not a success.
     pub(in crate::weaviate) fn expect_json(&self, doing: &str, reply: &Reply) -> Result<()> {
         let _: serde::de::IgnoredAny = self.parse(doing, reply)?;
         Ok(())
@@ -479,7 +482,7 @@ pub(in crate::weaviate) struct ObjectRequest<'a> {
 }
 
 impl<'a> ObjectRequest<'a> {
-    /// With its vectors.
+    /// A request for the object with its vectors.
     pub fn whole(collection: &'a CollectionName, key: &'a Key) -> Self {
         ObjectRequest {
             collection,
@@ -488,7 +491,7 @@ impl<'a> ObjectRequest<'a> {
         }
     }
 
-    /// The smallest reply that has its times.
+    /// A request for the smallest reply that has the object's creation and update times.
     pub fn times(collection: &'a CollectionName, key: &'a Key) -> Self {
         ObjectRequest {
             collection,
@@ -497,7 +500,7 @@ impl<'a> ObjectRequest<'a> {
         }
     }
 
-    /// `more` is a further part of the query, or empty.
+    /// The REST path of the request. `more` is a further part of the query, or empty.
     pub fn path(&self, more: &str) -> String {
         let vectors = self.with_vectors.then(|| "include=vector".to_owned());
         let tenant = self.key.tenant.name().map(|name| format!("tenant={name}"));
@@ -517,7 +520,7 @@ impl<'a> ObjectRequest<'a> {
 pub(in crate::weaviate) struct PageRequest<'a> {
     pub collection: &'a CollectionName,
     pub tenant: &'a Tenant,
-    /// Exclusive; `None` starts at the first possible id, including the nil id.
+    /// The id after which the page starts; `None` starts at the first possible id, including the nil id.
     pub after: Option<ObjectId>,
     pub limit: u32,
 }

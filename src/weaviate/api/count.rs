@@ -48,7 +48,8 @@ impl Client {
             .await
     }
 
-    /// The server asks every replica for a count without a filter, and only one for a count with a filter (1.39).
+    /// The request that counts all objects of a tenant. It has a filter while a node is in maintenance, to avoid that
+    /// node. The server asks every replica for a count without a filter, and only one for a count with a filter (1.39).
     fn all_objects<'a>(&self, name: &'a CollectionName, tenant: &'a Tenant) -> CountRequest<'a> {
         let avoids_node = self.missing.is_in_maintenance.load(Ordering::Relaxed);
         let after = None;
@@ -155,7 +156,7 @@ impl Client {
 
 /// Counting over gRPC.
 impl Client {
-    /// `None` if gRPC is not confirmed or cannot count.
+    /// Sends an encoded count over gRPC. `None` if gRPC is not confirmed or cannot count.
     async fn count_over_grpc(&self, name: &CollectionName, message: Bytes) -> Result<Option<u64>> {
         let Some(grpc) = self.grpc_for(name) else {
             return Ok(None);
@@ -241,7 +242,7 @@ impl Client {
     }
 }
 
-/// The query for one count, with the name `t` and its number.
+/// The GraphQL field for one count. Its alias is `t` followed by the number `at`.
 fn graphql_count_field(at: usize, of: &CountRequest<'_>) -> String {
     let tenant = of
         .tenant

@@ -179,7 +179,7 @@ fn is_set(value: &Value) -> bool {
 /// A definition, adapted to a server version.
 #[derive(Clone, Debug)]
 pub struct Fitted {
-    /// Without the settings that have no effect and that the server does not know.
+    /// The definition without the settings that have no effect and that the server does not know.
     pub definition: Definition,
     /// The features that the definition needs and the server lacks, one sentence each.
     pub lacks: Vec<(Loss, String)>,

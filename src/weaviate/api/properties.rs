@@ -12,11 +12,12 @@ enum Rule {
     /// `int` is stored as f64. -2^63 is returned as `-9223372036854776000`, which REST refuses, so the value is
     /// limited to int64.
     Int,
-    /// Writes only `input` and `defaultCountry`. The server computes the other fields again with the same result.
+    /// Of a phone number, writes only `input` and `defaultCountry`. The server computes the other fields again with the
+    /// same result.
     Phone,
-    /// Not written, because the server would hash the stored hash again.
+    /// The hash of a blob. It is not written, because the server would hash the stored hash again.
     BlobHash,
-    /// Not written here, because references are written after all objects exist.
+    /// A reference. It is not written here, because references are written after all objects exist.
     Reference,
     /// An object with members that need a conversion.
     Object(HashMap<String, Rule>),
@@ -31,11 +32,11 @@ pub struct PropertyRules {
 /// How a value is written.
 #[derive(Debug, PartialEq)]
 pub(in crate::weaviate) enum Spelling {
-    /// Unchanged.
+    /// The value is written unchanged.
     AsRead,
-    /// With this JSON text instead.
+    /// This JSON text is written instead of the value.
     Other(String),
-    /// Not at all.
+    /// The value is not written.
     Omit,
 }
 
@@ -47,7 +48,7 @@ impl PropertyRules {
         }
     }
 
-    /// Has references written as they are. Otherwise they are left out.
+    /// Makes the rules pass references on unchanged. Otherwise they are left out.
     pub(in crate::weaviate) fn keep_references(&mut self) {
         self.rules
             .retain(|_, rule| !matches!(rule, Rule::Reference));
@@ -93,7 +94,7 @@ fn rule_for_property(property: &PropertyType) -> Option<Rule> {
     }
 }
 
-/// A number with at most 18 digits always fits into int64.
+/// True if this JSON number needs no conversion. A number with at most 18 digits always fits into int64.
 fn is_plain_int(json: &str) -> bool {
     let digits = json.strip_prefix('-').unwrap_or(json);
     (1..=18).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit())
@@ -122,7 +123,8 @@ fn apply(rule: &Rule, value: &mut Value) {
     }
 }
 
-/// The limits of int64 as f64; the server spells them with more digits. `None` for anything beyond, which it refuses.
+/// Converts a whole number to int64, including the two limits, which the server spells with more digits. `None` for a
+/// fraction, and for anything beyond the limits, which the server refuses.
 fn int64(number: f64) -> Option<i64> {
     let is_int = number.fract() == 0.0 && number.abs() <= -(i64::MIN as f64);
     is_int.then_some(number as i64)

@@ -7,7 +7,8 @@ use crate::model::Definition;
 
 const QUANTIZERS: [&str; 4] = ["pq", "bq", "sq", "rq"];
 
-/// This flag matters only when a collection is created. The server stores it as it was sent.
+/// The flag that keeps the server from adding its default quantization. It matters only when a collection is created.
+/// The server stores it as it was sent.
 const SKIP_DEFAULT_QUANTIZATION_FLAG: &str = "skipDefaultQuantization";
 
 /// Returns the requested definition again, changed so that the server does not add the quantization that it added in
@@ -34,7 +35,8 @@ pub fn declining_quantization(asked: &Definition, made: &Definition) -> Result<O
     }
 }
 
-/// The settings of an index, and those of the two index types that a dynamic index can use.
+/// Opts the index settings in `asked` out of the quantization that the server has added in `made`, also for the two
+/// index types of a dynamic index. True if it has set a flag.
 fn decline_index_quantization(asked: &mut Value, made: &Value) -> bool {
     let is_on = |config: &Value, name: &str| config[name]["enabled"] == true;
     let was_asked = QUANTIZERS.iter().any(|name| is_on(asked, name));

@@ -29,7 +29,7 @@ pub(crate) fn creatable_as_it_is(definition: &Definition) -> Result<Creatable> {
     to_creatable(definition, |_| {})
 }
 
-/// `with_tenants` changes a class that has tenants.
+/// Builds the requests that create a collection with this definition. `with_tenants` changes a class that has tenants.
 fn to_creatable(
     definition: &Definition,
     with_tenants: fn(&mut Map<String, Value>),
@@ -203,7 +203,7 @@ pub fn without_default_vectorizer(definition: &Definition) -> Result<Definition>
     Definition::parse(value.to_string())
 }
 
-/// In a definition, absent, null and empty mean the same.
+/// True if a setting has no value. In a definition, absent, null and empty mean the same.
 pub(super) fn is_void(value: &Value) -> bool {
     match value {
         Value::Null => true,

@@ -165,7 +165,8 @@ pub fn definition_holds(asked: &Definition, made: &Definition) -> Result<Vec<Set
     all_differences(asked, made, true)
 }
 
-/// With `skips_unset`, a setting that `one` does not contain may have any value in `two`.
+/// The settings that differ between two definitions. With `skips_unset`, a setting that `one` does not contain may have
+/// any value in `two`.
 fn all_differences(
     one: &Definition,
     two: &Definition,

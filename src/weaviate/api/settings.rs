@@ -13,17 +13,17 @@ use crate::weaviate::capabilities::{Capability, Release};
 /// The flag that makes a server repair the replicas of a collection in the background.
 pub(super) const REPAIR_FLAG: &str = "/replicationConfig/asyncEnabled";
 
-/// What happens to a setting.
+/// Whether a setting is sent to a server, and how it is compared.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Treatment {
-    /// It is neither sent nor compared.
+    /// The setting is neither sent nor compared.
     Internal,
-    /// It is sent, and not compared.
+    /// The setting is sent, and not compared.
     NotCompared,
-    /// It is sent. It says nothing about the identity of a collection, and is compared only between servers that lack
-    /// this capability.
+    /// The setting is sent. It says nothing about the identity of a collection, and is compared only between servers
+    /// that lack this capability.
     ComparedBefore(Capability),
-    /// It is sent and compared. The server leaves it out of a definition if it is false or 0.
+    /// The setting is sent and compared. The server leaves it out of a definition if it is false or 0.
     ZeroIfAbsent,
 }
 

@@ -38,13 +38,13 @@ pub fn reports_refused_batches(version: &str) -> bool {
 /// What a shard does with writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShardStatus {
-    /// Every node accepts them.
+    /// Every node accepts writes.
     Ready,
-    /// Some nodes accept them, and others refuse them.
+    /// Some nodes accept writes, and others refuse them.
     Mixed,
-    /// Every node refuses them.
+    /// Every node refuses writes.
     ReadOnly,
-    /// It is not loaded, because its tenant is inactive.
+    /// The shard is not loaded, because its tenant is inactive.
     Inactive,
 }
 
@@ -58,9 +58,9 @@ impl ShardStatus {
 /// A shard with its status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardState {
-    /// Its name. A tenant's shard has the name of the tenant.
+    /// The name of the shard. A tenant's shard has the name of the tenant.
     pub name: String,
-    /// What it does with writes.
+    /// Whether the shard accepts writes.
     pub status: ShardStatus,
 }
 
@@ -147,9 +147,9 @@ impl Client {
             .fetch_or(active <= MAX_ASKED_SINGLY, Ordering::Relaxed);
     }
 
-    /// A node asks the others for the shard of each inactive tenant, and gives up after 7 seconds for each of them (1.40).
-    /// So if the list is late, only the active tenants are asked for, one by one.
-    /// With 1.39 the list then fails, and those requests wait for it.
+    /// Lists the shards of a collection. A node asks the others for the shard of each inactive tenant, and gives up
+    /// after 7 seconds for each of them (1.40). So if the list is late, only the active tenants are asked for, one by
+    /// one. With 1.39 the list then fails, and those requests wait for it.
     async fn listed_shards(&self, name: &CollectionName) -> Result<Vec<ListedShard>> {
         let of_tenants = || {
             Box::pin(async move {
@@ -185,7 +185,8 @@ impl Client {
         }
     }
 
-    /// `None` if all tenants are active.
+    /// Asks for the shard of each active tenant separately, and adds those of inactive tenants without a status. `None`
+    /// if all tenants are active.
     async fn shards_of_tenants(&self, name: &CollectionName) -> Result<Option<Vec<ListedShard>>> {
         let tenants = self.tenants(name).await?.into_iter();
         let (active, inactive): (Vec<_>, Vec<_>) =

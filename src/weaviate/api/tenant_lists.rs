@@ -16,7 +16,8 @@ use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::calls::TenantState;
 use crate::weaviate::http::client::Client;
 
-/// A list of at most this many tenants costs the server less than a page of objects.
+/// The longest list of tenants that counts as short. A list of at most this many tenants costs the server less than a
+/// page of objects.
 const SHORT_LIST: usize = 500;
 /// Over REST, the request for one tenant costs about as much as this many entries of the list.
 const ENTRIES_PER_REQUEST: usize = 50;

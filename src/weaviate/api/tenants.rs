@@ -60,7 +60,7 @@ impl Client {
         Ok(states.into_values().collect())
     }
 
-    /// The states that gRPC returns, if it is confirmed.
+    /// The states of these tenants according to gRPC; empty unless gRPC is confirmed.
     async fn states_over_grpc(
         &self,
         name: &CollectionName,
@@ -111,7 +111,8 @@ impl Client {
     }
 }
 
-/// Up to 1.26 no such path exists; in 1.27 it has other methods.
+/// True if the reply shows that the server cannot return a single tenant. Up to 1.26 no such path exists; in 1.27 it
+/// has other methods.
 fn is_unsupported(reply: &Reply) -> bool {
     match reply.status {
         StatusCode::METHOD_NOT_ALLOWED => true,

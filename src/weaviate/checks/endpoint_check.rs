@@ -175,7 +175,7 @@ impl Client {
         Ok(self.grpc_for(name).is_some())
     }
 
-    /// `None` if the first objects over gRPC and REST differ.
+    /// Compares the first objects of a tenant over gRPC and REST; `None` if they differ.
     async fn compare_first(
         &self,
         grpc: &Grpc,
@@ -234,8 +234,8 @@ impl Client {
         Ok(has_objects)
     }
 
-    /// `None` if the protocols differ. Repeats the comparison a few times, because other clients may write at the same
-    /// time.
+    /// Compares one page over gRPC and REST; `None` if the protocols differ. Repeats the comparison a few times,
+    /// because other clients may write at the same time.
     async fn compare_protocols(
         &self,
         grpc: &Grpc,

@@ -13,7 +13,7 @@ pub(in crate::weaviate) const READ_ONLY_MODES: [&str; 2] = ["ReadOnly", "ScaleOu
 pub(in crate::weaviate) const END_THE_MODE: &str =
     "set OPERATIONAL_MODE=ReadWrite on the server when it is to accept writes again";
 
-/// True for the error that names the nodes in such a mode.
+/// True for the error that names the nodes in a read-only operational mode.
 pub(crate) fn is_about_mode(error: &Error) -> bool {
     error.remedy() == Some(&Remedy::EndReadOnlyMode)
 }

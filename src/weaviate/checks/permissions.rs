@@ -15,7 +15,7 @@ use crate::weaviate::http::client::Client;
 /// A tenant name that is unlikely to match any pattern in a permission.
 const NO_TENANT: &str = "ELYSIACTL_no_such_tenant";
 
-/// The same for a collection.
+/// A collection name that is unlikely to match any pattern in a permission.
 const NO_COLLECTION: &str = "ELYSIACTL_no_such_collection";
 
 const READ_COLLECTIONS: &str = "read_collections";
@@ -227,7 +227,8 @@ impl Right {
         pattern.unwrap_or("*")
     }
 
-    /// False only if it certainly does not: the server reads a pattern as a regular expression.
+    /// True if this permission may allow `action` on the collection `name`. False only if it certainly does not: the
+    /// server reads a pattern as a regular expression.
     fn may_allow(&self, action: &str, name: &str) -> bool {
         let pattern = self.collection().replace(".*", "*").to_lowercase();
         let is_glob = |letter: char| letter.is_ascii_alphanumeric() || "_*".contains(letter);

@@ -28,7 +28,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::sync::erased;
 use crate::weaviate::http::client::Client;
 
-/// No node restarts and answers again within this time.
+/// A lower bound for the duration of a restart. No node restarts and answers again within this time.
 const SHORTEST_RESTART: Duration = Duration::from_secs(1);
 
 impl Client {
@@ -107,7 +107,8 @@ impl Client {
         serde_json::from_slice(body).ok()
     }
 
-    /// A gateway need not pass on the request for readiness, but every command has asked for the version.
+    /// Fails if the request for the server's version gets status 404, which means that a gateway has lost its route. A
+    /// gateway need not pass on the request for readiness, but every command has asked for the version.
     async fn expect_routed(&self) -> Result<()> {
         let asked = self.get_unchecked("meta");
         let reply = asked.await?;

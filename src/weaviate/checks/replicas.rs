@@ -20,7 +20,7 @@ const START_THE_NODE: &str = "start the node, or pass --allow-degraded to contin
 /// The status of a replica that does not answer. Other servers leave such a replica out.
 pub(in crate::weaviate) const UNAVAILABLE: &str = "UNAVAILABLE";
 
-/// True for an error of [`Client::lacks`].
+/// True if the error reports a missing replica, as those of [`Client::lacks`] do.
 pub(in crate::weaviate) fn is_replica_down(error: &Error) -> bool {
     error.remedy() == Some(&Remedy::StartNode)
 }
@@ -34,7 +34,7 @@ pub(in crate::weaviate) struct Shard {
 }
 
 impl Shard {
-    /// The nodes that have answered for it.
+    /// The nodes that have answered for this shard.
     pub fn nodes(&self) -> impl Iterator<Item = &String> {
         let all = self.per_node_status.iter().flatten();
         all.filter(|(_, status)| status.as_str() != Some(UNAVAILABLE))
@@ -144,7 +144,7 @@ impl Client {
         Ok(names.map(str::to_owned).collect())
     }
 
-    /// A transient error for a missing replica, unless that is allowed.
+    /// Fails with a transient error about a missing replica, unless the client may continue without it.
     pub(in crate::weaviate) fn lacks(&self, what: String) -> Result<()> {
         if self.allows_degraded() {
             self.missing.lacking.get_or_init(|| what);
@@ -175,7 +175,7 @@ impl Client {
         Ok(states.into_iter().collect())
     }
 
-    /// False for a cluster, and if the key may not read this.
+    /// True if the server is a single node. False for a cluster, and if the key may not read the members.
     pub(crate) async fn is_single_node(&self) -> Result<bool> {
         Ok(self.members().await?.is_single())
     }
@@ -228,7 +228,7 @@ impl RaftNodeStatistics {
         !matches!(self.status.as_deref(), Some("UNAVAILABLE" | "TIMEOUT"))
     }
 
-    /// A number of its Raft state, which the server writes as text.
+    /// A number of this node's Raft state, which the server writes as text.
     fn raft_number(&self, field: &str) -> Option<u64> {
         self.raft.get(field)?.as_str()?.parse().ok()
     }
@@ -249,7 +249,7 @@ impl Members {
         self.statistics.len() == 1 && self.away().is_empty()
     }
 
-    /// False if the key may not see them.
+    /// True if every member of the cluster is up. False if the key may not see the members.
     pub fn are_all_up(&self) -> bool {
         !self.statistics.is_empty() && self.away().is_empty()
     }
@@ -268,7 +268,7 @@ impl Members {
             .collect()
     }
 
-    /// The number of elections so far.
+    /// The number of Raft elections so far.
     pub fn term(&self) -> Option<u64> {
         self.statistics
             .iter()
@@ -276,7 +276,7 @@ impl Members {
             .max()
     }
 
-    /// The length of that log.
+    /// The length of the cluster's Raft log.
     pub fn entries(&self) -> Option<u64> {
         self.statistics
             .iter()
@@ -284,7 +284,7 @@ impl Members {
             .max()
     }
 
-    /// A node that has not applied all of that log.
+    /// A node that has not applied all of the cluster's Raft log.
     fn lagging_node(&self) -> Option<&str> {
         let newest = self.entries();
         let is_behind = |it: &&RaftNodeStatistics| {
@@ -298,7 +298,8 @@ impl Members {
         Some(member.name.as_deref().unwrap_or("a node"))
     }
 
-    /// A node that is down for some time is not listed any more, but the other nodes still know that it should exist.
+    /// The names of the members that are down, sorted. A node that is down for some time is not listed any more, but
+    /// the other nodes still know that it should exist.
     fn away(&self) -> Vec<String> {
         let there = || self.statistics.iter().filter(|member| member.is_up());
         let is_up = |name: &str| there().any(|member| member.name.as_deref() == Some(name));

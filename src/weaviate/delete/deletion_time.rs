@@ -15,14 +15,15 @@ use crate::weaviate::replicas::options::Level;
 /// The result of a last look at the objects of a deletion. It is empty in a collection without replicas.
 #[derive(Default)]
 pub(super) struct Dated {
-    /// Unix milliseconds on the server's clock.
+    /// The time that the deletion must carry, in Unix milliseconds on the server's clock.
     pub time: Option<i64>,
     /// The objects that were updated too late to be deleted.
     pub too_new: BTreeSet<Key>,
 }
 
 impl Client {
-    /// Looks at objects of one tenant, of which those are to be deleted that were not updated after `until`.
+    /// Finds the time that the deletion of these objects of one tenant must carry, and the objects that must stay
+    /// because they were updated after `until`.
     pub(super) async fn date_deletion(
         &self,
         name: &CollectionName,

@@ -103,8 +103,9 @@ impl CollectionEraser {
         }
     }
 
-    /// For a caller that does not look at what is left. A batch works through the index of ids, and a crash of the server
-    /// during a deletion leaves objects that it lacks (1.39). So if a batch misses any, all are deleted one by one.
+    /// Makes sure that every object is deleted, for a caller that does not check what is left. A batch works through
+    /// the index of ids, and a crash of the server during a deletion leaves objects that it lacks (1.39). So if a batch
+    /// misses any, all are deleted one by one.
     pub(crate) fn thorough(self) -> Self {
         CollectionEraser {
             is_thorough: true,

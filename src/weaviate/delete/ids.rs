@@ -172,7 +172,8 @@ impl Source for IdSource {
         })
     }
 
-    /// Uses the keys in the journal, because some of the objects may be deleted already.
+    /// Builds the page of a repeated batch from the keys in the journal, because some of the objects may be deleted
+    /// already.
     async fn again(&self, _: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
         if keys.len() != intent.count as usize {
             return Err(Error::new(

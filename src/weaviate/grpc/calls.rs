@@ -133,7 +133,7 @@ impl Client {
         replies.map(|(reply, _)| reply)
     }
 
-    /// Waits for the reply.
+    /// Waits for the reply to a pending call. A refused call is repeated where that is possible.
     async fn finish(
         &self,
         grpc: &Grpc,

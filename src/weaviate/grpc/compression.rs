@@ -20,16 +20,18 @@ use crate::pipe::Buffers;
 pub(super) const ENCODING: &str = "grpc-encoding";
 /// Below this speed of one reply, gzip saves far more time than it costs the server.
 const SLOW_BYTES_PER_SECOND: f64 = 1_500_000.0;
-/// That speed holds while at most this number of requests share the link. Each of more requests gets less of the same link.
+/// [`SLOW_BYTES_PER_SECOND`] holds while at most this number of requests share the link. Each of more requests gets
+/// less of the same link.
 const USUAL_REQUESTS: usize = 3;
-/// Smaller replies say nothing about the speed.
+/// The minimum size of a transfer whose speed is measured. Smaller ones say nothing about the link.
 const TELLING_BYTES: usize = 32 << 10;
-/// A request that is held back for a shorter time may only have waited for a processor.
+/// The minimum delay of a request that can show a slow link. A request that is held back for a shorter time may only
+/// have waited for a processor.
 const TELLING_TIME: Duration = Duration::from_millis(400);
-/// The fastest level makes vectors larger.
+/// The gzip level of requests. The fastest level makes vectors larger.
 const LEVEL: Compression = Compression::new(3);
 
-/// What is known about the link. Clones share it.
+/// What is known about the speed of the network link to the server. Clones share it.
 #[derive(Clone, Default)]
 pub(super) struct Link(Arc<LinkState>);
 
@@ -38,7 +40,7 @@ struct LinkState {
     has_slow_replies: AtomicBool,
     has_slow_requests: AtomicBool,
     refuses_gzip: AtomicBool,
-    /// Each unanswered request holds it.
+    /// Counts the unanswered requests: each holds a clone.
     requests: Arc<()>,
 }
 
@@ -55,7 +57,7 @@ impl Link {
         self.is_gzip_useful(&self.0.has_slow_replies)
     }
 
-    /// Records the body of a reply.
+    /// Records how long the body of a reply took, to learn the speed of the link.
     pub fn received(&self, bytes: usize, took: Duration) {
         if bytes >= TELLING_BYTES {
             self.0
@@ -64,12 +66,13 @@ impl Link {
         }
     }
 
-    /// Counts a request while the result lives.
+    /// Counts a request as unanswered until the result is dropped.
     pub fn sending(&self) -> Arc<()> {
         self.0.requests.clone()
     }
 
-    /// Records a request. Buffers may take one at once, so only a quick answer proves a fast link.
+    /// Records how long a request took, to learn the speed of the link. Buffers may take one at once, so only a quick
+    /// answer proves a fast link.
     pub fn sent(&self, bytes: usize, held_back: Duration, answered: Option<Duration>) {
         let requests = (Arc::strong_count(&self.0.requests) - 1).max(USUAL_REQUESTS);
         let is_slow = |took| is_slow(bytes.saturating_mul(requests) / USUAL_REQUESTS, took);
@@ -101,7 +104,7 @@ impl Link {
     }
 }
 
-/// The message in `packed`, which may have at most `limit` bytes.
+/// Decompresses the message in `packed`, which may have at most `limit` bytes.
 pub(super) fn unpack(packed: &[u8], limit: usize, buffers: &Buffers) -> Result<Bytes, Status> {
     let mut message = buffers.take(packed.len());
     match GzDecoder::new(packed)

@@ -15,7 +15,7 @@ use crate::sync::Mutex;
 use crate::weaviate::http::certificates::ClientCertificate;
 use crate::weaviate::http::connection::Connection;
 
-/// As many as a job has workers by default for a far server.
+/// The maximum number of HTTP/2 connections: as many as a job has workers by default for a far server.
 const MOST_CONNECTIONS: usize = 8;
 
 /// The target, the settings, and the current connections.
@@ -29,14 +29,14 @@ pub(super) struct SharedConnection {
 }
 
 struct Current {
-    /// Never empty. Each call holds the one that it uses.
+    /// One client for each connection; never empty. Each call holds the one that it uses.
     http: Vec<Arc<reqwest::Client>>,
     number: u64,
     certificate: ClientCertificate,
 }
 
 impl SharedConnection {
-    /// Connects with the first request. `patience` is the longest time without any data.
+    /// Creates the client, which connects with the first request. `patience` is the longest time without any data.
     pub fn new(
         connection: &Connection,
         address: &str,

@@ -24,14 +24,14 @@ use crate::weaviate::http::transfer::{Lost, Transfer};
 /// The bytes before each message: a compression flag and the length.
 const MESSAGE_PREFIX_BYTES: usize = 5;
 
-/// The memory for a reply that announces more than this grows while the data arrives.
+/// The maximum memory that is reserved for a reply in advance. For a larger reply, it grows while the data arrives.
 const TAKEN_AT_ONCE: usize = 16 << 20;
 
-/// A call without its message.
+/// The settings of one gRPC call: everything except its message.
 #[derive(Clone)]
 pub(super) struct Call {
     pub http: Arc<reqwest::Client>,
-    /// The number of the connection that it uses.
+    /// The number of the connection that the call uses.
     pub line: u64,
     /// The longest time in which no byte moves.
     pub patience: Duration,
@@ -189,7 +189,7 @@ pub(in crate::weaviate) fn answer_of_proxy(status: u16) -> Status {
     status_from_http_reply(status, &HeaderMap::new())
 }
 
-/// Connection errors are transient, except for a refusal by TLS.
+/// The gRPC status for a lost reply. Connection errors are transient, except for a refusal by TLS.
 fn connection_error_status(why: Lost) -> Status {
     let cause = match why {
         Lost::Silent => return Status::deadline_exceeded("timed out"),

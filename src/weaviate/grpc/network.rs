@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::{IoContext, Result};
 
-/// Dropping it ends the thread and all its calls.
+/// The thread that runs the gRPC connections. Dropping it ends the thread and all its calls.
 pub(super) struct Network {
     thread: Thread,
     _alive: oneshot::Sender<()>,
@@ -104,7 +104,7 @@ mod tests {
         ended(&mut dropped).await;
     }
 
-    /// Fails after some time instead of waiting forever.
+    /// Waits until the call has ended. Fails after some time instead of waiting forever.
     async fn ended(call: &mut oneshot::Sender<()>) {
         let ended = tokio::time::timeout(Duration::from_secs(60), call.closed());
         ended.await.expect("the call still runs");

@@ -15,7 +15,7 @@ pub(super) fn gateway_status(status: &Status) -> Option<u16> {
     text.to_str().ok()?.parse().ok()
 }
 
-/// Set if a limit on requests may have refused the call.
+/// The kind of limit on requests that may have refused the call, if any.
 pub(super) fn limit_in(status: &Status) -> Option<Limit> {
     match (gateway_status(status), status.code()) {
         (Some(429), _) => Some(Limit::Stated),
@@ -50,8 +50,8 @@ pub(super) fn is_unauthorised(status: &Status) -> bool {
         || WORDS.iter().any(|words| status.message().contains(words))
 }
 
-/// The texts of the server for both directions, for its maximum page size, and our own text for a reply that exceeds
-/// the limit.
+/// True if the status says that a message or a page is too large. It recognises the texts of the server for both
+/// directions, for its maximum page size, and our own text for a reply that exceeds the limit.
 pub(super) fn is_too_large(status: &Status) -> bool {
     const WORDS: [&str; 3] = [
         "larger than max",

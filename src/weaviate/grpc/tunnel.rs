@@ -19,7 +19,7 @@ use crate::sync::Mutex;
 /// The maximum size of the header of the proxy's reply.
 const LONGEST_HEAD: usize = 16 << 10;
 
-/// Dropping it closes the socket.
+/// A local socket whose connections are forwarded through an HTTP proxy. Dropping it closes the socket.
 pub(super) struct Tunnel {
     socket: PathBuf,
     trouble: Arc<Mutex<Option<String>>>,

@@ -25,7 +25,7 @@ pub(in crate::weaviate) struct Abandoned {
 }
 
 impl Abandoned {
-    /// Lets the requests run on that are abandoned from now on.
+    /// From now on, lets abandoned requests continue instead of cancelling them.
     pub fn keep(&self) {
         // A closed tracker still takes tasks, and only a closed one can be waited for.
         self.tasks.close();
@@ -39,7 +39,7 @@ impl Abandoned {
         }
     }
 
-    /// The same request, which counts as abandoned if it is dropped before its end.
+    /// Wraps a request, so that it counts as abandoned if it is dropped before its end.
     pub fn track<F: Future + Send + Unpin + 'static>(self: &Arc<Self>, request: F) -> Tracked<F> {
         Tracked {
             request: Some(request),
@@ -48,9 +48,9 @@ impl Abandoned {
     }
 }
 
-/// See [`Abandoned::track`].
+/// A request that counts as abandoned if it is dropped before its end. See [`Abandoned::track`].
 pub(in crate::weaviate) struct Tracked<F: Future + Send + Unpin + 'static> {
-    /// `None` after its end.
+    /// The request; `None` after it has ended.
     pub request: Option<F>,
     abandoned: Arc<Abandoned>,
 }

@@ -49,7 +49,8 @@ pub(in crate::weaviate) fn is_gateway_outage(address: &str, status: u16) -> bool
 pub(in crate::weaviate) struct ClientCertificate(Option<[blake3::Hash; 2]>);
 
 impl ClientCertificate {
-    /// Call this before the client is built, so that no later change of the files is missed.
+    /// Hashes the current files of the client certificate. Call this before the client is built, so that no later
+    /// change of the files is missed.
     pub fn of(connection: &Connection) -> Self {
         let hash = |path| Some(blake3::hash(&read_pem(path).ok()?));
         let files = connection.client_files();

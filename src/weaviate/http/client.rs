@@ -54,7 +54,7 @@ impl Role {
     }
 }
 
-/// Asked before each write. Fails with [`Kind::Locked`] if this process may not write any more.
+/// A check that the client calls before each write. Fails with [`Kind::Locked`] if this process may not write any more.
 pub(crate) type Gate = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
 /// A client for one server; cheap to share.
@@ -68,10 +68,10 @@ pub struct Client {
     pub(super) proxy: Option<String>,
     pub(in crate::weaviate) key: Arc<RenewableKey>,
     pub(in crate::weaviate) grpc: OnceLock<Arc<Grpc>>,
-    /// The connection that an earlier client has used. This one must confirm it again.
+    /// The gRPC connection that an earlier client has used. This client must confirm it again.
     earlier_grpc: Option<Arc<Grpc>>,
     pub(in crate::weaviate) answers: Arc<CachedAnswers>,
-    /// True if it has taken over from an earlier client.
+    /// True if this client has taken over from an earlier client.
     pub(in crate::weaviate) is_successor: bool,
     /// True after the first attempt to connect to gRPC, whatever its result.
     is_grpc_tried: AtomicBool,
@@ -103,14 +103,14 @@ pub struct Client {
     /// When [`Client::reopen_connections_for_checks`] has last opened connections.
     connections_opened: Mutex<Instant>,
     pub(in crate::weaviate) shared: Arc<SharedFacts>,
-    /// False at the start and after each transient failure.
+    /// True while the server is known to be ready. False at the start and after each transient failure.
     pub(in crate::weaviate) is_known_ready: AtomicBool,
     /// The size of the last reply plus a reserve, in bytes.
     usual_reply: AtomicUsize,
     /// The average size of the objects listed last over REST, in bytes; 0 before the first listing.
     usual_object: AtomicUsize,
     gate: Option<Gate>,
-    /// Set once requests that a limit refuses are repeated.
+    /// The retry policy for requests that a rate limit refuses. Until it is set, they are not repeated.
     policy: OnceLock<Policy>,
 }
 
@@ -188,7 +188,8 @@ impl Client {
         Client { gate, ..self }
     }
 
-    /// A setting is changed even if the gate cannot tell, because a block must end whatever else fails.
+    /// Fails if the [`Gate`] forbids a write. A setting is changed even if the gate cannot tell, because a block must
+    /// end whatever else fails.
     pub(in crate::weaviate) fn may_write(&self, is_setting: bool) -> Result<()> {
         match self.gate.as_ref().map(|gate| gate()) {
             Some(Err(error)) if error.kind() == Kind::Locked || !is_setting => Err(error),

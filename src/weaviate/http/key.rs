@@ -11,7 +11,7 @@ use crate::weaviate::http::secret::usable_key;
 
 /// How long a key that has worked may be refused before that is final.
 const REFUSED_KEY_GRACE_PERIOD: Duration = Duration::from_mins(2);
-/// How long a source may take for a key.
+/// How long a file or a command may take to provide a new key.
 const LONGEST_RENEWAL: Duration = Duration::from_mins(1);
 
 /// Returns the current key, if it can. It may block.
@@ -89,7 +89,8 @@ impl RenewableKey {
             .map(|key| key.expose_secret().to_owned())
     }
 
-    /// Asks the source, unless another call has just done so. True if the key now differs from the refused one.
+    /// Gets a new key from its file or command, unless another call has just done so. True if the key now differs from
+    /// the refused one.
     pub async fn renew(&self, refused: Option<&str>) -> bool {
         let Some(source) = self.source.clone() else {
             return false;

@@ -7,7 +7,8 @@ use std::time::Duration;
 use crate::model::CollectionName;
 use crate::sync::Mutex;
 
-/// Whether a client still waits for such collections, and when it last saw each collection loaded.
+/// Whether a client still waits for collections that the server has not loaded, and when it last saw each collection
+/// loaded.
 #[derive(Default)]
 pub(in crate::weaviate) struct Loading {
     /// True if a collection that is not loaded gives a permanent error.

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use crate::sync::Mutex;
 
-/// Only a regular file is read again. Anything else, such as a pipe, gives its content once, so that is kept for every
-/// later client.
+/// Reads a file with certificates or a key. Only a regular file is read again. Anything else, such as a pipe, gives its
+/// content once, so that is kept for every later client.
 pub(super) fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
     static PIPED: Mutex<BTreeMap<(u64, u64), Vec<u8>>> = Mutex::new(BTreeMap::new());
     let file = std::fs::metadata(path)?;

@@ -81,17 +81,17 @@ impl Reply {
             && !serde_json::from_slice(&self.body).is_ok_and(is_of_server)
     }
 
-    /// True for a limit on what the server may hold, which does not pass.
+    /// True if the reply reports a limit on what the server may hold. Waiting does not help then.
     pub fn is_usage_limit(&self) -> bool {
         self.start().contains("USAGE_LIMIT_EXCEEDED")
     }
 
-    /// True if that limit is the number of objects.
+    /// True if the reply reports a limit on the number of objects.
     pub fn is_object_limit(&self) -> bool {
         self.start().contains(r#""limit":"objects""#)
     }
 
-    /// Set if a limit on requests may have refused this one.
+    /// The kind of limit on requests that may have caused this reply, if any.
     pub fn limit(&self) -> Option<Limit> {
         match self.status {
             StatusCode::TOO_MANY_REQUESTS if !self.is_usage_limit() => Some(Limit::Stated),
@@ -127,7 +127,7 @@ pub(in crate::weaviate) fn parse_retry_after(
     parse_http_date(text)?.duration_since(now).ok()
 }
 
-/// RFC 9110: `Sun, 06 Nov 1994 08:49:37 GMT`.
+/// Parses a date of RFC 9110, such as `Sun, 06 Nov 1994 08:49:37 GMT`.
 pub(crate) fn parse_http_date(text: &str) -> Option<SystemTime> {
     let parsed = jiff::fmt::rfc2822::DateTimeParser::new()
         .parse_timestamp(text.trim())

@@ -1,6 +1,6 @@
 //! Cleans texts of a server or a library for display, and recognises those that the transport must act on.
 
-/// At most 300 characters, without control characters.
+/// The text for display: at most 300 characters, without control characters.
 pub(in crate::weaviate) fn clean(text: &str) -> String {
     let mut words: String = text
         .trim()

@@ -15,7 +15,7 @@ use crate::sync::Mutex;
 const FIRST_GAP: Duration = Duration::from_millis(10);
 const SHORTEST_GAP: Duration = Duration::from_millis(1);
 const LONGEST_GAP: Duration = Duration::from_secs(2);
-/// Each answer shortens the gap by this fraction.
+/// Each answer shortens the gap between requests by this fraction.
 const GAP_DECAY_DIVISOR: u32 = 32;
 /// The number of answers after which one more request is sent at once. It doubles each time that proves too much.
 const FEWEST_ANSWERS: u32 = 8;
@@ -49,10 +49,10 @@ struct ThrottleState {
     in_flight: usize,
     /// The most requests at once; `None` without a limit.
     max_in_flight: Option<usize>,
-    /// The answers since the width has changed, and how many make it grow.
+    /// The number of answers since `max_in_flight` has changed.
     answers: u32,
     answers_to_widen: u32,
-    /// True if the last change of the width was an increase.
+    /// True if the last change of `max_in_flight` was an increase.
     is_widened: bool,
     /// The time between the starts of two requests.
     gap: Duration,
@@ -120,7 +120,8 @@ impl ThrottleState {
             .is_none_or(|max_in_flight| self.in_flight < max_in_flight)
     }
 
-    /// The refused request is still counted as in flight.
+    /// Reacts to a refusal: allows fewer requests at once, or lengthens the gap if the request was alone. The refused
+    /// request is still counted as in flight.
     fn slow_down(&mut self) {
         let others = self.in_flight - 1;
         if others == 0 {

@@ -9,7 +9,8 @@ pub(in crate::weaviate) struct TlsProblem {
     signs: &'static [&'static str],
 }
 
-/// Problems reported by the other end come first, because rustls uses some of the same words for both ends.
+/// The known reasons why a handshake fails. Problems reported by the other end come first, because rustls uses some of
+/// the same words for both ends.
 const TLS_PROBLEMS: [TlsProblem; 7] = [
     TlsProblem {
         words: "it requires a client certificate",

@@ -25,7 +25,8 @@ use crate::weaviate::http::tls::TlsProblem;
 /// that was being closed.
 const UPLOAD_CHUNK_BYTES: usize = 64 << 10;
 
-/// If a connection breaks under a smaller transfer, its size is not the cause.
+/// The size from which a transfer counts as large. If a connection breaks under a smaller transfer, its size is not the
+/// cause.
 const LARGE_TRANSFER_BYTES: usize = 32 << 10;
 
 /// Why a reply is missing or incomplete.
@@ -47,7 +48,7 @@ pub(in crate::weaviate) struct Transfer {
 }
 
 impl Transfer {
-    /// `patience` is the longest time in which no byte moves.
+    /// Prepares the transfer of one request and its reply. `patience` is the longest time in which no byte moves.
     pub fn new(route: Route, patience: Duration) -> Self {
         Transfer {
             patience,

@@ -38,7 +38,7 @@ fn is_login(lower: &str) -> bool {
     SIGNS.iter().any(|sign| lower.contains(sign))
 }
 
-/// `lower` is the same text in lower case, so positions in it are valid in `text`.
+/// The title of an HTML page. `lower` is the same text in lower case, so positions in it are valid in `text`.
 fn title(text: &str, lower: &str) -> Option<String> {
     let open = lower.find("<title")?;
     let begin = open + lower[open..].find('>')? + 1;

@@ -23,14 +23,14 @@ const MAX_UNDONE: usize = 10_000;
 /// The objects that may be missing from the indexes, and those that may have a nudged value.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Doubts {
-    /// A write of these has begun and is not known to have ended.
+    /// The objects whose write has begun and is not known to have ended.
     pub(super) unfinished: BTreeSet<Key>,
     nudges: BTreeMap<Key, (Nudge, Progress)>,
     /// The first objects that were indexed again. That can leave them cut off in a young graph.
     pub(super) indexed_again: BTreeSet<Key>,
     /// The number of objects that were in doubt and could only be written again as they are.
     pub(super) unmended: u64,
-    /// Stored after the rest. Older records lack it.
+    /// The outages of replicas. They are stored after the other fields. Older records lack it.
     #[serde(skip)]
     pub(super) outages: Outages,
 }
@@ -101,7 +101,7 @@ impl Doubts {
         self.nudges.insert(key, (nudge, progress));
     }
 
-    /// The object has its true value and is indexed. True if it was nudged.
+    /// Records that the object has its true value and is indexed. True if it was nudged.
     pub(super) fn settle(&mut self, key: &Key) -> bool {
         self.unfinished.remove(key);
         let Some((nudge, progress)) = self.nudges.remove(key) else {

@@ -14,7 +14,7 @@ use crate::weaviate::http::client::Client;
 
 /// The default of `flatSearchCutoff`.
 const FLAT_SEARCH_CUTOFF: u64 = 40_000;
-/// The defaults of `trainingLimit`, of PQ's `centroids` and of HFresh's `rescoreLimit`.
+/// The default of `trainingLimit`.
 const TRAINING_LIMIT: u64 = 100_000;
 const CENTROIDS: u64 = 256;
 const RESCORE_LIMIT: u64 = 350;
@@ -24,11 +24,11 @@ const RQ_TRAINING_LIMIT: u64 = 10_000;
 /// An index that may lack a stored object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Index {
-    /// Of the vector with this name; empty for the vector without a name.
+    /// The index of the vector with this name; empty for the vector without a name.
     Vector(String),
-    /// Of the coordinates in this property.
+    /// The index of the coordinates in this property.
     Geo(String),
-    /// Of the ids. The server writes it together with those for filters and keywords.
+    /// The index of the ids. The server writes it together with those for filters and keywords.
     Ids,
 }
 
@@ -46,7 +46,7 @@ impl fmt::Display for Index {
 /// The index of one vector.
 #[derive(Clone, Debug)]
 pub(crate) struct VectorIndex {
-    /// Empty for the vector without a name.
+    /// The name of the vector; empty for the vector without a name.
     pub name: String,
     pub distance: String,
     /// A search among fewer ids than this looks each of them up in the index. `None` if it reads the stored vectors
@@ -73,9 +73,9 @@ pub(crate) struct VectorIndex {
 #[derive(Clone, Debug)]
 pub(super) struct TrainableQuantizer {
     pub name: &'static str,
-    /// Its `trainingLimit`.
+    /// The quantizer's `trainingLimit`.
     pub limit: u64,
-    /// The fewest vectors that it can learn from.
+    /// The fewest vectors that the quantizer can learn from.
     pub least: u64,
 }
 
@@ -187,7 +187,8 @@ impl Indexes {
         self.vectors.is_empty() && self.geo.is_empty()
     }
 
-    /// False if a crash can lose vectors that have left the queue of `ASYNC_INDEXING`, which flushes only the logs of graphs.
+    /// True if these indexes are durable once the indexing queue is empty. False if a crash can lose vectors that have
+    /// left the queue of `ASYNC_INDEXING`, which flushes only the logs of graphs.
     pub fn are_flushed_by_queue(&self, server: &Client) -> bool {
         let recovers = Capability::QuantizerRecovery.is_in(server.version());
         self.vectors
@@ -210,7 +211,8 @@ impl Indexes {
         Duration::from_millis(3_200)
     }
 
-    /// False if the server replaces the value that is sent by one of its own.
+    /// True if the server stores the value for this index as it is sent. False if the server replaces the value that is
+    /// sent by one of its own.
     pub(super) fn is_stored_as_sent(&self, index: &Index) -> bool {
         let mut derived = self
             .modules

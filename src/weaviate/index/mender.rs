@@ -39,7 +39,8 @@ const IDLE_ROUNDS: usize = 3;
 /// Makes the encoded [`Doubts`] durable.
 pub(crate) type SaveDoubts = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync>;
 
-/// Mends the objects of one collection for one job.
+/// Makes the server index objects again that an interrupted write may have left out. It serves one collection and one
+/// job.
 pub(crate) struct Mender {
     client: Arc<Client>,
     name: CollectionName,
@@ -71,7 +72,7 @@ impl Mender {
         })
     }
 
-    /// Takes the definition as the server has it now.
+    /// Updates the known indexes from the definition that the server has now.
     pub fn follow(&self, definition: &Definition) -> Result<()> {
         *self.indexes.lock() = Arc::new(Indexes::of(definition)?);
         Ok(())
@@ -86,12 +87,12 @@ impl Mender {
         !self.indexes().modules.is_empty()
     }
 
-    /// Called when a batch may have stored an object, whatever becomes of the batch.
+    /// Records that a batch may have stored an object, whatever becomes of the batch.
     pub(in crate::weaviate) fn note_stored(&self) {
         self.has_stored.store(true, Ordering::Relaxed);
     }
 
-    /// True after [`Mender::note_stored`] in this run.
+    /// True if a batch of this run may have stored an object; see [`Mender::note_stored`].
     pub fn has_stored(&self) -> bool {
         self.has_stored.load(Ordering::Relaxed)
     }
@@ -119,8 +120,8 @@ impl Mender {
         Ok(earlier)
     }
 
-    /// The write has ended. That is recorded, because a needless mending could overwrite the vector of an application that
-    /// uses the collection by then.
+    /// Records that the write of these objects has ended, because a needless mending could overwrite the vector of an
+    /// application that uses the collection by then.
     pub fn finish(&self, keys: &[Key]) -> Result<()> {
         self.record(|doubts| {
             for key in keys {
@@ -139,7 +140,7 @@ impl Mender {
         self.record(add)
     }
 
-    /// These objects have their true values and are indexed.
+    /// Records that these objects have their true values and are indexed.
     pub(in crate::weaviate) fn settle<'k>(
         &self,
         keys: impl IntoIterator<Item = &'k Key>,
@@ -178,7 +179,7 @@ impl Mender {
             .collect()
     }
 
-    /// Forgets them, once they are checked.
+    /// Forgets which objects of these tenants were indexed again. Call it once they are checked.
     pub fn forget_indexed_again(&self, tenants: &BTreeSet<Tenant>) {
         let keys = &mut self.doubts.lock().indexed_again;
         keys.retain(|key| !tenants.contains(&key.tenant));
@@ -199,7 +200,7 @@ impl Mender {
         self.doubts.lock().outages.since
     }
 
-    /// Called when all that the job has written is indexed and flushed.
+    /// Resets the count of outages. Call it when all that the job has written is indexed and flushed.
     pub fn forget_outages(&self) -> Result<()> {
         match self.outages() {
             Some(1..) => self.record(|doubts| doubts.outages.count = Some(0)),
@@ -207,7 +208,8 @@ impl Mender {
         }
     }
 
-    /// The outages until now. Fails with a transient error while a replica of this tenant is down.
+    /// Checks the nodes, and returns the number of outages so far. Fails with a transient error while a replica of this
+    /// tenant is down.
     pub async fn look_at_nodes(&self, tenant: &Tenant) -> Result<u64> {
         if !self.client.checks_replicas(&self.name) {
             return Ok(0);
@@ -236,7 +238,7 @@ impl Mender {
         are_up.map(|()| count)
     }
 
-    /// Ends the doubts about these objects.
+    /// Repairs what interrupted writes may have left of these objects, so that they are no longer in doubt.
     pub async fn resolve(&self, keys: &[Key]) -> Result<()> {
         let is_unfinished = |key: &Key| self.doubts.lock().unfinished.contains(key);
         let (unfinished, others): (Vec<Key>, Vec<Key>) =
@@ -270,7 +272,8 @@ impl Mender {
         Ok(stuck)
     }
 
-    /// Returns the objects for which a request has failed. There must be at least one key.
+    /// Makes one attempt to have these objects indexed again. Returns the objects for which a request has failed. There
+    /// must be at least one key.
     async fn mend_once(&self, keys: &[Key], stuck: &mut Vec<Key>) -> Result<BTreeMap<Key, Error>> {
         self.client
             .expect_replicas(&self.name, &keys[0].tenant)
@@ -322,7 +325,8 @@ impl Mender {
         Ok(failed)
     }
 
-    /// False if the server refuses the nudge.
+    /// Writes a value with one changed bit and then the true value, so that the server indexes the object again. False
+    /// if the server refuses the nudge.
     async fn nudge_and_put_back(&self, nudged: &Points, index: &Index) -> Result<bool> {
         let sent = self.patch(nudged, index).await;
         // Also after a failure, so that few objects wait with a nudge for the next attempt.
@@ -355,7 +359,8 @@ impl Mender {
         Ok(())
     }
 
-    /// These stored objects as they are without our nudges.
+    /// These stored objects as they are without the one-bit changes (nudges) that the job has made to have them
+    /// indexed.
     pub fn without_nudges(&self, objects: Arc<dyn Walk>) -> Result<Arc<dyn Walk>> {
         if self.doubts.lock().nudged().is_empty() {
             return Ok(objects);
@@ -374,7 +379,7 @@ impl Mender {
         points.undo(nudge)
     }
 
-    /// The newest version that any replica has.
+    /// Reads the vectors and coordinates of an object, in the newest version that any replica has.
     async fn read(&self, key: &Key) -> Result<Option<Points>> {
         let client = &self.client;
         let request = ObjectRequest::whole(&self.name, key);
@@ -444,8 +449,9 @@ impl Mender {
         client.explain_read_only(name, sent).await
     }
 
-    /// An HNSW index that was emptied and loaded again may start at a deleted object (1.39). It then fails every write of its
-    /// only object, until a search makes it choose another entry point.
+    /// Searches the indexes of an object, so that they replace a deleted entry point. An HNSW index that was emptied
+    /// and loaded again may start at a deleted object (1.39). It then fails every write of its only object, until a
+    /// search makes it choose another entry point.
     pub(in crate::weaviate) async fn replace_deleted_entry_points(&self, points: &Points) {
         for node in self.client.clients_to_search(&self.name) {
             for (index, near) in &points.values {
@@ -465,7 +471,7 @@ impl Mender {
     }
 }
 
-/// Lets every call end, because a cancelled write is in doubt.
+/// Runs `call` for all items at the same time. Lets every call end, because a cancelled write is in doubt.
 fn run_all_to_completion<'a, T, F: Future>(
     items: &'a [T],
     call: impl Fn(&'a T) -> F,

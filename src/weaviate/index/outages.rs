@@ -10,43 +10,45 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Among this many entries of the log there is a change of the schema, and not only restarts and elections.
+/// Among this many entries of the cluster's log there is a change of the schema, and not only restarts and elections.
 const MANY_ENTRIES: u64 = 64;
-/// If the log grows more often while every node seems to stay up, others are changing the schema.
+/// How often a longer log of the cluster counts as a restart. If the log grows more often while every node seems to
+/// stay up, others are changing the schema.
 const SUSPICIONS: u8 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Outages {
-    /// `None` before the first look at the nodes. One outage may count several times.
+    /// The number of outages; `None` before the first look at the nodes. One outage may count several times.
     pub count: Option<u64>,
-    /// The server's time at the first look, in Unix milliseconds.
+    /// The server's time at the first check of the nodes, in Unix milliseconds.
     pub since: i64,
     starts: BTreeMap<String, u64>,
-    /// The length of the log at the last look.
+    /// The length of the cluster's log at the last check of the nodes.
     entries: u64,
     /// How many more times a longer log counts as a restart. After a change of the schema, the starts show it.
     suspicions: u8,
-    /// The changes of the schema by this process until the last look.
+    /// The changes of the schema by this process until the last check of the nodes.
     #[serde(skip)]
     own_changes: u64,
-    /// True once this process has looked.
+    /// True once this process has checked the nodes.
     #[serde(skip)]
     pub is_current: bool,
 }
 
-/// If two of these are equal, no node has restarted between them.
+/// The state of a cluster that changes when a node restarts. If two of these are equal, no node has restarted between
+/// them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Uptime {
     pub(super) starts: BTreeMap<String, u64>,
-    /// The number of elections.
+    /// The number of Raft elections.
     pub(super) term: Option<u64>,
-    /// The length of the log.
+    /// The length of the cluster's Raft log.
     pub(super) entries: Option<u64>,
 }
 
 impl Uptime {
-    /// The same without the length of the log, if the next restart of any node changes its start anyway. The log also
-    /// grows with each change of the schema, such as the activation of tenants.
+    /// This state without the length of the cluster's log, if the next restart of any node changes its start anyway.
+    /// The log also grows with each change of the schema, such as the activation of tenants.
     pub fn without_needless_entries(self) -> Self {
         let is_needed = |entries: &u64| {
             let mut starts = self.starts.values();
@@ -66,7 +68,7 @@ fn may_hide_restart(start: u64, entries: u64) -> bool {
 
 /// What a look at the nodes has shown.
 pub(super) struct NodeObservation {
-    /// Of the nodes that are up.
+    /// For each node that is up, the position in the cluster's log that it reports for its start.
     pub starts: Vec<(String, u64)>,
     pub entries: u64,
     /// How often this process has changed the schema so far.
@@ -75,7 +77,7 @@ pub(super) struct NodeObservation {
 }
 
 impl Outages {
-    /// Returns the new count.
+    /// Evaluates a check of the nodes, and returns the new number of outages.
     pub fn add(&mut self, seen: NodeObservation) -> u64 {
         let own = seen.own_changes.saturating_sub(self.own_changes);
         let has_grown = self.count.is_some() && seen.entries > self.entries.saturating_add(own);

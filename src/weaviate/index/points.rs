@@ -14,12 +14,12 @@ use crate::weaviate::index::kinds::{Index, Indexes};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Embedding {
     pub numbers: Vec<f32>,
-    /// `None` for a single vector.
+    /// The length of each row of a multi-vector; `None` for a single vector.
     pub row_length: Option<usize>,
 }
 
 impl Embedding {
-    /// `None` for an empty vector.
+    /// Copies the numbers of a vector; `None` if it is empty.
     fn of(vector: Vector<'_>) -> Result<Option<Self>> {
         let (bytes, row_length) = match vector {
             Vector::Json(text) => {
@@ -44,7 +44,7 @@ impl Embedding {
         self.numbers.chunks(self.dimensions())
     }
 
-    /// False if it has no distance to other vectors.
+    /// True if all numbers are finite. Otherwise the vector has no distance to others.
     pub fn is_finite(&self) -> bool {
         self.numbers.iter().all(|it| it.is_finite())
     }
@@ -87,7 +87,7 @@ impl Serialize for Embedding {
     }
 }
 
-/// The server reads them as f64 and stores them as f32.
+/// A latitude and a longitude. The server reads them as f64 and stores them as f32.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Coordinates {
     pub latitude: f64,
@@ -111,13 +111,13 @@ impl Nudge {
 #[derive(Clone, Debug)]
 pub(crate) struct Points {
     pub key: Key,
-    /// In Unix milliseconds by the server's clock.
+    /// The update time, in Unix milliseconds by the server's clock.
     pub updated: i64,
     pub values: BTreeMap<Index, Embedding>,
 }
 
 impl Points {
-    /// Of each of the objects, in order. `geo` names the properties with coordinates.
+    /// The vectors and coordinates of each of the objects, in order. `geo` names the properties with coordinates.
     pub fn of(objects: &dyn Walk, geo: &[String]) -> Result<Vec<Points>> {
         let all = Vec::new();
         let mut collector = Collector { geo, all };
@@ -125,7 +125,8 @@ impl Points {
         Ok(collector.all)
     }
 
-    /// Nudges a vector, or else coordinates. `None` if the object has neither.
+    /// Changes one bit of a vector, or else of coordinates, so that the server indexes the object again. `None` if the
+    /// object has neither.
     pub(in crate::weaviate) fn nudge(&mut self, indexes: &Indexes) -> Option<(Index, Nudge)> {
         let mut values = self.values.iter_mut();
         let (index, value) = values.find(|(index, _)| indexes.is_stored_as_sent(index))?;
@@ -192,7 +193,7 @@ impl Visit for Collector<'_> {
     }
 }
 
-/// Objects of which some have one other value.
+/// Objects in some of which one vector or one pair of coordinates is replaced.
 pub(super) struct Replaced {
     pub objects: Arc<dyn Walk>,
     pub values: BTreeMap<Key, (Index, Embedding)>,
@@ -204,7 +205,7 @@ impl Walk for Replaced {
     }
 }
 
-/// Passes objects on with one other value each.
+/// A visitor that passes objects on, and replaces at most one vector or one pair of coordinates in each.
 pub(in crate::weaviate) struct Replacing<'a> {
     values: &'a BTreeMap<Key, (Index, Embedding)>,
     current: Option<&'a (Index, Embedding)>,

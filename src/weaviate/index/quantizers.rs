@@ -10,10 +10,10 @@ use crate::model::{Definition, Tenant};
 use crate::weaviate::index::kinds::{Indexes, TrainableQuantizer};
 use crate::weaviate::index::state::ShardIndexes;
 
-/// Those of one collection.
+/// The quantizers of one collection that need training.
 #[derive(Clone, Debug)]
 pub(crate) struct Quantizers {
-    /// By the name of the vector.
+    /// The quantizers that need training, by the name of their vector.
     learners: BTreeMap<String, TrainableQuantizer>,
     /// The number of vectors with a quantizer of any kind.
     quantized: usize,
@@ -23,7 +23,7 @@ pub(crate) struct Quantizers {
 }
 
 impl Quantizers {
-    /// `None` if nothing needs training.
+    /// The quantizers in a definition; `None` if none needs training.
     pub fn of(definition: &Definition) -> Result<Option<Self>> {
         let Indexes {
             vectors, shards, ..
@@ -40,7 +40,7 @@ impl Quantizers {
         Ok((!quantizers.learners.is_empty()).then_some(quantizers))
     }
 
-    /// Such as `PQ and SQ`.
+    /// The names of the quantizers for a message, such as `PQ and SQ`.
     pub fn names(&self) -> String {
         let names = BTreeSet::from_iter(self.learners.values().map(|it| it.name));
         Vec::from_iter(names).join(" and ")
@@ -51,12 +51,12 @@ impl Quantizers {
         self.names() == other.names()
     }
 
-    /// The objects of a tenant with which each of its shards has about `trainingLimit`.
+    /// The number of objects that a tenant needs for each of its shards to have about `trainingLimit`.
     pub fn limit(&self) -> u64 {
         self.for_each_shard(|it| it.limit).max(self.least())
     }
 
-    /// The objects of a tenant without which a training fails.
+    /// The minimum number of objects in a tenant. With fewer, a training fails.
     pub fn least(&self) -> u64 {
         self.for_each_shard(|it| it.least)
     }

@@ -28,7 +28,8 @@ pub(crate) struct Query<'a> {
     /// Only objects with these ids, unless it is empty; ignored for [`Index::Geo`].
     pub among: &'a [String],
     pub limit: u32,
-    /// GraphQL fails if a distance is infinite, so they are requested only where they matter.
+    /// True to request the distances of the hits. GraphQL fails if a distance is infinite, so they are requested only
+    /// where they matter.
     pub with_distances: bool,
 }
 
@@ -36,7 +37,7 @@ pub(crate) struct Query<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Hit {
     pub id: ObjectId,
-    /// 0 unless it was requested.
+    /// The distance to the vector of the search; 0 unless it was requested.
     pub distance: f32,
 }
 
@@ -202,7 +203,8 @@ impl Client {
     }
 }
 
-/// GraphQL has only texts for its errors. It does not know a collection without properties.
+/// How to react to an error of a GraphQL search. GraphQL has only texts for its errors. It does not know a collection
+/// without properties.
 fn reaction_to(said: &str) -> Reaction {
     if said.contains("maximum results exceeded") {
         Reaction::TooLarge

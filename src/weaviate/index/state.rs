@@ -20,14 +20,14 @@ use crate::weaviate::index::points::Embedding;
 use crate::weaviate::index::search::Query;
 use crate::weaviate::replicas::options::Level;
 
-/// With this many ids for each shard, a shard is among them except once in a million times.
+/// The number of ids to use for each shard in order to reach all shards. One is then missed once in a million times.
 const IDS_PER_SHARD: u32 = 14;
 
-/// One replica of a shard.
+/// The state of the indexes in one replica of a shard.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct ShardIndexes {
-    /// A tenant's shard has the name of the tenant.
+    /// The name of the shard. A tenant's shard has the name of the tenant.
     pub name: String,
     #[serde(skip)]
     pub node: String,
@@ -36,7 +36,7 @@ pub(crate) struct ShardIndexes {
     vector_indexing_status: String,
     /// True if any of its vectors is quantized.
     pub(super) compressed: bool,
-    /// Older servers load a shard to answer.
+    /// Whether the shard is loaded, if the server reports that. Older servers load a shard to answer.
     loaded: Option<bool>,
     /// True if the node has `ASYNC_INDEXING`.
     #[serde(skip)]
@@ -44,19 +44,20 @@ pub(crate) struct ShardIndexes {
 }
 
 impl ShardIndexes {
-    /// A shard that no request has loaded tells nothing about its indexes.
+    /// True if the shard is loaded. A shard that no request has loaded tells nothing about its indexes.
     pub fn is_loaded(&self) -> bool {
         self.loaded != Some(false) && self.vector_indexing_status != "LAZY_LOADING"
     }
 
-    /// A shard is read-only while it trains a quantizer.
+    /// True if the shard refuses writes. A shard is read-only while it trains a quantizer.
     pub fn is_read_only(&self) -> bool {
         self.vector_indexing_status == "READONLY"
     }
 }
 
 impl Client {
-    /// `None` if the server does not tell this key, or if a node is down.
+    /// The state of the cluster by which a later call detects a restart. `None` if the server does not tell this key,
+    /// or if a node is down.
     pub(crate) async fn uptime(&self) -> Result<Option<Uptime>> {
         let members = self.members().await?;
         let term = members.term();
@@ -313,7 +314,7 @@ impl Client {
         Ok(!aliases.is_empty() || unlisted.is_some())
     }
 
-    /// Fails with a transient error while a replica is down: it would keep the holes in its indexes.
+    /// Fails with a transient error while a replica is down: it would still lack objects in its indexes afterwards.
     pub(crate) async fn expect_replicas(
         &self,
         name: &CollectionName,
@@ -325,12 +326,13 @@ impl Client {
         }
     }
 
-    /// The level of a write. Below it, the server would not tell if one replica has stored objects and not indexed them.
+    /// The consistency level at which a write reaches every replica. Below it, the server would not tell if one replica
+    /// has stored objects and not indexed them.
     pub(in crate::weaviate) fn level_of_all(&self, name: &CollectionName) -> Option<Level> {
         self.checked(name).map(|_| self.highest_level())
     }
 
-    /// Adds that level to the path of a request.
+    /// Adds the consistency level of [`Client::level_of_all`] to the path of a request.
     pub(in crate::weaviate) fn at_every_replica(
         &self,
         name: &CollectionName,

@@ -242,7 +242,7 @@ pub(in crate::weaviate) struct ReadPage {
     searched: Option<SearchPage>,
     /// The number of objects that the server returned, including those left out.
     returned: usize,
-    /// The last of these objects.
+    /// The key of the last object that the server returned.
     last_returned: Option<Key>,
 }
 
@@ -256,7 +256,7 @@ enum ObjectOrigin {
         searched: usize,
     },
     Alone(Box<ListedPage>),
-    /// Must be read again separately.
+    /// The object must be read again separately.
     Unknown,
     Gone,
     /// Nested too deeply: reported as unreadable and not visited.

@@ -143,7 +143,8 @@ impl NextPageRequest {
         })
     }
 
-    /// `None` after a page that is not full, because it may be the last, and at the end of the range.
+    /// The position of the following page. `None` after a page that is not full, because it may be the last, and at the
+    /// end of the range.
     fn next_page_position(&self, extent: &Extent) -> Option<PagePosition> {
         let NextPageLimits { until, most } = self.next_limits;
         let is_full = extent.count >= self.asked as usize;

@@ -63,14 +63,14 @@ impl PageRequest<'_> {
     }
 }
 
-/// Adds a filter to an encoded SearchRequest.
+/// Adds a filter on the ids of `keys` to an encoded SearchRequest.
 pub(in crate::weaviate) fn with_ids(search: &[u8], keys: &[Key]) -> Bytes {
     let mut message = search.to_vec();
     add_ids(&mut message, keys.iter().map(|key| key.id.to_string()));
     message.into()
 }
 
-/// The same for ids in any spelling.
+/// Adds a filter on these ids, which may have any spelling, to an encoded SearchRequest.
 pub(in crate::weaviate) fn add_ids(
     message: &mut Vec<u8>,
     ids: impl IntoIterator<Item: AsRef<str>>,

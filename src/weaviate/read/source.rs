@@ -30,26 +30,26 @@ use small_tenants::EarlyReplies;
 pub struct CollectionSource {
     client: Arc<Client>,
     name: CollectionName,
-    /// Sorted; a single [`Tenant::NONE`] for a collection without tenants.
+    /// The tenants to read, sorted; a single [`Tenant::NONE`] for a collection without tenants.
     tenants: Vec<Tenant>,
     plan: ReadPlan,
     /// The plan of pages once gRPC, which was unreachable or unconfirmed, works.
     later_plan: Option<ReadPlan>,
     /// The number of objects in tenants that were counted a moment ago.
     counted: HashMap<Tenant, u64>,
-    /// The sum of all these counts.
+    /// The sum of the counts of all counted tenants.
     total: u64,
     selection: Arc<Selection>,
     /// The selected parts of each object.
     parts: Arc<Selection>,
-    /// Set if the objects of its only tenant appear in another one.
+    /// Set if the objects of the source's only tenant are returned under the name of another tenant.
     moved: Option<TenantMove>,
     stamps: StrayStamps,
-    /// Applied to the selected objects.
+    /// The conversion that is applied to the selected objects.
     conversion: Option<Arc<dyn Convert>>,
     /// The maximum page size of the server, as far as it is known.
     cap: AtomicU32,
-    /// The same for objects that are read by their ids.
+    /// The maximum number of objects in one request by ids, as far as it is known.
     most_ids: AtomicU32,
     read_aheads: Mutex<HashMap<LaneId, ReadAhead>>,
 }
@@ -58,7 +58,7 @@ pub struct CollectionSource {
 enum Purpose<'a> {
     /// To find a place among the ids, for which any replica will do.
     Probe(ReadPlan),
-    /// To return them.
+    /// To return the objects as a page of the job.
     Page(&'a mut ReadAhead),
 }
 
@@ -110,7 +110,8 @@ impl CollectionSource {
         self
     }
 
-    /// Reads only this part. Filters are evaluated here, with exact values, and need whole properties.
+    /// Reads only the selected objects and parts. Filters are evaluated here, with exact values, and need whole
+    /// properties.
     pub fn only(mut self, selection: Selection) -> Self {
         if !selection.filters.is_empty() && !self.plan.has_properties() {
             self.plan = ReadPlan::PropertiesOverRest;
@@ -120,7 +121,8 @@ impl CollectionSource {
         self
     }
 
-    /// Shows the objects of its only tenant in another one. Bounds and cursors keep the tenant that the server knows.
+    /// Returns the objects of the source's only tenant under the name of another tenant. Bounds and cursors keep the
+    /// tenant that the server knows.
     pub(crate) fn shown_in(self, moved: Option<TenantMove>) -> Self {
         CollectionSource { moved, ..self }
     }
@@ -142,7 +144,7 @@ impl CollectionSource {
         }
     }
 
-    /// One of its pages with the keys that the server knows.
+    /// A page of this source with the keys that the server knows, which differ if the tenant is renamed.
     pub(crate) fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         match &self.moved {
             Some(moved) => Cow::Owned(page.clone().in_tenant(&moved.from)),
@@ -163,7 +165,7 @@ impl CollectionSource {
         }
     }
 
-    /// True if it depends on their contents which objects are read.
+    /// True if filters select the objects by their contents.
     pub fn has_filters(&self) -> bool {
         !self.selection.filters.is_empty()
     }

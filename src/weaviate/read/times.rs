@@ -12,7 +12,8 @@ use crate::weaviate::api::tenants::{TENANTS_AT_ONCE, for_each_tenant};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::search_page::Parts;
 
-/// The server loads the whole objects of a page, and their size is not known here.
+/// The maximum page size for listing update times. The server loads the whole objects of a page, and their size is not
+/// known here.
 const OBJECTS_PER_PAGE: u32 = 960;
 /// The size of all pages that are requested at the same time, as far as the size of the objects is known.
 const PAGES_BYTES: usize = 16 << 20;
@@ -29,7 +30,7 @@ pub(crate) struct WatchedTenant {
     pub tenant: Tenant,
     /// The time of our own clock after which writes count, in Unix milliseconds.
     pub since: i64,
-    /// The number of its objects at some moment. A short page with that many objects needs no further request.
+    /// The number of the tenant's objects at some moment. A short page with that many objects needs no further request.
     pub count: Option<u64>,
 }
 

@@ -29,7 +29,8 @@ impl ReferenceSink {
         }
     }
 
-    /// Appends references that were never sent to the objects that the lookout names right before each request.
+    /// Appends references that were never sent to the objects that the
+    /// [lookout](crate::weaviate::write::lookout::Lookout) allows right before each request.
     pub(super) async fn append_where_lookout_allows(
         &self,
         batch: &mut ReferenceBatch,

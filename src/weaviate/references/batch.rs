@@ -11,18 +11,20 @@ use crate::weaviate::write::lookout::Lookout;
 /// The maximum number of attempts to write the references of an object that differ when they are read back.
 const MAX_WRITE_ATTEMPTS: u32 = 3;
 
-/// The state of an object.
+/// How far the references of an object are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReferenceWriteState {
-    /// An earlier run may have written it, although the journal does not tell: to be looked at.
+    /// An earlier run may have written the references, although the journal does not tell. The object must be read
+    /// first.
     Unseen,
     /// Nothing was sent yet.
     New,
-    /// Its lists are being replaced, starting with this one. The server may have stored any part.
+    /// The object's lists of references are being replaced, starting with this one. The server may have stored any
+    /// part.
     Replacing(usize),
     /// All lists were sent, but must be read back, because the server's empty reply proves nothing.
     Unproven,
-    /// Finished.
+    /// Nothing more is sent for the object.
     Settled,
 }
 
@@ -30,7 +32,7 @@ pub(super) enum ReferenceWriteState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CentroidState {
     Due,
-    /// It was requested, with an unknown outcome.
+    /// The computation was requested, with an unknown outcome.
     InDoubt,
     Done,
 }
@@ -67,7 +69,8 @@ impl Object {
         }
     }
 
-    /// What an earlier run may have written is replaced; only an object without references can be appended to.
+    /// Chooses how to write the object, from the references that the server has `shown`. What an earlier run may have
+    /// written is replaced; only an object without references can be appended to.
     pub fn note_stored_links(&mut self, shown: Option<&Links>) {
         self.state = match shown {
             Some(shown) if shown.lists.is_empty() => ReferenceWriteState::New,
@@ -81,7 +84,8 @@ impl Object {
         self.state = ReferenceWriteState::Settled;
     }
 
-    /// The references differ from those written: another client changed them, or an earlier request was delayed.
+    /// Schedules another write, or gives up after too many. Call it if the stored references differ from those written:
+    /// another client changed them, or an earlier request was delayed.
     pub fn differs(&mut self) {
         self.differences += 1;
         self.state = ReferenceWriteState::Replacing(0);
@@ -135,7 +139,8 @@ impl ReferenceBatch {
         }
     }
 
-    /// Before the first look at objects of which nothing was sent in this run.
+    /// Marks the objects of which this run has sent nothing, so that they are read before they are written. Only the
+    /// first call has an effect.
     pub(super) fn forget_what_is_new(&mut self) {
         if !std::mem::replace(&mut self.is_looked_at, true) {
             let new = self.objects.iter_mut();

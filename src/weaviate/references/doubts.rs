@@ -11,8 +11,8 @@ use crate::weaviate::references::links::List;
 use crate::weaviate::references::sink::ReferenceSink;
 
 impl ReferenceSink {
-    /// Mends the objects in doubt, whose references must be complete. A new object without a vector loses its references
-    /// instead: true if some must be written again.
+    /// Has the objects indexed again whose write had an unknown outcome. Their references must be complete. A new
+    /// object without a vector loses its references instead. True if some must be written again.
     pub(super) async fn mend(&self, objects: &mut [Object]) -> Result<bool> {
         let Some(mender) = &self.mender else {
             return Ok(false);

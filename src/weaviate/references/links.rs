@@ -14,7 +14,7 @@ use crate::pipe::{Vector, Visit};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Links {
     pub key: Key,
-    /// In the order of the visit.
+    /// The references of each property, in the order of the visit.
     pub lists: Vec<List>,
     /// The references that cannot be written, and why.
     pub faults: Vec<String>,

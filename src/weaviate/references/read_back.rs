@@ -14,7 +14,7 @@ use crate::weaviate::references::batch::{Object, ReferenceWriteState};
 use crate::weaviate::references::links::{Gatherer, Links};
 use crate::weaviate::references::sink::ReferenceSink;
 
-/// The maximum number of objects and bytes in one listing.
+/// The maximum number of objects in one listing.
 const MAX_OBJECTS: usize = 200;
 const MAX_BYTES: usize = 4 << 20;
 

@@ -44,7 +44,8 @@ impl Visit for RenamingVisit<'_> {
         self.1.object(key, times)
     }
 
-    /// An invalid value stays as it is, and the server refuses it.
+    /// Passes a property on, with the new names in its references. An invalid value stays as it is, and the server
+    /// refuses it.
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         if self.0.properties.iter().any(|it| it == name)
             && let Ok(targets) = targets(name, json, &self.0.renames)

@@ -38,10 +38,10 @@ pub(super) const CHANGED: &str = "its references were changed in the meantime an
 /// The reason for an object that another program has written between the passes.
 const REWRITTEN: &str = "it has changed since the job wrote it, so its references were not written";
 
-/// Makes the lookout for the objects of a page.
+/// Creates the [`Lookout`] that detects other programs' writes to the objects of a page.
 type Watch = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
 
-/// Gets the keys of a finished batch's objects that have got all their references.
+/// A callback that receives the keys of the objects in a finished batch whose references are all written.
 type OnWritten = Box<dyn Fn(Vec<Key>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
 
 /// The maximum number of objects of a batch whose lists are replaced at the same time.
@@ -98,8 +98,8 @@ impl ReferenceSink {
         })
     }
 
-    /// For a collection that this job created, and whose objects it stored without references and with unique ids.
-    /// Their references are appended, for many objects at a time.
+    /// Makes the sink append references, for many objects at a time. Only for a collection that this job created, and
+    /// whose objects it stored without references and with unique ids.
     #[must_use]
     pub fn appending_to_new_objects(self) -> Self {
         ReferenceSink {
@@ -108,8 +108,8 @@ impl ReferenceSink {
         }
     }
 
-    /// For a later run of the job. A damaged disk can make the journal forget its last batches, so each object is looked at
-    /// before anything is appended to it.
+    /// Tells the sink that an earlier run of the job has worked on the same objects. A damaged disk can make the
+    /// journal forget its last batches, so each object is looked at before anything is appended to it.
     #[must_use]
     pub fn after_an_earlier_run(self) -> Self {
         ReferenceSink {
@@ -118,8 +118,8 @@ impl ReferenceSink {
         }
     }
 
-    /// For objects that an earlier job has written, perhaps with a part of their references. An object that now has other
-    /// references is reported and not changed.
+    /// Keeps the references that others have written. Use it for objects that an earlier job has written, perhaps with
+    /// a part of their references. An object that now has other references is reported and not changed.
     #[must_use]
     pub fn keeping_others(self) -> Self {
         ReferenceSink {
@@ -128,8 +128,8 @@ impl ReferenceSink {
         }
     }
 
-    /// For objects that applications may write. Right before each request, a lookout is asked. It also decides which
-    /// objects get their references by an append.
+    /// Protects objects that applications may write at the same time. Right before each request, a lookout is asked. It
+    /// also decides which objects get their references by an append.
     pub(crate) fn watching(self, watch: Watch) -> Self {
         let watch = Some(watch);
         ReferenceSink { watch, ..self }
@@ -140,7 +140,8 @@ impl ReferenceSink {
         ReferenceSink { on_written, ..self }
     }
 
-    /// Has the objects of writes in doubt indexed again. Computing a centroid again does that by itself.
+    /// Lets `mender` index objects again after a write with an unknown outcome. Computing a centroid again does that by
+    /// itself.
     pub(crate) fn mending_with(self, mender: Arc<Mender>) -> Self {
         ReferenceSink {
             mender: self.centroids.vectors.is_empty().then_some(mender),
@@ -213,7 +214,8 @@ impl ReferenceSink {
         Ok(())
     }
 
-    /// Works on several objects at a time. It begins with one, so that a failing server or link gets few requests.
+    /// Replaces the lists of references in a batch, for several objects at a time. It begins with one, so that a
+    /// failing server or link gets few requests.
     async fn replace_all(&self, batch: &mut ReferenceBatch) -> Result<()> {
         let mut at_once = 1;
         loop {
@@ -425,7 +427,8 @@ async fn skip_changed(batch: &mut ReferenceBatch, count: usize) -> Result<bool> 
 impl Sink for ReferenceSink {
     type Batch = ReferenceBatch;
     const NEEDS_INTENT: bool = true;
-    /// One worker keeps the server busy; the second one fills the time between its requests.
+    /// The default number of workers. One worker keeps the server busy; the second one fills the time between its
+    /// requests.
     const WORKERS: u32 = 2;
 
     fn begin(&self, lane: &Lane) -> ReferenceBatch {

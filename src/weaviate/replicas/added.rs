@@ -11,7 +11,7 @@ use crate::weaviate::checks::replicas::{Members, Shard};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::replicas::state::ReplicaCounts;
 
-/// The reply of either route.
+/// The reply of either of the two routes that tell on which nodes the shards are.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Placement {
@@ -87,7 +87,7 @@ impl Client {
             .get_or_init(|| !members.is_single()))
     }
 
-    /// Empty if the key has neither `read_replicate` nor `read_nodes`.
+    /// The number of replicas of each shard. Empty if the key has neither `read_replicate` nor `read_nodes`.
     async fn replica_counts(&self, name: &CollectionName) -> Result<ReplicaCounts> {
         let state = format!("replication/sharding-state?collection={name}");
         let counts = self.get_or_default::<Placement>(&state).await?.counts();
@@ -99,7 +99,8 @@ impl Client {
         self.get_or_default(&nodes).await.map(Placement::counts)
     }
 
-    /// The reply; the default if the server refuses the request, or if a gateway does not pass the route on.
+    /// The parsed reply to a GET of `path`; the default if the server refuses the request, or if a gateway does not
+    /// pass the route on.
     pub(in crate::weaviate) async fn get_or_default<T: Default + DeserializeOwned>(
         &self,
         path: &str,

@@ -36,7 +36,7 @@ impl Client {
         self.checked(name).is_some()
     }
 
-    /// What the pages of a collection have shown since [`Client::clear_evidence`].
+    /// What the pages of a collection have shown about its replicas since [`Client::clear_evidence`].
     pub(crate) fn evidence(&self, name: &CollectionName) -> Evidence {
         let collection = self.replicated.get(name);
         collection
@@ -87,7 +87,7 @@ impl Client {
         }
     }
 
-    /// True after [`Client::note_blocked`].
+    /// True if every replica is known to refuse writes; see [`Client::note_blocked`].
     pub(crate) fn is_blocked(&self, name: &CollectionName) -> bool {
         self.replicated.get(name).is_some_and(|it| it.is_blocked())
     }

@@ -19,14 +19,14 @@ use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The server's text for a read on which the replicas disagree and that it could not repair.
 const NOT_REPAIRED: &str = "read repair error";
-/// Parts of that text, if a read-only replica refused to store the object or its deletion (1.40).
+/// The server's words in a failed read repair, if a read-only replica refused to store the object (1.40).
 const LIVE_IS_NEWER: &str = "overwrite stale object";
 const DELETION_IS_NEWER: &str = "overwrite deleted object";
 
 /// One version of an object.
 #[derive(Clone)]
 pub(in crate::weaviate) struct Version {
-    /// As the server returned it.
+    /// The object as the server returned it.
     pub body: Bytes,
     pub updated: i64,
 }

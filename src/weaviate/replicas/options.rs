@@ -12,8 +12,8 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
-    /// The options for a second end with these nodes. Without any, it has those of the first end if it is the same
-    /// server.
+    /// The options for the second server of a command, with these nodes. Without any, it has those of the first end if
+    /// it is the same server.
     pub fn of_second_end(&self, node_urls: &[String], is_same_server: bool) -> Replicas {
         let is_shared = node_urls.is_empty() && is_same_server;
         Replicas {
@@ -50,7 +50,7 @@ pub(in crate::weaviate) enum Level {
 }
 
 impl Level {
-    /// Its name in REST and GraphQL. gRPC uses its number.
+    /// The name of the level in REST and GraphQL. gRPC uses its number.
     pub fn name(self) -> &'static str {
         match self {
             Level::One => "ONE",

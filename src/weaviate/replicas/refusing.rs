@@ -36,8 +36,9 @@ impl Client {
         self.missing.is_refusing.load(Ordering::Relaxed)
     }
 
-    /// Call it before a count, or a listing at level ALL. These wait up to a minute for a node in maintenance, while a request
-    /// to one replica fails at once.
+    /// Finds out whether a node with a replica is in maintenance, if the client may continue without it. Call it before
+    /// a count, or a listing at level ALL. These wait up to a minute for a node in maintenance, while a request to one
+    /// replica fails at once.
     pub(in crate::weaviate) async fn look_for_maintenance(
         &self,
         name: &CollectionName,

@@ -62,8 +62,8 @@ impl Client {
             .collect()
     }
 
-    /// The objects of a page, or those of `keys` if it is not empty. `None` if the level would do harm, or if neither gRPC
-    /// nor GraphQL can list them: a REST listing has no level.
+    /// The ids and update times of a page at this consistency level, or those of `keys` if it is not empty. `None` if
+    /// the level would do harm, or if neither gRPC nor GraphQL can list them: a REST listing has no level.
     pub(in crate::weaviate) async fn stamps_at(
         &self,
         level: Level,
@@ -115,7 +115,7 @@ impl Client {
         }))
     }
 
-    /// The same page from the address of each node that is up.
+    /// The ids and update times of one page, from the address of each node that is up.
     pub(in crate::weaviate) async fn stamps_of_nodes(
         &self,
         request: &PageRequest<'_>,

@@ -20,7 +20,7 @@ const MAX_DISPUTED: usize = 10_000;
 pub(crate) struct ReplicationSettings {
     /// Every shard has at least this many replicas.
     pub factor: usize,
-    /// No shard has more.
+    /// The largest number of replicas that a shard has.
     pub most: usize,
     /// True if a repair deletes a live object for which any replica has an older tombstone. Then nothing may be read
     /// above level ONE.
@@ -50,7 +50,7 @@ impl ReplicationSettings {
 pub(crate) struct Evidence {
     /// The number of objects that were read in each tenant, before any selection.
     pub listed: BTreeMap<Tenant, u64>,
-    /// The sum of their ids, and that of the read before.
+    /// The sum of the ids of the objects that were read.
     #[serde(skip)]
     pub ids: Wrapping<u128>,
     #[serde(skip)]
@@ -65,7 +65,8 @@ pub(crate) struct Evidence {
     pub is_unchecked: bool,
     /// True if a replica had missed a write from before this run.
     pub was_stale: bool,
-    /// True if any read of this run has found that, even one that cannot repair the replica.
+    /// True if any read of this run has found a replica that had missed a write, even one that cannot repair the
+    /// replica.
     pub was_ever_stale: bool,
     /// Set if a replica still lacks objects, with the reason. Then the count of the majority may be too low.
     pub lacking: Option<String>,
@@ -165,7 +166,7 @@ impl ReplicatedCollections {
         self.added.lock().contains_key(name)
     }
 
-    /// Takes the true numbers of replicas.
+    /// Records the shards that have more replicas than the factor in the definition.
     pub fn learn_counts(
         &self,
         name: &CollectionName,
@@ -182,7 +183,7 @@ impl ReplicatedCollections {
         Ok(())
     }
 
-    /// Call it for a collection that was created a moment ago.
+    /// Records that a collection was created a moment ago, so that no shard has additional replicas.
     pub fn note_new(&self, name: CollectionName) {
         self.added.lock().insert(name, ReplicaCounts::new());
     }

@@ -91,7 +91,7 @@ struct Search<'a> {
     client: &'a Client,
     collection: &'a ReplicatedCollection,
     tenant: &'a Tenant,
-    /// Sorted.
+    /// The ids that are known already, sorted.
     known: Vec<u128>,
 }
 
@@ -132,8 +132,8 @@ impl Search<'_> {
         }))
     }
 
-    /// `None` if the server refuses, or counts fewer ids than are known: its filter misses ids that were first written in
-    /// upper case.
+    /// Counts the unknown ids from `first` to `last`. `None` if the server refuses, or counts fewer ids than are known:
+    /// its filter misses ids that were first written in upper case.
     async fn gap(&self, first: u128, last: u128) -> Result<Option<Gap>> {
         let known = self.known.partition_point(|id| *id <= last)
             - self.known.partition_point(|id| *id < first);

@@ -85,7 +85,7 @@ impl<'a> Fields<'a> {
         Ok(array)
     }
 
-    /// The fast path, because most varints have one byte.
+    /// Reads a varint, with a fast path because most have one byte.
     #[inline]
     fn varint(&mut self) -> Result<u64> {
         match self.0 {

@@ -39,12 +39,12 @@ mod list {
 /// become -2^63 on amd64 and the nearest limit on arm64.
 const DOUBTFUL_INTS: [i64; 2] = [i64::MIN, i64::MAX];
 
-/// False if these bytes cannot contain such a value. Searches for its encodings as a varint and as the eight bytes in
-/// a list.
+/// False if these bytes cannot contain one of [`DOUBTFUL_INTS`]. Searches for its encodings as a varint and as the
+/// eight bytes in a list.
 pub(in crate::weaviate) fn may_hold_doubtful_int(properties: &[u8]) -> bool {
     const LEAST: [u8; 10] = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1];
     const LEAST_OF_LIST: [u8; 8] = i64::MIN.to_le_bytes();
-    /// Its varint has one more 0xff at the start.
+    /// The bytes of the largest `int` in a list. Its varint has one more 0xff at the start.
     const MOST: [u8; 8] = i64::MAX.to_le_bytes();
     static SPELLINGS: LazyLock<[Finder<'static>; 3]> = LazyLock::new(|| {
         let spellings: [&[u8]; 3] = [&LEAST, &LEAST_OF_LIST, &MOST];
@@ -102,7 +102,8 @@ fn has_doubtful_list(value: &[u8]) -> Result<bool> {
     Ok(false)
 }
 
-/// False if there are too few members for [`DEPTH_LIMIT`] levels. A member adds at most two levels: a list and its object.
+/// A quick test of whether properties may be nested too deeply. False if there are too few members for [`DEPTH_LIMIT`]
+/// levels. A member adds at most two levels: a list and its object.
 pub(in crate::weaviate) fn may_be_too_deep(properties: &[u8]) -> bool {
     /// The tag before the value of each member. As a control character, it is rare in text.
     const VALUE_TAG: u8 = 2 << 3 | 2;

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use crate::error::Result;
 use crate::model::Key;
 
-/// Watches the objects of one batch.
+/// Watches the objects of one batch for writes of applications, so that the sink does not overwrite those.
 pub(crate) trait Lookout: Send + Sync {
     /// Those of these objects that must no longer be written.
     fn keys_to_skip(&self, keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>>;

@@ -84,7 +84,8 @@ pub fn reason_of(words: &str) -> Reason {
     }
 }
 
-/// "invalid date property 'when' on class 'A'" concerns the definition; such a text about another property does not.
+/// True if the rejection in `words` is of the kind that the text `part` stands for. "invalid date property 'when' on
+/// class 'A'" concerns the definition; such a text about another property does not.
 fn is_about(words: &str, part: &str) -> bool {
     match part {
         " property '" => words.starts_with("invalid ") && words.contains(part),
@@ -92,7 +93,7 @@ fn is_about(words: &str, part: &str) -> bool {
     }
 }
 
-/// These texts are followed by a value, not a name.
+/// The texts in a rejection that are followed by a value, and not by a name.
 const BEFORE_VALUES: [&str; 3] = ["value is ", "JSON number ", "tenant not found: "];
 
 /// The text without values, ids and numbers.

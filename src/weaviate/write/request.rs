@@ -135,7 +135,7 @@ impl Request {
 pub(in crate::weaviate) trait WriteObject {
     fn begin(&mut self, collection: &CollectionName, key: &Key) -> Result<()>;
     fn property(&mut self, name: &str, json: &str) -> Result<()>;
-    /// Returns a reason if the format does not support the vector.
+    /// Adds a vector to the object. Returns a reason if the format does not support the vector.
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<Option<&'static str>>;
     /// Adds the object to the request and prepares for the next one.
     fn end(&mut self, request: &mut Vec<u8>);
@@ -199,7 +199,8 @@ impl Visit for RequestWriter<'_> {
         self.object.begin(self.collection, key)
     }
 
-    /// A value that cannot be encoded (an incomplete surrogate pair, 1e999) affects only its own object.
+    /// Encodes a property. A value that cannot be encoded (an incomplete surrogate pair, 1e999) affects only its own
+    /// object.
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         if self.rules.1.hide(name) {
             return Ok(());

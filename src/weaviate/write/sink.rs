@@ -60,7 +60,8 @@ pub struct CollectionSink {
     /// The number of objects that the server accepted so far.
     accepted: AtomicU64,
     grpc_target: tokio::sync::Mutex<GrpcTarget>,
-    /// True once this sink has overwritten a witness in a request of its own.
+    /// True once this sink has overwritten a witness (an object by which the job recognises the collection) in a
+    /// request of its own.
     has_renewed_witness: tokio::sync::Mutex<bool>,
     buffers: Buffers,
     /// The maximum request size learned from time-outs, for all lanes.
@@ -72,7 +73,7 @@ pub struct CollectionSink {
     first: FirstBatch,
     /// True if objects expire. gRPC does not return expired ones.
     has_ttl: bool,
-    /// `None` outside of a job, where nothing could record a nudge.
+    /// How writes with an unknown outcome are repeated. `None` outside of a job, where nothing could record a nudge.
     repeats: Option<Repeats>,
     /// Set if objects are sent with their references, which needs REST.
     renaming: Option<Renaming>,
@@ -106,8 +107,8 @@ impl CollectionSink {
         })
     }
 
-    /// For a job that has sent nothing yet and will store this number of objects. If the first batch does not match
-    /// the definition, nothing more is sent.
+    /// Tells the sink that its job has sent nothing yet and will store this number of objects. If the first batch does
+    /// not match the definition, nothing more is sent.
     pub fn beginning_with(self, objects: u64) -> Self {
         CollectionSink {
             first: FirstBatch::of(objects),
@@ -115,7 +116,8 @@ impl CollectionSink {
         }
     }
 
-    /// Repeats writes in doubt so that they are indexed. With `may_delete`, an object may be absent for a moment.
+    /// Repeats writes with an unknown outcome in such a way that their objects are indexed. With `may_delete`, an
+    /// object may be absent for a moment.
     pub(crate) fn mending_with(self, mender: Arc<Mender>, may_delete: bool) -> Self {
         CollectionSink {
             repeats: Some(Repeats { mender, may_delete }),
@@ -256,8 +258,9 @@ impl CollectionSink {
         Ok(())
     }
 
-    /// Repeats the object alternately with one that the server accepts, because a few equal failures prove nothing if
-    /// requests fail at random. Returns `failure` as an error if the server does not accept the other object either.
+    /// True if this object causes the failure. Repeats the object alternately with one that the server accepts, because
+    /// a few equal failures prove nothing if requests fail at random. Returns `failure` as an error if the server does
+    /// not accept the other object either.
     async fn is_to_blame(&self, batch: &mut Batch, index: usize, failure: Error) -> Result<bool> {
         let has_witness = batch.settled.contains(&Some(Outcome::Accepted));
         for _ in 0..if has_witness {
@@ -281,8 +284,8 @@ impl CollectionSink {
         Ok(true)
     }
 
-    /// Stores an object again that was accepted a moment ago. If the batch has none, progress of other lanes between
-    /// two failures is used instead.
+    /// True if the server still accepts other objects. Stores an object again that was accepted a moment ago. If the
+    /// batch has none, progress of other lanes between two failures is used instead.
     async fn is_server_working(&self, batch: &mut Batch) -> bool {
         let taken = |outcome: &Option<Outcome>| *outcome == Some(Outcome::Accepted);
         if let Some(index) = batch.settled.iter().position(taken) {
@@ -323,7 +326,8 @@ impl CollectionSink {
         outcomes_from_grpc_reply(&reply.await?, range.len())
     }
 
-    /// Leaves objects of the range unsettled if the lookout spares others after the displacement.
+    /// Sends a range of the batch and records the results. Some objects may stay without a result, if the lookout
+    /// excludes others after the stored ones were displaced (changed or deleted, so that they are indexed again).
     async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
         let sent = self.displace_and_store(batch, range).await;
         if sent
@@ -479,7 +483,8 @@ impl CollectionSink {
     }
 }
 
-/// Pushes the first half last, so that objects are processed in order.
+/// Splits a range in two and adds the halves to the stack `ranges`. Pushes the first half last, so that objects are
+/// processed in order.
 fn push_both_halves(range: Range<usize>, ranges: &mut Vec<Range<usize>>) {
     let middle = range.start + range.len() / 2;
     ranges.push(middle..range.end);
@@ -489,10 +494,11 @@ fn push_both_halves(range: Range<usize>, ranges: &mut Vec<Range<usize>>) {
 impl Sink for CollectionSink {
     type Batch = Batch;
     const NEEDS_INTENT: bool = true;
-    /// Two workers keep the server busy; a third one fills the time between the requests of a lane.
+    /// The default number of workers. Two workers keep the server busy; a third one fills the time between the requests
+    /// of a lane.
     const WORKERS: u32 = 3;
-    /// A request takes about twice the memory of its page, there may be two of them, and REST returns the whole
-    /// content.
+    /// The memory of one lane, in pages. A request takes about twice the memory of its page, there may be two of them,
+    /// and REST returns the whole content.
     const PAGES_PER_LANE: usize = 8;
 
     fn begin(&self, lane: &Lane) -> Batch {

@@ -32,7 +32,7 @@ use crate::weaviate::index::state::ShardIndexes;
 use crate::weaviate::wire::protobuf::{Fields, Wire};
 pub(in crate::weaviate) use signs::Sign;
 
-/// A count that takes longer may be waiting for a shard that does not load.
+/// The time after which a count is slow. A count that takes longer may be waiting for a shard that does not load.
 const SLOW_COUNT_THRESHOLD: Duration = Duration::from_secs(3);
 /// No server restarts within this time, so an index that it had is still there.
 const MIN_SERVER_RESTART_TIME: Duration = Duration::from_secs(2);
@@ -40,7 +40,7 @@ const MIN_SERVER_RESTART_TIME: Duration = Duration::from_secs(2);
 const MOST_TENANTS: usize = 1_000;
 const AT_ONCE: usize = 8;
 
-/// The first steps for the user. Nothing may be deleted before them.
+/// The flags that a hint recommends for leaving out inactive tenants.
 const SKIP_INACTIVE_ADVICE: &str = "with --skip-inactive and without --activate-tenants, and with --restart if a job is unfinished";
 const FIRST_STEPS: &str = "let the server finish starting; if that does not help, a shard is \
                            damaged: copy the server's data folder, which may have writes that no \
@@ -78,7 +78,7 @@ impl Node {
 
 /// What has shown that a collection is not loaded.
 enum Evidence {
-    /// A node has no index of it.
+    /// A node has no index of the collection.
     NoIndex,
     /// These shards have failed to load; with the server's words about the first one.
     Failed(Vec<String>, String),
@@ -87,7 +87,7 @@ enum Evidence {
 }
 
 impl Client {
-    /// The first steps for the user of a collection that is not loaded.
+    /// The first steps for the user of a collection that is not loaded. Nothing may be deleted before them.
     pub(crate) const FIRST_STEPS_IF_UNLOADED: &str = FIRST_STEPS;
 
     /// From now on, a collection that is not loaded gives a permanent error.
@@ -179,7 +179,8 @@ impl Client {
         self.refuse_if_listed(&name, evidence).await.map(|()| reply)
     }
 
-    /// The same for the error of a gRPC call. Searches and counts have the collection as the first field of their message.
+    /// Like [`Client::explain_reply`], for the error of a gRPC call. Searches and counts have the collection as the
+    /// first field of their message.
     pub(in crate::weaviate) async fn explain_call(&self, message: &[u8], error: Error) -> Error {
         let Some(Ok((1, Wire::Bytes(name)))) = Fields::of(message).next() else {
             return error;
@@ -190,7 +191,7 @@ impl Client {
         }
     }
 
-    /// The same for any error about this collection that quotes the server.
+    /// Like [`Client::explain_reply`], for any error about this collection that quotes the server.
     pub(in crate::weaviate) async fn explain_error(
         &self,
         name: &CollectionName,
@@ -356,7 +357,7 @@ impl Client {
         Ok((!lazy.is_empty()).then(|| Evidence::Silent(lazy.into_iter().collect())))
     }
 
-    /// `None` if the key may not ask.
+    /// Whether the node has no index of the collection; `None` if the key may not ask.
     async fn lacks_index(&self, name: &CollectionName) -> Result<Option<bool>> {
         // The name of a missing tenant keeps the server from loading any shard for this.
         let reply = self

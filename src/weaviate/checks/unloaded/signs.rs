@@ -14,7 +14,7 @@ const NO_INDEX: [&str; 3] = [
     "could not find index for class",
     "cannot find index for",
 ];
-/// Each is followed by the name of a shard.
+/// The texts that precede the name of a shard in the server's errors about loading it.
 const BEFORE_SHARD: [&str; 2] = ["Unable to load shard ", "init shard "];
 /// A shard also fails to load for these reasons, which say nothing about its files.
 const TRANSIENT_LOAD_ERRORS: [&str; 4] = [

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::model::CollectionName;
 use crate::sync::Mutex;
 
-/// What gRPC and REST have shown alike.
+/// What a comparison has found to be equal over gRPC and REST.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::weaviate) enum Shown {
     /// Neither protocol returned an object.
@@ -27,7 +27,7 @@ pub(in crate::weaviate) struct Confirmations {
     pub other_server: OnceLock<String>,
     /// The collections that were compared after their first objects had come over REST. Locked during that comparison.
     pub compared_late: tokio::sync::Mutex<BTreeSet<CollectionName>>,
-    /// Tells the user that such a comparison has ruled gRPC out.
+    /// Tells the user that a comparison in the middle of a job has ruled gRPC out.
     pub warn: OnceLock<Warn>,
 }
 
@@ -38,7 +38,8 @@ impl Confirmations {
         *known = shown.max(*known);
     }
 
-    /// `None` if the protocols were not compared in this collection, or gRPC belongs to another server.
+    /// What this collection has shown over both gRPC and REST. `None` if the protocols were not compared in this
+    /// collection, or gRPC belongs to another server.
     pub fn shown_by(&self, name: &CollectionName) -> Option<Shown> {
         let shown = self.shown.lock().get(name).copied()?;
         self.other_server.get().is_none().then_some(shown)

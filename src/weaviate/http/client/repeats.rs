@@ -11,11 +11,12 @@ use crate::retry::{Policy, Tries};
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::throttle::Limit;
 
-/// Some requests only save time, and must not hold up a job for as long as it would retry.
+/// The maximum number of repetitions of one request. Some requests only save time, and must not hold up a job for as
+/// long as it would retry.
 const MOST_REPEATS: u32 = 10;
-/// A write relies on checks that came before it.
+/// How long a refused write is repeated. The time is short, because a write relies on checks that came before it.
 const FOR_WRITES: Duration = Duration::from_secs(10);
-/// No server restarts in this time.
+/// How long a request is repeated if a limit is only suspected. No server restarts in this time.
 const FOR_SUSPECTED_LIMITS: Duration = Duration::from_secs(2);
 
 /// The repetitions of one request.
@@ -32,7 +33,7 @@ impl Client {
         self.policy.get_or_init(|| policy);
     }
 
-    /// Call it at the first refusal of a request.
+    /// Starts counting the repetitions of one request. Call it at the first refusal of a request.
     pub(in crate::weaviate) fn repeats(&self, patience: Patience) -> Repeats<'_> {
         Repeats {
             tries: self.policy.get().map(|it| it.tries("send a request")),

@@ -19,7 +19,8 @@ impl Client {
         self.has_answered.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
     }
 
-    /// Two independent questions. A far server gets both at once; a near one gets the second only if the first succeeds.
+    /// Runs two independent requests. A far server gets both at once; a near one gets the second only if the first
+    /// succeeds.
     pub(crate) async fn ask_both<A, B>(
         &self,
         first: impl Future<Output = Result<A>>,
@@ -32,8 +33,9 @@ impl Client {
         Ok((first?, second?))
     }
 
-    /// Does `work`, and asks a far server meanwhile what is needed later. Without an answer, the caller asks when it is
-    /// due: the server is near, the question has failed, or the work has changed the schema.
+    /// Does `work`, and meanwhile sends a remote server the `question` whose answer is needed later. The answer is
+    /// `None` if the server is local, the question has failed, or the work has changed the schema. The caller then asks
+    /// when it is due.
     pub(crate) async fn ask_ahead<A, B>(
         &self,
         work: impl Future<Output = Result<A>>,

@@ -15,10 +15,10 @@ use crate::weaviate::http::throttle::Throttle;
 /// What the clients of one command share about their server.
 #[derive(Default)]
 pub(crate) struct SharedFacts {
-    /// When the first of them was created.
+    /// When the first client of the command was created.
     pub(in crate::weaviate) began: OnceLock<Instant>,
     pub(in crate::weaviate) may_be_cluster: OnceLock<bool>,
-    /// Their requests to change definitions, tenants, shards or aliases.
+    /// The number of the clients' requests to change definitions, tenants, shards or aliases.
     pub(in crate::weaviate) schema_changes: AtomicU64,
     pub(in crate::weaviate) throttle: Arc<Throttle>,
     pub(in crate::weaviate) activations: ActivationPace,
@@ -56,16 +56,17 @@ impl Routes {
     }
 }
 
-/// What the next client need not ask again, unless a request has failed: the server may have been restarted.
+/// The server's replies that the next client need not request again, unless a request has failed: the server may have
+/// been restarted.
 #[derive(Default)]
 pub(in crate::weaviate) struct CachedAnswers {
-    /// The reply about its version and its limits.
+    /// The reply about the server's version and its limits.
     pub meta: OnceLock<Bytes>,
     pub has_no_roles: AtomicBool,
     pub are_doubted: AtomicBool,
 }
 
-/// The known state of the methods of counting.
+/// Which methods of counting objects the server is known to support.
 #[derive(Default)]
 pub(in crate::weaviate) struct CountMethods {
     pub has_no_aggregate: AtomicBool,
@@ -73,13 +74,13 @@ pub(in crate::weaviate) struct CountMethods {
     pub listing_fallback_state: AtomicU8,
 }
 
-/// Whether objects had to be listed in order to count them, and whether this was reported.
+/// No objects had to be listed in order to count them. The later states are [`LISTED`] and [`REPORTED`].
 pub(in crate::weaviate) const NOT_LISTED: u8 = 0;
 pub(in crate::weaviate) const LISTED: u8 = 1;
 pub(in crate::weaviate) const REPORTED: u8 = 2;
 
 impl CountMethods {
-    /// Changes the state; true if it was `from`.
+    /// Changes the state of counting by listing to `to` if it is `from`. True if it has changed.
     pub fn step(&self, from: u8, to: u8) -> bool {
         let order = Ordering::Relaxed;
         let stepped = self
@@ -125,7 +126,8 @@ impl NextGrpcAttempt {
         }
     }
 
-    /// After a failed attempt. One at a silent port takes long, and is followed by a much longer pause.
+    /// Schedules the next attempt after one that has failed. An attempt at a silent port takes long, and is followed by
+    /// a much longer pause.
     pub fn after(self, took: Duration) -> Self {
         NextGrpcAttempt {
             due: self
@@ -136,7 +138,7 @@ impl NextGrpcAttempt {
         }
     }
 
-    /// Counts bytes that went over REST.
+    /// Counts bytes that went over REST. True if gRPC should now be tried again.
     pub fn is_due_after(&mut self, bytes: usize) -> bool {
         self.moved = self.moved.saturating_add(bytes);
         self.moved >= self.due && Instant::now() >= self.not_before

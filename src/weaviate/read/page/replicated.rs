@@ -162,7 +162,8 @@ impl Client {
             .min()
     }
 
-    /// One list for each node, or one for all at the highest level, or none if the server must not or cannot be asked.
+    /// Lists the ids and update times that the replicas have for a page: one list for each node, or one for all at the
+    /// highest level, or none if the server must not or cannot be asked.
     async fn stamps_of_replicas(
         &self,
         collection: &ReplicatedCollection,

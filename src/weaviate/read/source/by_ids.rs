@@ -17,10 +17,10 @@ const MAX_IDS: usize = 1_000;
 /// The size of the objects in one request.
 const OBJECT_BYTES_PER_REQUEST: usize = 16 << 20;
 
-/// All objects are read at once instead, if there are fewer than this number for each id.
+/// The whole collection is read instead of single ids if it has fewer than this many objects for each wanted id.
 const WORTH_READING_ALL: u64 = 50;
 
-/// The reason for an object that was to be read again.
+/// The reason that is reported for an object of a repeated batch that no longer exists.
 const DELETED_FROM_SOURCE_REASON: &str = "it was deleted from the source in the meantime";
 
 impl CollectionSource {
@@ -188,7 +188,7 @@ impl CollectionSource {
     }
 }
 
-/// Objects that were read with vectors although none are wanted.
+/// Hides the vectors of objects that were read with them although none are wanted.
 struct WithoutVectors;
 
 impl Mask for WithoutVectors {

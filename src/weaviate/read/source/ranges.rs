@@ -20,13 +20,14 @@ const STRIDE: usize = 10;
 struct Piece {
     /// Listed ids, each with the number of listed objects up to it. Never empty.
     known: Vec<(u128, f64)>,
-    /// The distance between its ids; `None` if all were listed.
+    /// The distance between the ids of the range; `None` if all were listed.
     spacing: Option<f64>,
     until: u128,
 }
 
 impl Piece {
-    /// `None` if the ids after the start of the range lie beyond it. `is_full` if more may follow them.
+    /// The piece that starts with these listed `ids` and ends at `until`. `None` if the ids after the start of the
+    /// range lie beyond it. `is_full` if more may follow them.
     fn of(ids: &[u128], is_full: bool, until: u128) -> Option<Self> {
         let within = &ids[..ids.partition_point(|id| *id <= until)];
         let last = within.len().checked_sub(1)?;
@@ -83,7 +84,7 @@ fn next_piece_to_halve(pieces: &[Piece], count: f64, share: f64) -> Option<usize
     (rest > 0.0 && (rest > share / 4.0 || !is_plausible)).then_some(at)
 }
 
-/// The ids up to which lie these fractions of the objects.
+/// For each of these fractions, the id below which that fraction of the objects lies.
 fn quantiles(pieces: &[Piece], fractions: &[f64]) -> Vec<u128> {
     let mut points = Vec::new();
     let mut total = 0.0;
@@ -149,7 +150,8 @@ impl CollectionSource {
         Ok(Bounds::divide_all_keys_at(cuts))
     }
 
-    /// The ids of a tenant with `count` objects, in order.
+    /// Samples the ids of a tenant with `count` objects, and returns their ranges in order. `share` is the number of
+    /// objects for one process.
     async fn pieces(
         &self,
         policy: &Policy,

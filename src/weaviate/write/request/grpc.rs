@@ -235,7 +235,7 @@ impl Properties {
 /// The type of the elements in a list.
 #[derive(Clone, Copy)]
 enum ListKind {
-    /// Also used for `int` lists, because the server stores both as f64.
+    /// A list of numbers. Also used for `int` lists, because the server stores both as f64.
     Numbers,
     Texts,
     Bools,

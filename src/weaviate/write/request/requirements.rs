@@ -17,8 +17,8 @@ pub struct Requirements {
 }
 
 impl Requirements {
-    /// For a live source, whose definition may change while it is read. With `needs_vectors`, a module of the target may
-    /// not compute missing vectors.
+    /// The requirements for objects from a live source, whose definition may change while it is read. With
+    /// `needs_vectors`, a module of the target may not compute missing vectors.
     pub fn of_live_source(target: &Definition, needs_vectors: bool) -> Result<Self> {
         let properties = target.properties()?.into_iter();
         let mut vectors = target.vectorizers()?;

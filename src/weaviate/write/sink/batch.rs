@@ -13,15 +13,16 @@ use crate::weaviate::write::lookout::Lookout;
 use crate::weaviate::write::outcomes::Outcome;
 use crate::weaviate::write::request::Request;
 
-/// How many displacements of one size may be in vain in a row.
+/// How many displacements of one size may be in vain in a row. A displacement changes or deletes stored objects, so
+/// that the next write indexes them again.
 pub(super) const DISPLACEMENTS: u8 = 2;
 
-/// A request that is being built.
+/// A batch of objects to write: its request, and the result of each object.
 pub struct Batch {
     pub(super) lane: LaneId,
     pub(super) seq: u64,
     pub(super) request: Request,
-    /// The same objects, for encoding them in the other format or with nudges.
+    /// The pages with the objects of the request, for encoding them in the other format or with nudges.
     pub(super) pages: Vec<Arc<dyn Walk>>,
     /// The objects that gRPC refused, to be sent over REST.
     pub(super) second: Option<Box<Batch>>,
@@ -33,19 +34,20 @@ pub struct Batch {
     /// The total number of objects accepted by all lanes when this batch last failed completely.
     pub(super) accepted_at_failure: Option<u64>,
     pub(super) unreadable: Vec<Reject>,
-    /// True if an earlier run may have sent it.
+    /// True if an earlier run may have sent this batch.
     pub(super) is_repeated: bool,
     /// The objects that may be stored and not indexed. Batches with the same objects in the other format share them.
     pub(super) doubted: Arc<Mutex<BTreeSet<Key>>>,
     /// The objects that were refused in the other format.
     pub(super) refused: BTreeSet<Key>,
-    /// How many more times a displacement may be in vain. A bad link may never carry two batches in a row.
+    /// How many more times a displacement (a change or deletion of stored objects that makes the next write index them)
+    /// may be in vain. A bad link may never carry two batches in a row.
     pub(super) displacements: u8,
     /// The stored objects that were updated in order to index them again.
     pub(crate) mended: Vec<Key>,
-    /// The outages of replicas before its objects were sent.
+    /// The number of outages of replicas before the batch was sent.
     pub(super) outages: Option<u64>,
-    /// The number of its tenants whose replicas are flushed.
+    /// The number of the batch's tenants whose replicas are flushed.
     pub(super) flushed: usize,
     pub(super) lookout: Option<Arc<dyn Lookout>>,
 }
@@ -75,7 +77,7 @@ impl Batch {
         }
     }
 
-    /// Has `lookout` asked before each request.
+    /// Makes the sink ask `lookout` before each request which objects it must skip.
     pub(crate) fn watch_with(&mut self, lookout: Arc<dyn Lookout>) {
         self.lookout = Some(lookout);
     }
@@ -95,7 +97,7 @@ impl Batch {
         Ok(!skipped.is_empty())
     }
 
-    /// Has these objects indexed again, whether the batch holds them or not.
+    /// Marks these objects to be indexed again, whether the batch holds them or not.
     pub(crate) fn doubt(&self, keys: impl IntoIterator<Item = Key>) {
         self.doubted.lock().extend(keys);
     }
@@ -104,7 +106,7 @@ impl Batch {
         self.doubt(range.map(|at| self.request.key(at).clone()));
     }
 
-    /// Has the accepted objects sent and indexed again.
+    /// Marks the accepted objects to be sent and indexed again.
     pub(super) fn mark_accepted_for_resend(&mut self) {
         self.doubt(self.accepted_keys());
         self.doubt(self.second.iter().flat_map(|it| it.accepted_keys()));

@@ -13,7 +13,7 @@ use crate::weaviate::write::sink::Batch;
 /// The number of equal rejections that is enough to stop the job.
 const EQUAL_REJECTIONS_TO_STOP: u64 = 10;
 
-/// The state of the first batch.
+/// Holds back other batches until the first one has shown that the objects match the definition.
 pub(super) struct FirstBatch {
     /// True after an object was stored or was rejected for another reason.
     is_over: AtomicBool,
@@ -56,7 +56,7 @@ impl FirstBatchRefused {
 }
 
 impl FirstBatch {
-    /// For a job that may have stored objects already.
+    /// The state for a job that may have stored objects already. No batch waits.
     pub fn over() -> Self {
         FirstBatch {
             is_over: AtomicBool::new(true),
@@ -65,7 +65,7 @@ impl FirstBatch {
         }
     }
 
-    /// For a job that has sent nothing.
+    /// The state for a job that has sent nothing, and will store this number of objects.
     pub fn of(objects: u64) -> Self {
         FirstBatch {
             is_over: AtomicBool::new(false),

@@ -65,7 +65,7 @@ impl CollectionSink {
         }
     }
 
-    /// Writes the batch again in the language of REST. Nothing of it was sent over gRPC.
+    /// Encodes the batch again for REST. Nothing of it was sent over gRPC.
     fn turn_to_rest(&self, batch: &mut Batch) -> Result<()> {
         let all = batch.request.keys().cloned().collect();
         let mut over_rest = self.over_rest(batch, &all)?;
@@ -139,7 +139,8 @@ impl CollectionSink {
     }
 }
 
-/// `None` if the object itself may have caused the failure. Its batch will decide about it.
+/// Passes a result on, but turns a failure that the object itself may have caused into `None`. Its batch will decide
+/// about it.
 pub(super) fn unless_to_blame<T>(done: Result<T>) -> Result<Option<T>> {
     match done {
         Err(error) => match error.reaction() {

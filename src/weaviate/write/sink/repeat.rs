@@ -16,10 +16,11 @@ use crate::weaviate::write::outcomes::Outcome;
 use crate::weaviate::write::sink::batch::Only;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
-/// How a sink treats writes in doubt.
+/// How a sink repeats writes with an unknown outcome.
 pub(super) struct Repeats {
     pub mender: Arc<Mender>,
-    /// True if the job has created the collection and has not handed it over.
+    /// Whether objects may be deleted in order to index them again. True if the job has created the collection and has
+    /// not handed it over.
     pub may_delete: bool,
 }
 
@@ -66,7 +67,8 @@ impl CollectionSink {
         Ok(displaced)
     }
 
-    /// A batch with those of these objects that can be nudged. The nudges are durable on return.
+    /// A batch with those of these objects that can be nudged, which changes one bit of a vector or of coordinates. The
+    /// nudges are durable on return.
     fn batch_of_nudged_objects(
         &self,
         mender: &Mender,
@@ -121,7 +123,8 @@ impl CollectionSink {
         Ok(())
     }
 
-    /// False if the key may not delete, or if applications may use the collection.
+    /// Deletes these objects, so that the next write indexes them. False if the key may not delete, or if applications
+    /// may use the collection.
     async fn delete_if_allowed(&self, keys: &BTreeSet<Key>) -> Result<bool> {
         if self.client.is_behind_alias(&self.name).await? {
             return Ok(false);
@@ -144,7 +147,8 @@ impl CollectionSink {
         Ok(true)
     }
 
-    /// Records what the server has answered to the true objects. One that it refuses may be stored all the same.
+    /// Updates which objects may be missing from the indexes, after the server has answered the write of their true
+    /// values. One that it refuses may be stored all the same.
     pub(super) fn update_doubts(
         &self,
         batch: &Batch,
@@ -166,7 +170,7 @@ impl CollectionSink {
             .map_or(Ok(()), |it| it.mender.settle(indexed))
     }
 
-    /// Mends the stored objects that are still in doubt after the batch is settled.
+    /// Has the stored objects indexed again that may still be missing from an index after every object has its result.
     pub(super) async fn mend_the_rest(&self, batch: &mut Batch) -> Result<()> {
         let Some(Repeats { mender, .. }) = &self.repeats else {
             return Ok(());

@@ -14,7 +14,7 @@ use crate::weaviate::write::sink::{Batch, CollectionSink};
 const AT_ONCE: usize = 8;
 
 impl CollectionSink {
-    /// `None` if this batch is not written to several replicas.
+    /// The sink's [`Mender`]; `None` if this batch is not written to several replicas.
     fn mender_if_replicated(&self, batch: &Batch) -> Option<&Mender> {
         if batch.request.len() == 0 || !self.client.checks_replicas(&self.name) {
             return None;
@@ -22,7 +22,8 @@ impl CollectionSink {
         self.repeats.as_ref().map(|it| &*it.mender)
     }
 
-    /// Called before each attempt. After a failed one, it waits for a replica that is down.
+    /// Marks the accepted objects to be sent again if a replica had an outage since the last attempt. Called before
+    /// each attempt. After a failed one, it waits for a replica that is down.
     pub(super) async fn look_at_replicas(&self, batch: &mut Batch) -> Result<()> {
         let Some(mender) = self.mender_if_replicated(batch) else {
             return Ok(());
@@ -41,7 +42,8 @@ impl CollectionSink {
         Ok(())
     }
 
-    /// Called when every object has its result.
+    /// Flushes the indexes of all replicas, and fails with a transient error if a node may have restarted during the
+    /// batch. Called when every object has its result.
     pub(super) async fn flush_replicas(&self, batch: &mut Batch) -> Result<()> {
         let Some(mender) = self.mender_if_replicated(batch) else {
             return Ok(());

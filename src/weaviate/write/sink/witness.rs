@@ -10,8 +10,8 @@ use crate::weaviate::write::sink::grpc_probe::unless_to_blame;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 impl CollectionSink {
-    /// Stores one witness of the batch of a merge, and has its new creation time recorded, unless this sink has done
-    /// that before. Other lanes with witnesses wait meanwhile.
+    /// Stores one witness (an object by which the job recognises the collection) of the batch of a merge, and has its
+    /// new creation time recorded, unless this sink has done that before. Other lanes with witnesses wait meanwhile.
     pub(super) async fn renew_one_witness(&self, batch: &mut Batch) -> Result<()> {
         let is_merge = batch.lookout.is_some();
         if !is_merge || !self.identity.knows_any(&mut batch.request.keys()) {
