@@ -21,7 +21,7 @@ const UNMATCHED_NAME: &str = "ELYSIACTL_no_such_name";
 /// The built-in roles that the API can assign.
 const BUILT_IN: [&str; 2] = ["admin", "viewer"];
 /// The built-in roles that only the server's environment assigns.
-const OF_ENVIRONMENT: [&str; 2] = ["root", "read-only"];
+const ENVIRONMENT_ROLES: [&str; 2] = ["root", "read-only"];
 
 #[derive(Deserialize)]
 struct ListedRole {
@@ -64,7 +64,7 @@ impl Client {
             rules.users.insert(user.user_id, User { is_active });
         }
         for ListedRole { name, permissions } in roles {
-            if OF_ENVIRONMENT.contains(&name.as_str()) {
+            if ENVIRONMENT_ROLES.contains(&name.as_str()) {
                 continue;
             }
             rules

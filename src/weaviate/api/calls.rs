@@ -64,7 +64,7 @@ pub enum Collection {
 }
 
 /// The server's texts for an object in a tenant that the collection does not have (1.40: status 422).
-const NO_SUCH_PLACE: [&str; 3] = [
+const MISSING_TENANT_TEXTS: [&str; 3] = [
     "tenant not found",
     "has multi-tenancy enabled, but request was without tenant",
     "has multi-tenancy disabled, but request was with tenant",
@@ -396,7 +396,7 @@ impl Client {
             StatusCode::OK if !reply.body.is_empty() => Ok(Some(reply.body)),
             StatusCode::NOT_FOUND => Ok(None),
             // A missing tenant has no objects.
-            _ if NO_SUCH_PLACE
+            _ if MISSING_TENANT_TEXTS
                 .iter()
                 .any(|words| reply.server_message().contains(words)) =>
             {

@@ -140,7 +140,7 @@ impl Client {
         {
             return Ok(*count);
         }
-        if self.confirm_to_count(of).await?
+        if self.confirm_grpc_for_count(of).await?
             && let Some(count) = self.count_over_grpc(of.collection, of.message()).await?
         {
             return Ok(count);
@@ -186,7 +186,7 @@ impl Client {
 
     /// If GraphQL is disabled, connects to gRPC unless that was tried, and uses these objects to confirm that it
     /// reaches the same server.
-    async fn confirm_to_count(&self, of: &CountRequest<'_>) -> Result<bool> {
+    async fn confirm_grpc_for_count(&self, of: &CountRequest<'_>) -> Result<bool> {
         if self.is_grpc_untried() {
             let limit = self.meta().await?.grpc_max_message_size;
             // An error is ignored here, because REST can count too.

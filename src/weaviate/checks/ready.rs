@@ -80,7 +80,7 @@ impl Client {
             .all_ready
             .lock()
             .is_some_and(|it| it.elapsed() < SHORTEST_RESTART);
-        if is_recent || known.is_untold.load(Ordering::Relaxed) {
+        if is_recent || known.are_statistics_hidden.load(Ordering::Relaxed) {
             return false;
         }
         let asked = Instant::now();
@@ -100,7 +100,7 @@ impl Client {
         if reply.status == StatusCode::FORBIDDEN {
             self.shared
                 .readiness
-                .is_untold
+                .are_statistics_hidden
                 .store(true, Ordering::Relaxed);
         }
         let body = (reply.status == StatusCode::OK).then_some(&reply.body)?;

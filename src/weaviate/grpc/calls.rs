@@ -68,7 +68,7 @@ impl Client {
 
     /// Returns a page that may have been requested ahead, and the request for the following page if `next` creates
     /// one.
-    pub(in crate::weaviate) async fn call_in_turn(
+    pub(in crate::weaviate) async fn call_with_read_ahead(
         &self,
         grpc: &Grpc,
         message: Bytes,

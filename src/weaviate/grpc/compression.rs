@@ -24,10 +24,10 @@ const SLOW_BYTES_PER_SECOND: f64 = 1_500_000.0;
 /// less of the same link.
 const USUAL_REQUESTS: usize = 3;
 /// The minimum size of a transfer whose speed is measured. Smaller ones say nothing about the link.
-const TELLING_BYTES: usize = 32 << 10;
+const MIN_MEASURED_BYTES: usize = 32 << 10;
 /// The minimum delay of a request that can show a slow link. A request that is held back for a shorter time may only
 /// have waited for a processor.
-const TELLING_TIME: Duration = Duration::from_millis(400);
+const MIN_MEASURED_DELAY: Duration = Duration::from_millis(400);
 /// The gzip level of requests. The fastest level makes vectors larger.
 const LEVEL: Compression = Compression::new(3);
 
@@ -59,7 +59,7 @@ impl Link {
 
     /// Records how long the body of a reply took, to learn the speed of the link.
     pub fn received(&self, bytes: usize, took: Duration) {
-        if bytes >= TELLING_BYTES {
+        if bytes >= MIN_MEASURED_BYTES {
             self.0
                 .has_slow_replies
                 .store(is_slow(bytes, took), Ordering::Relaxed);
@@ -76,16 +76,17 @@ impl Link {
     pub fn sent(&self, bytes: usize, held_back: Duration, answered: Option<Duration>) {
         let requests = (Arc::strong_count(&self.0.requests) - 1).max(USUAL_REQUESTS);
         let is_slow = |took| is_slow(bytes.saturating_mul(requests) / USUAL_REQUESTS, took);
-        if held_back >= TELLING_TIME && is_slow(held_back) {
+        if held_back >= MIN_MEASURED_DELAY && is_slow(held_back) {
             self.0.has_slow_requests.store(true, Ordering::Relaxed);
-        } else if bytes >= TELLING_BYTES && answered.is_some_and(|took| !is_slow(took)) {
+        } else if bytes >= MIN_MEASURED_BYTES && answered.is_some_and(|took| !is_slow(took)) {
             self.0.has_slow_requests.store(false, Ordering::Relaxed);
         }
     }
 
     /// The compressed request, if that saves time.
     pub fn pack(&self, message: &[u8]) -> Option<Bytes> {
-        if message.len() < TELLING_BYTES / 4 || !self.is_gzip_useful(&self.0.has_slow_requests) {
+        if message.len() < MIN_MEASURED_BYTES / 4 || !self.is_gzip_useful(&self.0.has_slow_requests)
+        {
             return None;
         }
         let mut packed = Vec::new();
@@ -131,7 +132,7 @@ mod tests {
             let link = Link::default();
             let _sending = vec![link.sending(); requests];
             link.sent(2_000_000, Duration::from_secs(2), None);
-            assert_eq!(link.pack(&vec![0; TELLING_BYTES]).is_some(), is_packed);
+            assert_eq!(link.pack(&vec![0; MIN_MEASURED_BYTES]).is_some(), is_packed);
         }
     }
 }

@@ -25,7 +25,7 @@ use crate::weaviate::http::transfer::{Lost, Transfer};
 const MESSAGE_PREFIX_BYTES: usize = 5;
 
 /// The maximum memory that is reserved for a reply in advance. For a larger reply, it grows while the data arrives.
-const TAKEN_AT_ONCE: usize = 16 << 20;
+const MAX_RESERVED_BYTES: usize = 16 << 20;
 
 /// The settings of one gRPC call: everything except its message.
 #[derive(Clone)]
@@ -259,7 +259,7 @@ impl<'a> Reply<'a> {
         match usize::try_from(length) {
             // Memory is allocated only for bytes that have arrived.
             Ok(length) if length <= self.limit => {
-                Ok((self.buffers.take(length.min(TAKEN_AT_ONCE)), length))
+                Ok((self.buffers.take(length.min(MAX_RESERVED_BYTES)), length))
             }
             _ => Err(Status::resource_exhausted(format!(
                 "message length too large: {length} bytes, at most {}",
@@ -330,7 +330,7 @@ mod tests {
         let (buffer, length) = reply.message.unwrap();
         assert_eq!(length, 256 << 20);
         assert!(
-            buffer.capacity() < 2 * TAKEN_AT_ONCE,
+            buffer.capacity() < 2 * MAX_RESERVED_BYTES,
             "{}",
             buffer.capacity()
         );
@@ -405,7 +405,7 @@ mod tests {
         let (buffer, length) = reply.message.as_ref().unwrap();
         assert_eq!(*length, u32::MAX as usize);
         assert!(
-            buffer.capacity() <= 2 * TAKEN_AT_ONCE,
+            buffer.capacity() <= 2 * MAX_RESERVED_BYTES,
             "{}",
             buffer.capacity()
         );

@@ -18,8 +18,8 @@ const LONGEST_GAP: Duration = Duration::from_secs(2);
 /// Each answer shortens the gap between requests by this fraction.
 const GAP_DECAY_DIVISOR: u32 = 32;
 /// The number of answers after which one more request is sent at once. It doubles each time that proves too much.
-const FEWEST_ANSWERS: u32 = 8;
-const MOST_ANSWERS: u32 = 256;
+const MIN_ANSWERS_TO_WIDEN: u32 = 8;
+const MAX_ANSWERS_TO_WIDEN: u32 = 256;
 /// From this number of requests at once on, there is no limit.
 const UNTHROTTLED_CONCURRENCY: usize = 64;
 /// A request that hangs keeps the others waiting for no longer than this.
@@ -131,7 +131,7 @@ impl ThrottleState {
         } else {
             let factor = 1 + u32::from(std::mem::take(&mut self.is_widened));
             self.answers_to_widen =
-                (self.answers_to_widen * factor).clamp(FEWEST_ANSWERS, MOST_ANSWERS);
+                (self.answers_to_widen * factor).clamp(MIN_ANSWERS_TO_WIDEN, MAX_ANSWERS_TO_WIDEN);
             self.max_in_flight = Some(
                 self.max_in_flight
                     .map_or(others, |max_in_flight| max_in_flight.min(others)),
@@ -152,7 +152,7 @@ impl ThrottleState {
         self.answers += 1;
         if self.answers >= self.answers_to_widen {
             if self.is_widened {
-                self.answers_to_widen = FEWEST_ANSWERS.max(self.answers_to_widen / 2);
+                self.answers_to_widen = MIN_ANSWERS_TO_WIDEN.max(self.answers_to_widen / 2);
             }
             self.answers = 0;
             self.is_widened = true;
@@ -203,7 +203,7 @@ mod tests {
             state.slow_down();
         }
         assert_eq!((state.max_in_flight, state.gap), (Some(1), FIRST_GAP));
-        (0..UNTHROTTLED_CONCURRENCY as u32 * FEWEST_ANSWERS).for_each(|_| state.speed_up());
+        (0..UNTHROTTLED_CONCURRENCY as u32 * MIN_ANSWERS_TO_WIDEN).for_each(|_| state.speed_up());
         assert_eq!((state.max_in_flight, state.gap), (None, Duration::ZERO));
     }
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 const MANY_ENTRIES: u64 = 64;
 /// How often a longer log of the cluster counts as a restart. If the log grows more often while every node seems to
 /// stay up, others are changing the schema.
-const SUSPICIONS: u8 = 3;
+const MAX_SUSPECTED_RESTARTS: u8 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Outages {
@@ -92,7 +92,7 @@ impl Outages {
                 .is_some_and(|it| it != start);
         }
         self.suspicions = match (is_certain, own, self.count) {
-            (true, ..) | (_, 0, None) => SUSPICIONS,
+            (true, ..) | (_, 0, None) => MAX_SUSPECTED_RESTARTS,
             (_, 0, _) => self.suspicions - u8::from(is_suspected),
             _ => 0,
         };

@@ -120,11 +120,11 @@ impl Client {
     ) -> Result<ReadPage> {
         let page = match (plan, self.grpc_for(request.collection)) {
             (ReadPlan::Grpc, Some(grpc)) => {
-                let searched = self.search_in_turn(grpc, request, Parts::All, read_ahead);
+                let searched = self.search_with_read_ahead(grpc, request, Parts::All, read_ahead);
                 ReadPage::of_searched(searched.await?)
             }
             (ReadPlan::KeysOverGrpc, Some(grpc)) => {
-                let searched = self.search_in_turn(grpc, request, Parts::Keys, read_ahead);
+                let searched = self.search_with_read_ahead(grpc, request, Parts::Keys, read_ahead);
                 ReadPage::of_searched(searched.await?)
             }
             (ReadPlan::Joined, Some(grpc)) => {
@@ -160,7 +160,7 @@ impl Client {
     }
 
     /// Returns the page that was requested ahead if it matches, and requests the following one.
-    async fn search_in_turn(
+    async fn search_with_read_ahead(
         &self,
         grpc: &Grpc,
         request: &PageRequest<'_>,
@@ -169,7 +169,7 @@ impl Client {
     ) -> Result<SearchPage> {
         let (before, follow) = read_ahead.step(request, parts);
         let next = follow.clone().map(NextPageRequest::next);
-        let turn = self.call_in_turn(grpc, request.search(parts), before, next);
+        let turn = self.call_with_read_ahead(grpc, request.search(parts), before, next);
         let (reply, behind) = turn.await?;
         let page = SearchPage::parse(reply, request.tenant)?;
         read_ahead.keep(follow, &page, behind);

@@ -141,7 +141,7 @@ impl ReferenceBatch {
 
     /// Marks the objects of which this run has sent nothing, so that they are read before they are written. Only the
     /// first call has an effect.
-    pub(super) fn forget_what_is_new(&mut self) {
+    pub(super) fn mark_new_as_unseen(&mut self) {
         if !std::mem::replace(&mut self.is_looked_at, true) {
             let new = self.objects.iter_mut();
             let new = new.filter(|object| object.state == ReferenceWriteState::New);

@@ -39,7 +39,7 @@ impl ReferenceSink {
                 .iter()
                 .take_while(|object| object.links.key.tenant == key.tenant);
             let count = beside.count();
-            let shown = match self.shown_from(&key, count.max(least)).await {
+            let shown = match self.read_links_from(&key, count.max(least)).await {
                 Err(error) if super::calls::is_deleted_tenant(error.message()) => {
                     let (deleted, left) = rest.split_at_mut(count);
                     deleted
@@ -99,7 +99,7 @@ impl ReferenceSink {
     }
 
     /// The references of the object with this key, if it exists, and of some objects after it.
-    async fn shown_from(&self, key: &Key, wanted: usize) -> Result<Vec<Links>> {
+    async fn read_links_from(&self, key: &Key, wanted: usize) -> Result<Vec<Links>> {
         let usual = self.client.usual_object().max(1);
         let most = wanted.min(MAX_OBJECTS).min(MAX_BYTES / usual).max(1);
         match self.list_from(key, most).await {

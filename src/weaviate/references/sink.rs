@@ -151,12 +151,12 @@ impl ReferenceSink {
 
     async fn write(&self, batch: &mut ReferenceBatch) -> Result<()> {
         if self.keeps_others {
-            batch.forget_what_is_new();
+            batch.mark_new_as_unseen();
             self.read_back(&mut batch.objects).await?;
         }
         if self.are_new && !batch.is_repeated {
             if self.is_resumed {
-                batch.forget_what_is_new();
+                batch.mark_new_as_unseen();
                 self.read_back(&mut batch.objects).await?;
             }
             self.append_all(batch).await?;

@@ -61,7 +61,7 @@ impl Client {
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             for some in of_tenant.chunks(MAX_IDS) {
                 let unsure = match effect {
-                    Effect::Written => self.not_agreed(&collection, some).await?,
+                    Effect::Written => self.keys_not_proven_equal(&collection, some).await?,
                     Effect::Deleted => some.iter().collect(),
                 };
                 let aligned: Vec<_> = unsure
@@ -115,7 +115,7 @@ impl Client {
     }
 
     /// Those of these objects of one tenant that a listing does not show as equal on all replicas.
-    async fn not_agreed<'k>(
+    async fn keys_not_proven_equal<'k>(
         &self,
         collection: &ReplicatedCollection,
         keys: &'k [Key],

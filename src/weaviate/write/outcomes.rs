@@ -63,7 +63,7 @@ const TRANSIENT_ERROR_TEXTS: [&str; 12] = [
 ];
 
 /// The server writes these texts before the message of a vectorizer module, or of the service that the module uses.
-const OF_MODULE: [&str; 7] = [
+const MODULE_ERROR_PREFIXES: [&str; 7] = [
     "vectorize",
     "update vector",
     "connection to ",
@@ -87,7 +87,10 @@ const NO_ANSWER: [&str; 7] = [
 /// True if a module could not compute a vector at the moment, because its service is busy, failed or does not
 /// respond. A refused key, or an object that the service does not accept, is a permanent failure.
 fn is_module_busy(reason: &str) -> bool {
-    if !OF_MODULE.iter().any(|words| reason.contains(words)) {
+    if !MODULE_ERROR_PREFIXES
+        .iter()
+        .any(|words| reason.contains(words))
+    {
         return false;
     }
     match status_in(reason) {

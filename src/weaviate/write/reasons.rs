@@ -16,7 +16,7 @@ pub struct Reason {
 }
 
 /// Texts of the server (1.27 to 1.40) for objects that do not match the definition, with hints.
-const OF_DEFINITION: [(&str, &str); 7] = [
+const SCHEMA_MISMATCH_TEXTS: [(&str, &str); 7] = [
     (
         "failed with status: 401",
         "the service of the vectorizer refuses its API key; pass the right one with --header \
@@ -46,7 +46,7 @@ const OF_DEFINITION: [(&str, &str); 7] = [
 const TYPE_MISMATCH_HINT: &str = "give the property the type of its values with --schema-patch, or restore into a new collection with --name <NEW>";
 
 /// The server's text for a vector of another length than the first one of its index, with the hint.
-const OF_DIMENSIONS: (&str, &str) = (
+const DIMENSION_MISMATCH_TEXT: (&str, &str) = (
     "Existing nodes have vectors with length",
     "an index keeps the length of its first vector, even after a clear by id; if it is empty, \
      deactivate and activate its tenant, or without tenants run `elysiactl col clear` with \
@@ -75,8 +75,12 @@ pub fn reason_of(words: &str) -> Reason {
             is_of_definition: false,
         };
     }
-    let known = OF_DEFINITION.iter().find(|(part, _)| is_about(words, part));
-    let of_dimensions = words.contains(OF_DIMENSIONS.0).then_some(&OF_DIMENSIONS);
+    let known = SCHEMA_MISMATCH_TEXTS
+        .iter()
+        .find(|(part, _)| is_about(words, part));
+    let of_dimensions = words
+        .contains(DIMENSION_MISMATCH_TEXT.0)
+        .then_some(&DIMENSION_MISMATCH_TEXT);
     Reason {
         words: without_values(words),
         hint: known.or(of_dimensions).map(|(_, hint)| *hint),
@@ -94,14 +98,14 @@ fn is_about(words: &str, part: &str) -> bool {
 }
 
 /// The texts in a rejection that are followed by a value, and not by a name.
-const BEFORE_VALUES: [&str; 3] = ["value is ", "JSON number ", "tenant not found: "];
+const VALUE_PREFIXES: [&str; 3] = ["value is ", "JSON number ", "tenant not found: "];
 
 /// The text without values, ids and numbers.
 fn without_values(words: &str) -> String {
     let mut kept = String::with_capacity(words.len());
     let mut rest = words;
     while let Some(first) = rest.chars().next() {
-        let is_value = BEFORE_VALUES.iter().any(|before| kept.ends_with(before));
+        let is_value = VALUE_PREFIXES.iter().any(|before| kept.ends_with(before));
         let quoted =
             matches!(first, '\'' | '"').then(|| leading_quoted_text(rest, first, is_value));
         let (taken, shown) = match quoted {

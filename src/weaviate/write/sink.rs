@@ -36,7 +36,7 @@ use crate::weaviate::write::outcomes::{
     Outcome, common_failure, error_if_postponed, outcomes_from_grpc_reply, outcomes_from_rest_reply,
 };
 use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
-use batch::{DISPLACEMENTS, Only, outcome_of_batch};
+use batch::{MAX_FAILED_DISPLACEMENTS, Only, outcome_of_batch};
 use first::FirstBatch;
 use grpc_probe::GrpcTarget;
 use repeat::Repeats;
@@ -190,12 +190,12 @@ impl CollectionSink {
                 error.is_transient() && self.pace.lock().failed(bytes, began.elapsed())
             };
             if shrinks && range.len() > 1 {
-                batch.displacements = DISPLACEMENTS;
+                batch.displacements = MAX_FAILED_DISPLACEMENTS;
             }
             if error.is_time_out() && batch.time_outs.count() {
                 self.portion().halve(range.len(), began.elapsed());
                 if range.len() > 1 {
-                    batch.displacements = DISPLACEMENTS;
+                    batch.displacements = MAX_FAILED_DISPLACEMENTS;
                 }
             }
             if error.reaction() == Reaction::TooLarge {
@@ -361,7 +361,7 @@ impl CollectionSink {
         }
         let outcomes = outcomes?;
         if !displaced.is_empty() {
-            batch.displacements = DISPLACEMENTS;
+            batch.displacements = MAX_FAILED_DISPLACEMENTS;
         }
         if let Some(reason) = common_failure(&outcomes) {
             let refused = self.client.refused(reason);
@@ -528,7 +528,7 @@ impl Sink for CollectionSink {
 
     async fn apply(&self, batch: &mut Batch) -> Result<Applied> {
         let mut alone = self.first.wait().await?;
-        Box::pin(self.look_at_replicas(batch)).await?;
+        Box::pin(self.check_replica_outages(batch)).await?;
         if self.identity.knows_any(&mut batch.request.keys()) {
             self.identity.distrust();
         }

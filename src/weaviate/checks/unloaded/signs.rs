@@ -15,7 +15,7 @@ const NO_INDEX: [&str; 3] = [
     "cannot find index for",
 ];
 /// The texts that precede the name of a shard in the server's errors about loading it.
-const BEFORE_SHARD: [&str; 2] = ["Unable to load shard ", "init shard "];
+const SHARD_NAME_PREFIXES: [&str; 2] = ["Unable to load shard ", "init shard "];
 /// A shard also fails to load for these reasons, which say nothing about its files.
 const TRANSIENT_LOAD_ERRORS: [&str; 4] = [
     "memory pressure",
@@ -41,7 +41,7 @@ impl<'a> Sign<'a> {
         {
             return None;
         }
-        let rest = BEFORE_SHARD
+        let rest = SHARD_NAME_PREFIXES
             .iter()
             .find_map(|it| Some(said.split_once(it)?.1))?;
         let is_of_name = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');

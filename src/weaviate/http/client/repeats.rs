@@ -15,9 +15,9 @@ use crate::weaviate::http::throttle::Limit;
 /// long as it would retry.
 const MOST_REPEATS: u32 = 10;
 /// How long a refused write is repeated. The time is short, because a write relies on checks that came before it.
-const FOR_WRITES: Duration = Duration::from_secs(10);
+const WRITE_RETRY_TIME: Duration = Duration::from_secs(10);
 /// How long a request is repeated if a limit is only suspected. No server restarts in this time.
-const FOR_SUSPECTED_LIMITS: Duration = Duration::from_secs(2);
+const SUSPECTED_LIMIT_RETRY_TIME: Duration = Duration::from_secs(2);
 
 /// The repetitions of one request.
 pub(in crate::weaviate) struct Repeats<'a> {
@@ -64,11 +64,11 @@ impl Repeats<'_> {
 /// How long a request is repeated.
 fn longest_retry_time(limit: Limit, patience: Patience) -> Duration {
     match (limit, patience) {
-        (Limit::Stated, Patience::Write) => FOR_WRITES,
+        (Limit::Stated, Patience::Write) => WRITE_RETRY_TIME,
         (Limit::Stated, _) => Duration::MAX,
         // It may have had an effect.
         (Limit::Suspected, Patience::Write) => Duration::ZERO,
-        (Limit::Suspected, _) => FOR_SUSPECTED_LIMITS,
+        (Limit::Suspected, _) => SUSPECTED_LIMIT_RETRY_TIME,
     }
 }
 

@@ -35,7 +35,7 @@ pub(in crate::weaviate) struct Readiness {
     /// When every node was last known to be ready.
     pub all_ready: Mutex<Option<Instant>>,
     /// True if the key may not read the statistics.
-    pub is_untold: AtomicBool,
+    pub are_statistics_hidden: AtomicBool,
 }
 
 /// The routes on which the server has answered. A gateway that no longer knows one of them has lost the server for a while.

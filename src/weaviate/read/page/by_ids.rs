@@ -18,7 +18,7 @@ const AT_ONCE: usize = 8;
 
 impl Client {
     /// The objects with these keys, which must be of one active tenant. They are sorted; missing objects are left out.
-    pub(in crate::weaviate) async fn read_these(
+    pub(in crate::weaviate) async fn read_by_keys(
         &self,
         plan: ReadPlan,
         collection: &CollectionName,

@@ -133,7 +133,7 @@ impl CollectionSource {
                 while let Some(Key { tenant, .. }) = rest.first() {
                     let some = &rest[..rest.len().min(self.ids_at_once())];
                     let read =
-                        |plan| Box::pin(self.client.read_these(plan, &self.name, tenant, some));
+                        |plan| Box::pin(self.client.read_by_keys(plan, &self.name, tenant, some));
                     let page = match read(self.plan).await {
                         Err(error) if error.reaction() != Reaction::TooLarge => return Err(error),
                         Err(_) if some.len() > 1 => {

@@ -28,7 +28,7 @@ impl CollectionSource {
         let (from, until) = range(lane, cursor)?;
         for tenant in self.tenants_from(from, until) {
             let after = from.filter(|key| key.tenant == *tenant).map(|key| key.id);
-            match self.look_at_next(tenant, after).await? {
+            match self.try_read_next(tenant, after).await? {
                 SingleReadOutcome::None => continue,
                 // The object can be read now, so nothing may be skipped.
                 SingleReadOutcome::Readable => return Ok(None),
@@ -64,7 +64,7 @@ impl CollectionSource {
     }
 
     /// Tries to read the first object after `after`.
-    async fn look_at_next(
+    async fn try_read_next(
         &self,
         tenant: &Tenant,
         after: Option<ObjectId>,

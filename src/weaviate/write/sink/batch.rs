@@ -15,7 +15,7 @@ use crate::weaviate::write::request::Request;
 
 /// How many displacements of one size may be in vain in a row. A displacement changes or deletes stored objects, so
 /// that the next write indexes them again.
-pub(super) const DISPLACEMENTS: u8 = 2;
+pub(super) const MAX_FAILED_DISPLACEMENTS: u8 = 2;
 
 /// A batch of objects to write: its request, and the result of each object.
 pub struct Batch {
@@ -69,7 +69,7 @@ impl Batch {
             is_repeated: false,
             doubted: Arc::default(),
             refused: BTreeSet::new(),
-            displacements: DISPLACEMENTS,
+            displacements: MAX_FAILED_DISPLACEMENTS,
             mended: Vec::new(),
             outages: None,
             flushed: 0,
@@ -115,7 +115,7 @@ impl Batch {
         }
         self.second = None;
         self.flushed = 0;
-        self.displacements = DISPLACEMENTS;
+        self.displacements = MAX_FAILED_DISPLACEMENTS;
     }
 
     pub(super) fn doubted_in(&self, range: &Range<usize>) -> BTreeSet<Key> {

@@ -61,12 +61,12 @@ impl CollectionSink {
                 self.client.confirmations.add(&self.name, Shown::Objects);
                 Ok(())
             }
-            GrpcTarget::Unknown | GrpcTarget::Hidden => self.turn_to_rest(batch),
+            GrpcTarget::Unknown | GrpcTarget::Hidden => self.reencode_for_rest(batch),
         }
     }
 
     /// Encodes the batch again for REST. Nothing of it was sent over gRPC.
-    fn turn_to_rest(&self, batch: &mut Batch) -> Result<()> {
+    fn reencode_for_rest(&self, batch: &mut Batch) -> Result<()> {
         let all = batch.request.keys().cloned().collect();
         let mut over_rest = self.over_rest(batch, &all)?;
         over_rest.unreadable = std::mem::take(&mut batch.unreadable);
@@ -90,7 +90,7 @@ impl CollectionSink {
         } else {
             self.client.times(&self.name, &key).await
         };
-        let Some(before) = unless_to_blame(before)? else {
+        let Some(before) = ignore_object_failure(before)? else {
             return Ok(GrpcTarget::Unknown);
         };
         let mut alone = self.over_rest(batch, &BTreeSet::from([key.clone()]))?;
@@ -101,7 +101,7 @@ impl CollectionSink {
         if batch.skip_changed(index..index + 1).await? {
             return Ok(GrpcTarget::Unknown);
         }
-        let sent = unless_to_blame(self.send(&mut alone, range).await)?;
+        let sent = ignore_object_failure(self.send(&mut alone, range).await)?;
         if sent.is_none() || alone.accepted_keys().is_empty() {
             return Ok(GrpcTarget::Unknown);
         }
@@ -141,7 +141,7 @@ impl CollectionSink {
 
 /// Passes a result on, but turns a failure that the object itself may have caused into `None`. Its batch will decide
 /// about it.
-pub(super) fn unless_to_blame<T>(done: Result<T>) -> Result<Option<T>> {
+pub(super) fn ignore_object_failure<T>(done: Result<T>) -> Result<Option<T>> {
     match done {
         Err(error) => match error.reaction() {
             Reaction::Suspect | Reaction::Split | Reaction::TooLarge => Ok(None),

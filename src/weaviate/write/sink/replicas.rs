@@ -24,7 +24,7 @@ impl CollectionSink {
 
     /// Marks the accepted objects to be sent again if a replica had an outage since the last attempt. Called before
     /// each attempt. After a failed one, it waits for a replica that is down.
-    pub(super) async fn look_at_replicas(&self, batch: &mut Batch) -> Result<()> {
+    pub(super) async fn check_replica_outages(&self, batch: &mut Batch) -> Result<()> {
         let Some(mender) = self.mender_if_replicated(batch) else {
             return Ok(());
         };

@@ -6,7 +6,7 @@
 
 use crate::error::Result;
 use crate::weaviate::write::outcomes::Outcome;
-use crate::weaviate::write::sink::grpc_probe::unless_to_blame;
+use crate::weaviate::write::sink::grpc_probe::ignore_object_failure;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 impl CollectionSink {
@@ -29,7 +29,7 @@ impl CollectionSink {
             let alone = index..index + 1;
             if batch.settled[index].is_none() && !batch.skip_changed(alone.clone()).await? {
                 // An object that the server refuses is judged with the rest of the batch.
-                unless_to_blame(self.send(batch, alone).await)?;
+                ignore_object_failure(self.send(batch, alone).await)?;
             }
             if batch.settled[index] == Some(Outcome::Accepted) {
                 self.identity.wrote(vec![key]).await?;
