@@ -22,7 +22,7 @@ pub async fn run<V: Verb>(
     opened: Opened,
     context: &Context,
 ) -> Result<Summary> {
-    let summary = run_job_or_share(verb, (folder, opened), context, None, 0).await?;
+    let summary = run_job_or_share(verb, folder, opened, context, None, 0).await?;
     summary.ok_or_else(|| Error::new(Kind::Failed, "the job has not reached its end"))
 }
 
@@ -34,7 +34,8 @@ type LaneFilter<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
 /// `resumes` is the number of times that the job was resumed, including this attempt.
 pub(crate) async fn run_job_or_share<V: Verb>(
     verb: &V,
-    (folder, opened): (Arc<JobFolder>, Opened),
+    folder: Arc<JobFolder>,
+    opened: Opened,
     context: &Context,
     own: Option<LaneFilter<'_>>,
     resumes: u32,

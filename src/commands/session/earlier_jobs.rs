@@ -10,9 +10,12 @@ use crate::printed;
 /// Rewords a hint that advises other flags for a command that resumes `job`, because a job refuses other settings. A hint
 /// with a remedy stays as it is.
 pub(in crate::commands) fn advise_cancelling_first(error: Error, job: &State) -> Error {
-    let Some(advice) = error.hint().filter(|_| error.remedy().is_none()) else {
+    let Some(advice) = error.hint() else {
         return error;
     };
+    if error.remedy().is_some() {
+        return error;
+    }
     let hint = format!(
         "job {} cannot take other flags, so run `{}`; then repeat its command, and {advice}",
         job.job,

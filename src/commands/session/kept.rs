@@ -23,7 +23,7 @@ pub(in crate::commands) fn describe_job_progress(
     let lacks_some = job.kind().only_deletes() && job.settings().activates_tenants();
     let done = counted_of(
         tally.accepted,
-        state.total.filter(|_| !lacks_some),
+        if lacks_some { None } else { state.total },
         "object",
     );
     let target = if state.spec.identity.is_group() {

@@ -221,7 +221,11 @@ impl Session {
         let look = policy
             .first_contact
             .or(self.is_dry_run.then_some(FIRST_LOOK));
-        look.filter(|_| policy.wait_for_server.is_none())
+        if policy.wait_for_server.is_none() {
+            look
+        } else {
+            None
+        }
     }
 
     /// Sends the plan of a job to the reporter, which shows it to the user.
@@ -316,7 +320,8 @@ impl Session {
         let own = is_own.as_ref().map(|it| it as _);
         let outcome = Box::pin(engine::run_job_or_share(
             verb,
-            (folder.clone(), opened),
+            folder.clone(),
+            opened,
             &context,
             own,
             RESUME_COUNT.of(&state)?.unwrap_or(0),

@@ -29,11 +29,13 @@ pub(super) fn set_report_members<'a, V: Serialize>(
     };
     let stored: BTreeMap<String, &RawValue> =
         serde_json::from_str(&text).map_err(damaged_report_error)?;
-    let stored = stored.into_iter().map(|it| (it.0, Member::Stored(it.1)));
+    let stored = stored
+        .into_iter()
+        .map(|(name, value)| (name, Member::Stored(value)));
     let mut members = BTreeMap::from_iter(stored);
     members.extend(
         new.into_iter()
-            .map(|it| (it.0.to_owned(), Member::New(it.1))),
+            .map(|(name, value)| (name.to_owned(), Member::New(value))),
     );
     folder.stream_report(&|file| {
         serde_json::to_writer_pretty(&mut *file, &members)?;

@@ -73,7 +73,10 @@ pub(in crate::commands) fn choose_lane_and_share_counts(
     tuning: &Tuning,
     objects: u64,
 ) -> Result<Option<(u32, u32)>> {
-    let shares = SHARES.of(state)?.filter(|_| !PLANNED.is_in(state));
+    let shares = SHARES.of(state)?;
+    if PLANNED.is_in(state) {
+        return Ok(None);
+    }
     Ok(shares.map(|shares| {
         let most = tuning.workers.unwrap_or(DEFAULT_LANES_PER_SHARE).max(1);
         let worthwhile = objects / u64::from(shares.max(1)) / MIN_OBJECTS_PER_LANE;

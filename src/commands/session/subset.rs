@@ -85,17 +85,14 @@ impl Subset {
             .and_then(Value::as_str);
         let is_left_out = |name: &&str| !self.properties.iter().any(|selected| selected == name);
         let expiry = expiry.filter(|name| names().any(|there| there == *name));
-        match expiry
-            .filter(is_left_out)
-            .filter(|_| !self.properties.is_empty())
-        {
-            Some(name) => Err(Error::new(
+        match expiry.filter(is_left_out) {
+            Some(name) if !self.properties.is_empty() => Err(Error::new(
                 Kind::Usage,
                 format!("--property leaves out `{name}`, which determines when the objects expire"),
             )
             .with_kept("nothing was changed")
             .with_hint(format!("add `{name}` to --property"))),
-            None => Ok(()),
+            _ => Ok(()),
         }
     }
 
@@ -205,9 +202,11 @@ impl Subset {
     /// The ids of `--ids`, if an object is expected for each of them. `None` if missing ids are allowed, and also with
     /// a filter, because an object may then exist without being selected.
     pub(crate) fn ids_that_must_exist(&self) -> Option<&IdSet> {
-        self.ids
-            .as_ref()
-            .filter(|_| self.filter.is_none() && !self.may_lack_ids)
+        if self.filter.is_none() && !self.may_lack_ids {
+            self.ids.as_ref()
+        } else {
+            None
+        }
     }
 
     /// A sentence for the report that says how many ids of `--ids` have no object; `None` if none is known to be

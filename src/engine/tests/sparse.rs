@@ -141,7 +141,7 @@ impl SparseJob {
             asked: shared.clone(),
         });
         let outcome =
-            engine::run_job_or_share(&search, (folder, opened), &context, None, resumes).await;
+            engine::run_job_or_share(&search, folder, opened, &context, None, resumes).await;
         let first = asked.lock()[0].clone();
         (outcome.map(|summary| summary.unwrap().tally), first)
     }
