@@ -299,8 +299,8 @@ fn find_latest_base<'a>(
     let is_base =
         |it: &&Archived| it.entry.is_complete && earlier.outline_of_archive(it).features.is_base();
     let base = related.clone().rfind(is_base);
-    if let Some((file, error)) = earlier.unreadable.last().filter(|it| {
-        !is_differential_archive_name(&it.0) && base.is_none_or(|base| it.0 > base.entry.file)
+    if let Some((file, error)) = earlier.unreadable.last().filter(|(file, _)| {
+        !is_differential_archive_name(file) && base.is_none_or(|base| *file > base.entry.file)
     }) {
         return Err(match error.kind() {
             Kind::Difference => format!("`{file}` is damaged"),

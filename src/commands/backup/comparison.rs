@@ -147,7 +147,8 @@ impl Backup<'_> {
         &self,
         facts: &BackupFacts,
     ) -> Result<Option<Error>> {
-        let (session, checked) = (self.session, self.checked.lock().take());
+        let session = self.session;
+        let checked = self.checked.lock().take();
         let check_again = || {
             let name = &facts.created_archive()?.archive;
             let archive = record::open_for_check(&self.storage, name)?;

@@ -60,7 +60,7 @@ impl Backup<'_> {
             .active_tenant_object_counts(&self.seen.chosen)
             .await?
             .iter()
-            .map(|it| it.1)
+            .map(|(_, count)| *count)
             .sum();
         let uncounted = TENANTS_WITH_COUNT_MISMATCH
             .of(&self.folder.state()?)?
@@ -350,7 +350,11 @@ impl Backup<'_> {
             let again = self
                 .relist_to_find_shortfalls(short.keys().cloned().collect())
                 .await?;
-            short.retain(|tenant, (count, _)| again.get(tenant).is_some_and(|it| it.0 == *count));
+            short.retain(|tenant, (count, _)| {
+                again
+                    .get(tenant)
+                    .is_some_and(|(relisted, _)| *relisted == *count)
+            });
         }
         Ok(short.values().map(|(count, listed)| count - listed).sum())
     }

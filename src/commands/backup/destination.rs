@@ -143,5 +143,5 @@ fn has_signs_of_backups(folder: &Local) -> Result<bool> {
         || folder
             .list("")?
             .iter()
-            .any(|it| Local::is_sign_of_backups(&it.0)))
+            .any(|(name, _)| Local::is_sign_of_backups(name)))
 }

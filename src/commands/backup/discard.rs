@@ -67,14 +67,16 @@ pub(super) fn discard_backup_and_notify(
     let is_gone = !RecordedJob::of(state).settings().is_piped()
         && is_destination_gone(state.spec.identity.target.as_ref());
     discard_unfinished_backup(session, folder, state)?;
-    let what = match ARCHIVE.is_in(state) {
-        true if has_published_archive(state) => " is deleted; its finished archive is kept",
-        true if RecordedJob::of(state).settings().is_append_only() => {
-            " is deleted; `backups prune` deletes its unfinished archive"
-        }
-        true if is_gone => " is deleted; its unfinished archive is not, because its folder is gone",
-        true => " and its unfinished archive are deleted",
-        false => " is removed",
+    let what = if !ARCHIVE.is_in(state) {
+        " is removed"
+    } else if has_published_archive(state) {
+        " is deleted; its finished archive is kept"
+    } else if RecordedJob::of(state).settings().is_append_only() {
+        " is deleted; `backups prune` deletes its unfinished archive"
+    } else if is_gone {
+        " is deleted; its unfinished archive is not, because its folder is gone"
+    } else {
+        " and its unfinished archive are deleted"
     };
     let note = format!("job {}{what}", state.job);
     session.emit_note(&note);
@@ -90,9 +92,12 @@ pub(super) fn only_copy_of_job(
     let is_needless = has_published_archive(state)
         || DISCARDED.is_in(state)
         || RecordedJob::of(state).settings().is_piped();
-    let Some(name) = ARCHIVE.of(state)?.filter(|_| !is_needless) else {
+    let Some(name) = ARCHIVE.of(state)? else {
         return Ok(None);
     };
+    if is_needless {
+        return Ok(None);
+    }
     let storage = open_job_destination(&state.spec.identity, &session.policy_before_job())?;
     let staging = Staging::of(&*storage, &name);
     // After a kill, the tally in the state is behind that in the journal.
@@ -156,7 +161,7 @@ pub(in crate::commands) async fn discard_backup_of_deleted_collection(
         None => None,
     };
     let job = session.lock_unfinished_job(&identity)?;
-    let Some((folder, state)) = job.filter(|it| is_at_job_address(&it.1, &client)) else {
+    let Some((folder, state)) = job.filter(|(_, state)| is_at_job_address(state, &client)) else {
         return Ok(());
     };
     folder

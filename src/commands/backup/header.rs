@@ -419,7 +419,9 @@ impl Backup<'_> {
             self.save_trailer_and_index()?;
         }
         let opened = self.open_unfinished_archive(facts)?.publish_and_open()?;
-        if let Some(archive) = opened.filter(|_| !self.lineage.needs_archive_version_2()) {
+        if let Some(archive) = opened
+            && !self.lineage.needs_archive_version_2()
+        {
             self.published.get_or_init(|| archive);
         }
         let published = self.folder.update_state(|state| PUBLISHED.set(state));

@@ -137,9 +137,9 @@ impl FinishedBackup<'_> {
     pub(super) fn write_report_and_catalogue(&self, summary: &Summary) -> Result<()> {
         stage::add_verification_to_report(self.folder)?;
         let is_different = summary.verdict == Verdict::Different;
-        let archive = match self.opened.filter(|_| !is_different) {
-            Some(archive) => Ok(archive.clone()),
-            None => {
+        let archive = match self.opened {
+            Some(archive) if !is_different => Ok(archive.clone()),
+            _ => {
                 open_archive_without_decrypting(self.storage, &recorded_archive_name(self.folder)?)
             }
         };

@@ -40,12 +40,12 @@ impl Backup<'_> {
         }
         let state = self.folder.state()?;
         let archived = facts.tenants.iter().flat_map(|it| &it.states);
-        let used = archived.filter(|it| {
-            let tenant = Tenant::named(&it.name);
-            it.status == "COLD"
+        let used = archived.filter(|listed| {
+            let tenant = Tenant::named(&listed.name);
+            listed.status == "COLD"
                 && self.seen.to_activate.contains(&tenant)
                 && (self.seen.presence.is_active(&tenant)
-                    || was_used_by_others(&state, name, &it.name))
+                    || was_used_by_others(&state, name, &listed.name))
         });
         let changed = BTreeSet::from_iter(used.map(|it| TenantHash::from_name(&it.name)));
         if changed.is_empty() {

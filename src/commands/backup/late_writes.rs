@@ -66,7 +66,7 @@ impl Backup<'_> {
                 &self.request.collection,
             );
             walk.record_keys_done_through(
-                next.as_ref().map(|it| &it.0),
+                next.as_ref().map(|(key, _)| key),
                 &(&recent[recorded..], listed),
             )?;
             recorded = recent.len();
@@ -107,21 +107,21 @@ impl Backup<'_> {
         job: &Job,
         archive: Option<&Archive>,
     ) -> Result<bool> {
-        let undecided = match since
-            .lacking
-            .tenants_possibly_written_late()
-            .filter(|_| since.has_true_versions)
-        {
+        if !since.has_true_versions {
+            return Ok(false);
+        }
+        let undecided = match since.lacking.tenants_possibly_written_late() {
             Some(undecided) if !undecided.is_empty() => undecided,
             decided => return Ok(decided.is_some()),
         };
         let is_counted = self.client.replication(&self.request.collection).is_none()
             || self.client.counts_majority();
-        let Some(roster) = TenantRoster::load_from_job(&self.folder)?
-            .filter(|_| is_counted && !self.selection.selects_objects())
-        else {
+        let Some(roster) = TenantRoster::load_from_job(&self.folder)? else {
             return Ok(false);
         };
+        if !is_counted || self.selection.selects_objects() {
+            return Ok(false);
+        }
         let mut older = BTreeMap::<Tenant, u64>::new();
         let mut add =
             |tenant, time| *older.entry(tenant).or_default() += u64::from(time < since.started);

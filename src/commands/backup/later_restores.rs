@@ -56,7 +56,9 @@ impl<'a> LaterRestores<'a> {
         if !has_shards {
             marks = RestoreMark::read_all(&**storage, &short_name(backup.collection()))?;
         }
-        if let Some(name) = ARCHIVE.of(backup)?.filter(|_| !marks.is_empty()) {
+        if let Some(name) = ARCHIVE.of(backup)?
+            && !marks.is_empty()
+        {
             let summary =
                 Archive::find_ours(storage, &name)?.and_then(|it| restore_point_summary(&it));
             marks.retain(|mark| {
@@ -92,7 +94,9 @@ impl<'a> LaterRestores<'a> {
             .map(|it| it.job.as_str())
             .or(filler.as_deref())
             .or(marked);
-        let restore = restore.filter(|_| backup.spec.identity.with_data);
+        if !backup.spec.identity.with_data {
+            return Ok(None);
+        }
         Ok(restore.map(|id| {
             format!(
                 "job {} began before a restore into `{name}` (job {id})",

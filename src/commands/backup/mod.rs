@@ -185,16 +185,20 @@ pub(super) fn back_up<'a>(
                 Some(RepeatReason::ReadAgain(archive)) => replaced = archive,
                 Some(RepeatReason::NewBackup) => earlier = Some(outcome?),
             }
-            (driver.unfinished, job) = (Unfinished::Resume, operation(FollowUpBackup::Never)?);
+            job = operation(FollowUpBackup::Never)?;
+            driver.unfinished = Unfinished::Resume;
             job.is_repeated = is_repeated;
         };
-        if let Some(archive) = replaced.filter(|_| outcome.exit_code == 0 && request.verify) {
+        if let Some(archive) = replaced
+            && outcome.exit_code == 0
+            && request.verify
+        {
             second_attempt::delete_superseded_archive(driver.session, &*destination, &archive);
         }
         // Before a clear, only the archive of the current state counts.
-        Ok(match earlier.filter(|_| !is_before_clear) {
-            Some(earlier) => outcome.combined_with(earlier),
-            None => outcome,
+        Ok(match earlier {
+            Some(earlier) if !is_before_clear => outcome.combined_with(earlier),
+            _ => outcome,
         })
     })
 }

@@ -19,10 +19,10 @@ use crate::storage::{self, Local, Staging, Storage};
 
 /// The path at which the archive of a backup `job` lies until it is finished.
 pub(in crate::commands) fn unfinished_archive_path(job: &State) -> Option<PathBuf> {
-    let name = ARCHIVE
-        .of(job)
-        .ok()?
-        .filter(|_| !has_published_archive(job))?;
+    let name = ARCHIVE.of(job).ok()??;
+    if has_published_archive(job) {
+        return None;
+    }
     let folder = Path::new(&job.spec.identity.target);
     let hidden = folder.join(Staging::of(&Local::at(folder), &name).key());
     Some(if hidden.exists() {
@@ -68,11 +68,11 @@ pub(super) fn is_only_copy(
             && entry.object_count > 0
             && counts_for_cluster(&entry.cluster, &header.options.cluster)
     };
-    Ok(!listing.archives.iter().any(|it| {
-        it.status().is_good()
-            && it.entry.has_objects()
-            && it.entry.selection_by_user().is_empty()
-            && is_of_collection(it)
+    Ok(!listing.archives.iter().any(|archived| {
+        archived.status().is_good()
+            && archived.entry.has_objects()
+            && archived.entry.selection_by_user().is_empty()
+            && is_of_collection(archived)
     }))
 }
 

@@ -297,7 +297,11 @@ impl Operation for BackupOperation<'_> {
             reads_again,
             // The backup before a `--replace` is a step of the very restore that would be named as the unfinished
             // writer.
-            filler: filler.filter(|_| !self.is_before_clear && !request.schema_only && !is_spared),
+            filler: if self.is_before_clear || request.schema_only || is_spared {
+                None
+            } else {
+                filler
+            },
         })
     }
 
@@ -456,7 +460,7 @@ impl Operation for BackupOperation<'_> {
             let total = if request.schema_only { 0 } else { seen.count };
             // The number of selected objects and of those in inactive tenants is unknown.
             let is_known = seen.to_activate.is_empty() && !request.subset.selects_objects();
-            state.total = Some(total).filter(|_| is_known);
+            state.total = is_known.then_some(total);
             state.address = Some(client.address().to_owned());
             CLUSTER.set(state, &client.address().to_owned());
             SERVER_VERSION.set(state, &found.version);
@@ -611,9 +615,11 @@ async fn take_lease(
     match Lease::acquire(session, storage, request, &state.job, archive.as_ref()).await {
         Ok(lease) => Ok((claimed, Some(lease))),
         Err(error) => {
-            let folder = Arc::into_inner(claimed.folder).filter(|_| !claimed.is_resumed);
-            let session = &session.with_short_retries();
-            folder.map_or(Ok(()), |it| discard_unfinished_backup(session, it, state))?;
+            if let Some(folder) = Arc::into_inner(claimed.folder)
+                && !claimed.is_resumed
+            {
+                discard_unfinished_backup(&session.with_short_retries(), folder, state)?;
+            }
             Err(error)
         }
     }

@@ -90,10 +90,11 @@ impl EarlierArchives<'_> {
             seen_marks: marks.iter().map(|it| it.id.clone()).collect(),
             ..PointStart::default()
         };
-        let every = self
-            .request
-            .activate_every
-            .filter(|_| !seen.to_activate.is_empty());
+        let every = if seen.to_activate.is_empty() {
+            None
+        } else {
+            self.request.activate_every
+        };
         if every.is_none() && seen.skipped.is_empty() && seen.offloaded.is_empty() {
             return Ok(start);
         }
@@ -104,9 +105,9 @@ impl EarlierArchives<'_> {
             if !self.is_latest_from_other_cluster(&stock, seen) {
                 let holders = earlier.tenants.values().filter_map(RecordedTenant::holder);
                 reliable.extend(holders.map(|it| &**it));
-                reliable.retain(|it| {
-                    is_holder_younger_than(it, every)
-                        && is_holder_usable(&stock, it, lineage, definition)
+                reliable.retain(|holder| {
+                    is_holder_younger_than(holder, every)
+                        && is_holder_usable(&stock, holder, lineage, definition)
                 });
             }
             let may_rest = |it: &Tenant| {

@@ -141,9 +141,7 @@ impl Backup<'_> {
         let is_needed = self.request.block_writes.is_some()
             || record.verdict_on_read_completeness()? != Verdict::Complete;
         let why = "it is not proven that the archive has the objects of all replicas";
-        Ok(record
-            .unproven_read_message()?
-            .filter(|_| is_needed)
-            .map(|_| why.to_owned()))
+        let is_unproven = record.unproven_read_message()?.is_some();
+        Ok((is_unproven && is_needed).then(|| why.to_owned()))
     }
 }

@@ -65,7 +65,8 @@ impl SafetyArchive {
     /// Reads the stored bytes, unless this attempt has done so and the archive was neither removed nor marked as
     /// damaged since.
     fn check(&self, promise: &SafetyPromise) -> Result<SafetyProof> {
-        let (session, mut checked) = (&self.session, self.checked.lock());
+        let session = &self.session;
+        let mut checked = self.checked.lock();
         let (storage, name) = split_path(&self.path, &session.context().policy)?;
         let is_marked = record::is_marked_damaged(&*storage, name)?;
         if checked.is_none() || is_marked || !storage.exists(name)? {

@@ -150,17 +150,19 @@ impl SafetyBackup {
                 let request = Request::load(&state.folder(&it.job), |file| {
                     state.read_about(&it.job, file)
                 });
-                request.is_ok_and(|it| it.is_some_and(|it| matches!(it.work, Work::Clear(_))))
+                request.is_ok_and(|recorded| {
+                    recorded.is_some_and(|it| matches!(it.work, Work::Clear(_)))
+                })
             };
             jobs.into_iter().find(is_step_of_clear)
         };
-        match find().filter(|_| error.kind() == Kind::NotFound) {
-            Some(backup) => {
+        match find() {
+            Some(backup) if error.kind() == Kind::NotFound => {
                 let cancel = printed::jobs_cancel(&backup.job);
                 error
                     .with_further_hint(&format!("to give up the unfinished backup, run `{cancel}`"))
             }
-            None => error,
+            _ => error,
         }
     }
 

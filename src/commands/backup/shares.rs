@@ -34,7 +34,7 @@ impl Backup<'_> {
                 let seen = &self.seen;
                 let ranges = seen.presence.retry_if_tenants_changed(|| async move {
                     let mut counts = seen.counts.clone();
-                    counts.retain(|it| seen.presence.is_active(&it.0));
+                    counts.retain(|(tenant, _)| seen.presence.is_active(tenant));
                     let source = seen
                         .live
                         .new_object_source(Fields::Keys, seen.chosen.clone())

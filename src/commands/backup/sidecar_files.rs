@@ -20,12 +20,12 @@ pub(super) fn write_sidecar_file(
     bytes: &[u8],
 ) -> Result<PathBuf> {
     let mut name = hidden_file_name(archive, what);
-    match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED.suffix) {
-        Some(key) => {
+    match ARCHIVE_KEY.of(state)? {
+        Some(key) if what != REPEATED.suffix => {
             name += ENCRYPTED_ENDING;
             storage.put(&name, &encrypt_for(&[key], bytes)?)?;
         }
-        None => storage.put(&name, bytes)?,
+        _ => storage.put(&name, bytes)?,
     }
     Ok(storage.path(&name))
 }

@@ -179,9 +179,9 @@ impl BackupOperation<'_> {
                 .settings()
                 .activates_tenants()
             && self.request.inactive != Inactive::Activate;
-        match self.dropped_backup_file_handle().filter(|_| is_dropped) {
-            Some(dropped) => dropped.save(&*self.storage, earlier.state.job.as_str()),
-            None => Ok(()),
+        match self.dropped_backup_file_handle() {
+            Some(dropped) if is_dropped => dropped.save(&*self.storage, earlier.state.job.as_str()),
+            _ => Ok(()),
         }
     }
 
@@ -205,9 +205,8 @@ impl BackupOperation<'_> {
                 state.job
             )));
         }
-        if let Some(base) = Lineage::load_from_job(&earlier.folder)?
-            .base
-            .filter(|_| !has_published_archive(state))
+        if let Some(base) = Lineage::load_from_job(&earlier.folder)?.base
+            && !has_published_archive(state)
             && ARCHIVE
                 .of(state)?
                 .is_some_and(|name| is_differential_archive_name(&name))
@@ -304,9 +303,12 @@ fn mention_only_copy(session: &Session, error: Error, earlier: &Earlier) -> Erro
 /// True if the job's unfinished archive was deleted together with its lease, by another backup or with the whole
 /// folder.
 pub(super) fn was_archive_deleted(storage: &dyn Storage, state: &State) -> Result<bool> {
-    let Some(archive) = ARCHIVE.of(state)?.filter(|_| !has_published_archive(state)) else {
+    let Some(archive) = ARCHIVE.of(state)? else {
         return Ok(false);
     };
+    if has_published_archive(state) {
+        return Ok(false);
+    }
     let lease = lease::job_lease_file_name(&state.spec.identity.source, &state.job);
     // An append-only archive stays until a prune deletes it.
     let is_kept = !storage.is_append_only() && Staging::of(storage, &archive).is_unfinished()?;

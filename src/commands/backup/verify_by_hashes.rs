@@ -81,9 +81,9 @@ impl ComparedHashes {
         if archived.is_some() && hashes[0] == hashes[1] {
             return;
         }
-        let then = archived.map(|it| Times {
+        let then = archived.map(|entry| Times {
             created: 0,
-            updated: it.updated,
+            updated: entry.updated,
         });
         match since.reason_difference_is_harmless(change, key, [then, live.map(|it| it.times)]) {
             Some(why) => *self.explained.entry(why.to_owned()).or_default() += 1,
@@ -135,7 +135,7 @@ impl Backup<'_> {
             let lacking = since
                 .lacking
                 .findings_for_tenants(step.listed.counts.keys());
-            walk.record_keys_done_through(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
+            walk.record_keys_done_through(next.as_ref().map(|(key, _)| key), &(&step, lacking))?;
             found.merge_later_range(std::mem::take(&mut step));
             self.session
                 .reporter

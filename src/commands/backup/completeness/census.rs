@@ -146,7 +146,7 @@ impl Backup<'_> {
             let lacking = since
                 .lacking
                 .findings_for_tenants(step.listed.counts.keys());
-            walk.record_keys_done_through(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
+            walk.record_keys_done_through(next.as_ref().map(|(key, _)| key), &(&step, lacking))?;
             found.merge_later_range(std::mem::take(&mut step));
             if next.is_none() {
                 return Ok(());

@@ -101,7 +101,8 @@ impl DifferentialLists<'_> {
         holds: impl Fn(&Key) -> bool,
         on_unchanged: &mut impl FnMut(&Indexed),
     ) -> Result<()> {
-        while let Some(old) = base.next_if(|it| it.as_ref().map_or(true, |it| holds(&it.key))) {
+        while let Some(old) = base.next_if(|entry| entry.as_ref().map_or(true, |it| holds(&it.key)))
+        {
             let old = old?;
             on_unchanged(&old);
             self.add_unchanged_base_entry(old)?;

@@ -213,7 +213,7 @@ impl Backup<'_> {
             }
             let mut step = std::mem::take(&mut lists.step);
             step.listed = pairs.streams_mut().1.take_tenant_object_counts();
-            walk.record_keys_done_through(last.as_ref().map(|it| &it.0), &step)?;
+            walk.record_keys_done_through(last.as_ref().map(|(key, _)| key), &step)?;
             sums.changes += step.changes;
             sums.listed.merge_later_listing(step.listed);
         }

@@ -67,7 +67,7 @@ impl LeaseRequest<'_> {
         let mut traits = Vec::new();
         if leases
             .iter()
-            .any(|it| self.local_job_of_lease(&it.1).is_none())
+            .any(|(_, lease)| self.local_job_of_lease(lease).is_none())
         {
             traits = source_fingerprint::unique_traits(&seen.collect_identity_marks().await?);
         }
@@ -194,7 +194,7 @@ impl LeaseRequest<'_> {
             .storage
             .list_starting(&start)?
             .into_iter()
-            .map(|it| it.0)
+            .map(|(name, _)| name)
             .collect())
     }
 

@@ -159,12 +159,13 @@ impl Lease {
     /// inactive.
     pub(super) fn release(mut self, is_done: bool) -> Result<()> {
         self.heart = None;
-        let ended = match is_done {
-            true => self.stored.storage.remove_file(&self.stored.key),
-            false if self.is_lost() => Ok(()),
-            false => self
-                .stored
-                .change_content_and_write(|note| note.is_at_work = false),
+        let ended = if is_done {
+            self.stored.storage.remove_file(&self.stored.key)
+        } else if self.is_lost() {
+            Ok(())
+        } else {
+            self.stored
+                .change_content_and_write(|note| note.is_at_work = false)
         };
         let writer = self.stored.writer.get();
         ended.and(writer.map_or(Ok(()), Writer::remove_own_writer_file))

@@ -32,7 +32,7 @@ impl LeaseRequest<'_> {
         let entries = storage.list_starting(&format!("{dot}{}_", short_name(collection)))?;
         let names = entries
             .iter()
-            .filter_map(|it| it.0.strip_prefix(dot)?.strip_suffix(ending));
+            .filter_map(|(name, _)| name.strip_prefix(dot)?.strip_suffix(ending));
         Ok(names
             .filter(|it| is_collection_archive_name(it, collection))
             .map(str::to_owned)
