@@ -79,7 +79,11 @@ impl ArchivedCopy {
         let (all, to_activate): (Vec<Tenant>, BTreeSet<Tenant>) = if definition.has_tenants()? {
             let cold = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
             let cold = cold.map(|tenant| Tenant::named(&tenant.name));
-            let to_activate: BTreeSet<Tenant> = cold.filter(|_| self.activates).collect();
+            let to_activate: BTreeSet<Tenant> = if self.activates {
+                cold.collect()
+            } else {
+                BTreeSet::new()
+            };
             let active = definition::active_tenants_among(tenants).into_iter();
             (
                 active.chain(to_activate.iter().cloned()).collect(),

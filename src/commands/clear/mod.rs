@@ -440,13 +440,13 @@ impl ClearOperation<'_> {
 
 /// Keeps the refusal of a plan from denying what the `earlier`, unfinished clear has deleted.
 fn mention_earlier_deletions(error: Error, earlier: Option<&Earlier>) -> Error {
-    match earlier.filter(|_| error.denies_deletions()) {
-        Some(it) => error.with_kept(describe_job_progress(
+    match earlier {
+        Some(it) if error.denies_deletions() => error.with_kept(describe_job_progress(
             &it.folder,
             &it.state,
             &it.state.tally,
         )),
-        None => error,
+        _ => error,
     }
 }
 

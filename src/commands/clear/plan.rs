@@ -158,7 +158,10 @@ pub(in crate::commands) async fn plan_clear(
     let first = active_selected_tenants(request, &found, &tenants)?
         .into_iter()
         .next();
-    if let (true, ClearMethod::ById, Some(tenant)) = (found.is_there, method, first) {
+    if found.is_there
+        && matches!(method, ClearMethod::ById)
+        && let Some(tenant) = first
+    {
         lookup::check_grpc_is_same_server(session, &client, name, &tenant).await?;
     }
     let mut plan = build_displayed_plan(

@@ -51,8 +51,10 @@ impl CountedSelection {
             .with_nothing_deleted()
             .with_hint("let the proxy in front of the server pass the header `Date` on"));
         }
-        let source =
-            live.new_object_source(Fields::Properties, counts.iter().map(|it| it.0.clone()));
+        let source = live.new_object_source(
+            Fields::Properties,
+            counts.iter().map(|(tenant, _)| tenant.clone()),
+        );
         let source = source.counted(counts.iter().cloned());
         let policy = session.context().policy;
         let source = source.only(selected.selection.clone());

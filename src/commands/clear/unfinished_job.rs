@@ -234,7 +234,9 @@ pub(super) fn tenants_to_clear(
     claimed: &ClaimedJob,
 ) -> Result<Vec<Tenant>> {
     let mut chosen = active_selected_tenants(request, &plan.found, &plan.tenants)?;
-    if let Some(kept) = SavedSchema::read(&claimed.folder)?.filter(|_| claimed.is_resumed) {
+    if let Some(kept) = SavedSchema::read(&claimed.folder)?
+        && claimed.is_resumed
+    {
         let names: HashSet<&str> = kept.tenants.iter().map(|it| it.name.as_str()).collect();
         chosen.retain(|tenant| tenant.name().is_none_or(|name| names.contains(name)));
     }

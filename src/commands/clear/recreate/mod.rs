@@ -459,8 +459,9 @@ impl Recreation {
     fn was_deleted_on_this_server(&self) -> Result<bool> {
         let owed = self.folder.obligations()?;
         let mut places = owed.iter().filter(|it| is_recreation_obligation(it));
-        Ok(places.any(|it| {
-            it.place()
+        Ok(places.any(|obligation| {
+            obligation
+                .place()
                 .is_some_and(|(url, _)| url == self.client.address())
         }))
     }
