@@ -238,9 +238,12 @@ impl<'a> Chooser<'a> {
 
     /// Adds warnings to `chosen` that name the selected collections which have archives and are not in the run.
     fn warn_of_collections_outside_run(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
-        let Some(choice) = self.choice_for_run_server(run).filter(|_| !run.is_partial) else {
+        let Some(choice) = self.choice_for_run_server(run) else {
             return;
         };
+        if run.is_partial {
+            return;
+        }
         let saved = BTreeSet::from_iter(
             run.collections
                 .iter()
@@ -252,7 +255,7 @@ impl<'a> Chooser<'a> {
         });
         let (deleted, mut present): (Vec<_>, Vec<_>) = others
             .into_iter()
-            .map(|it| it.1)
+            .map(|(_, collection)| collection)
             .partition(|it| matches!(it.absence, Some(Absence::Deleted { .. })));
         present.retain(|it| it.absence.is_none() && !choice.has_name_moved(it));
         let left_out = format!("not in {}", describe_run_briefly(run));

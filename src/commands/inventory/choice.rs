@@ -59,11 +59,11 @@ pub(crate) fn choose_archives(
     stock
         .listing
         .check_cluster_has_archives(wanted.scope.cluster.as_deref())?;
-    stock.load_aliases_and_references(until, |it| {
-        let mut names = it
+    stock.load_aliases_and_references(until, |entry| {
+        let mut names = entry
             .alias_used_for_backup()
             .into_iter()
-            .chain([it.collection.as_str()]);
+            .chain([entry.collection.as_str()]);
         names.any(|name| selector.selects(name))
     })?;
     let own = wanted.own_server.as_deref();
@@ -165,14 +165,14 @@ impl Chooser<'_> {
             self.server.is_none_or(|it| it == cluster)
                 && format_to_minute(started) == format_to_minute(until)
         };
-        let archives = holdings.archives.iter().filter(|it| {
-            it.is_usable_for_restore()
-                && is_meant(&it.entry.cluster, it.entry.timestamp)
-                && self.selector.selects(&it.entry.collection)
+        let archives = holdings.archives.iter().filter(|archive| {
+            archive.is_usable_for_restore()
+                && is_meant(&archive.entry.cluster, archive.entry.timestamp)
+                && self.selector.selects(&archive.entry.collection)
         });
-        let runs = holdings.runs.iter().filter(|it| {
-            is_meant(&it.cluster, it.started)
-                && it
+        let runs = holdings.runs.iter().filter(|run| {
+            is_meant(&run.cluster, run.started)
+                && run
                     .collections
                     .iter()
                     .flat_map(RunMember::requested_and_saved_names)
@@ -205,9 +205,8 @@ impl Chooser<'_> {
                 }
             }
         }
-        if let Some(error) = self
-            .no_archive_before_time_error()
-            .filter(|_| names.is_empty())
+        if let Some(error) = self.no_archive_before_time_error()
+            && names.is_empty()
         {
             return Err(error);
         }
@@ -288,7 +287,7 @@ impl Chooser<'_> {
         let last = last.or_else(|| {
             choice
                 .unfiltered_backup_runs_of_server()
-                .map(|it| it.0)
+                .map(|(rank, _)| rank)
                 .rfind(has_ended)
         });
         if let Some(run) = last.filter(|run| {
@@ -324,7 +323,10 @@ impl Chooser<'_> {
         let chosen = chosen.filter_map(|it| it.collection_by_name_or_alias(name));
         let all = Vec::from_iter(chosen.flat_map(|it| it.archives.iter().copied()));
         let has_objects = |at: &usize| self.holdings.entry_of_archive(*at).has_objects();
-        let last = all.last().filter(|_| !all.iter().any(has_objects))?;
+        let last = all.last()?;
+        if all.iter().any(has_objects) {
+            return None;
+        }
         let path = printed::absolute(&self.archive_path(*last));
         let restore = PrintedCommand::of(Verb::Restore, path);
         let mut hint = format!("to create it without objects, run `{restore}`");

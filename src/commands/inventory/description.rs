@@ -95,10 +95,10 @@ impl PartsOfArchive {
         let are_many = listed.len() > MANY_PARTS;
         let others = listed
             .into_iter()
-            .filter(|it| Some(&it.0) != largest.as_ref());
+            .filter(|(name, _)| Some(name) != largest.as_ref());
         PartsOfArchive {
             are_many,
-            second_largest: others.max_by_key(|it| it.1).map(|it| it.0),
+            second_largest: others.max_by_key(|(_, size)| *size).map(|(name, _)| name),
             largest,
         }
     }
@@ -283,7 +283,7 @@ fn fingerprint_and_parts(
                 parts.extend(
                     files
                         .into_iter()
-                        .map(|it| (format!("{file}/{}", it.0), it.1)),
+                        .map(|(name, size)| (format!("{file}/{name}"), size)),
                 );
             }
         }

@@ -125,7 +125,7 @@ pub(crate) fn check_freshness_of_collections(
     let mut files = BTreeSet::new();
     for choice in &choices {
         let mut selected = choice.selected_collections(&selector);
-        selected.retain(|it| !(selector.all && choice.has_name_moved(it.1)));
+        selected.retain(|(_, chosen)| !(selector.all && choice.has_name_moved(chosen)));
         for (name, chosen) in &selected {
             stock.check_any_archive_readable(holdings, chosen)?;
             let archives = choice.archives_by_name_or_alias(name).into_iter();
@@ -145,8 +145,8 @@ pub(crate) fn check_freshness_of_collections(
         }
     }
     // Archives of earlier versions do not name their cluster: any newer one is about the same collection.
-    let named = all.keys().filter(|it| !it.1.is_empty());
-    let named = BTreeSet::from_iter(named.map(|it| it.0.clone()));
+    let named = all.keys().filter(|(_, cluster)| !cluster.is_empty());
+    let named = BTreeSet::from_iter(named.map(|(collection, _)| collection.clone()));
     all.retain(|(collection, cluster), _| !cluster.is_empty() || !named.contains(collection));
     for group in GroupHistory::for_all_groups(&stock.listing, &*stock.storage, now) {
         if group.any_archive_satisfies(|it| files.contains(&it.file)) {

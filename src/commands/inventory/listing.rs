@@ -167,7 +167,7 @@ impl Listing {
     /// The error with which the archive `file` could not be opened, if there is one.
     pub(super) fn opening_error(&self, file: &str) -> Option<&Error> {
         let mut all = self.unreadable.iter();
-        all.find(|it| it.0 == file).map(|it| &it.1)
+        all.find(|(name, _)| name == file).map(|(_, error)| error)
     }
 
     /// Fails if the system or the store has failed to read the archive `file`, which may be intact.
@@ -340,11 +340,13 @@ impl ArchiveReader<'_> {
     /// others are opened one by one.
     fn read_all<'n>(&self, shown: &[(&'n str, u64)]) -> BTreeMap<&'n str, Result<Listed>> {
         let split = catalog::split_collection_from_archive_name;
-        let stamps = BTreeSet::from_iter(shown.iter().filter_map(|it| split(it.0)));
+        let stamps = BTreeSet::from_iter(shown.iter().filter_map(|&(name, _)| split(name)));
         let last = BTreeMap::from_iter(stamps.iter().copied());
-        let is_older = |name| split(name).is_some_and(|it| last.get(it.0) != Some(&it.1));
+        let is_older = |name| {
+            split(name).is_some_and(|(collection, stamp)| last.get(collection) != Some(&stamp))
+        };
         let (older, first): (Vec<(&str, u64)>, Vec<_>) =
-            shown.iter().partition(|it| is_older(it.0));
+            shown.iter().partition(|(name, _)| is_older(name));
         let read_together = |some: &[(&'n str, u64)], stays_open: bool| {
             let read = |(name, length): (&'n str, u64)| {
                 (
@@ -355,14 +357,17 @@ impl ArchiveReader<'_> {
             Vec::from_iter(
                 map_on_threads(&**self.storage, some, read)
                     .into_iter()
-                    .map(|it| it.1),
+                    .map(|(_, listed)| listed),
             )
         };
         let mut all = BTreeMap::from_iter(read_together(&first, !self.storage.can_rename()));
         let oldest = BTreeMap::from_iter(stamps.iter().rev().copied());
-        let is_oldest = |name| split(name).is_some_and(|it| oldest.get(it.0) == Some(&it.1));
-        let rounds: (Vec<(&str, u64)>, Vec<_>) = older.iter().partition(|it| is_oldest(it.0));
-        for round in [rounds.0, rounds.1] {
+        let is_oldest = |name| {
+            split(name).is_some_and(|(collection, stamp)| oldest.get(collection) == Some(&stamp))
+        };
+        let (oldest_ones, others): (Vec<(&str, u64)>, Vec<_>) =
+            older.iter().partition(|(name, _)| is_oldest(name));
+        for round in [oldest_ones, others] {
             let mut large = BTreeSet::new();
             let mut with_many_parts = BTreeSet::new();
             for (&name, listed) in &all {
@@ -380,10 +385,10 @@ impl ArchiveReader<'_> {
                 } else {
                     &large
                 };
-                split(name).is_some_and(|it| costly.contains(it.0))
+                split(name).is_some_and(|(collection, _)| costly.contains(collection))
             };
             let (costly, cheap): (Vec<(&str, u64)>, Vec<_>) =
-                round.iter().partition(|it| is_costly(it.0));
+                round.iter().partition(|(name, _)| is_costly(name));
             all.extend(read_together(&cheap, false));
             for one in costly.chunks(1) {
                 all.extend(read_together(one, false));

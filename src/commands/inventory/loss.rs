@@ -133,7 +133,8 @@ pub(crate) fn warn_of_earlier_unaccepted_losses(
                 .filter_map(|it| Some(split_collection_from_archive_name(it)?.0)),
         );
         let is_related = |name: &str| {
-            split_collection_from_archive_name(name).is_some_and(|it| collections.contains(it.0))
+            split_collection_from_archive_name(name)
+                .is_some_and(|(collection, _)| collections.contains(collection))
         };
         // A warning is not worth a long wait.
         let Ok(storage) = storage::open(folder, &session.with_short_retries().context().policy)
@@ -181,10 +182,9 @@ pub(super) fn outdated_archives(holdings: &Holdings, paths: &[PathBuf]) -> BTree
         let archive = &holdings.archives[at];
         let history = catalog::HistoryKey::of(&archive.entry);
         let path = by_file.get(archive.entry.file.as_str());
-        outdated.extend(
-            path.filter(|_| saved.contains(&history))
-                .map(|it| (*it).clone()),
-        );
+        if saved.contains(&history) {
+            outdated.extend(path.map(|it| (*it).clone()));
+        }
         if archive.is_usable_for_restore() && !timeline.is_dated_in_future(at) {
             saved.insert(history);
         }

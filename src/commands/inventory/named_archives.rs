@@ -28,9 +28,10 @@ impl DestinationContents {
                 let refusal = self
                     .listing
                     .refusal_among(|file| may_be_named(file, wanted));
-                refusal
-                    .filter(|_| error.kind() == Kind::NotFound)
-                    .unwrap_or_else(|| self.listing.hint_at_unlisted(&*self.storage, error))
+                match refusal {
+                    Some(refusal) if error.kind() == Kind::NotFound => refusal,
+                    _ => self.listing.hint_at_unlisted(&*self.storage, error),
+                }
             })?;
         let entry = self.holdings.entry_of_archive(place);
         if wanted.starts_with("latest") && wanted != entry.file {
@@ -68,7 +69,7 @@ impl DestinationContents {
                 || choice
                     .selected_collections(&selector)
                     .iter()
-                    .any(|it| !it.1.archives.is_empty())
+                    .any(|(_, chosen)| !chosen.archives.is_empty())
         };
         let unknown = names
             .iter()
@@ -104,7 +105,9 @@ impl DestinationContents {
 fn may_be_named(file: &str, wanted: &str) -> bool {
     let split = split_collection_from_archive_name;
     match wanted.strip_prefix("latest:") {
-        Some(name) => split(file).is_some_and(|it| is_meant(&short_name(name), it.0)),
+        Some(name) => {
+            split(file).is_some_and(|(collection, _)| is_meant(&short_name(name), collection))
+        }
         // An id, or a plain `latest`, may mean any archive.
         None => file == wanted || split(wanted).is_none(),
     }

@@ -107,8 +107,13 @@ impl NewArchives {
 
     /// The catalogue entry of the archive at `path`, which lies in the root of `storage`. Fails if the archive is gone.
     pub fn get_or_read_entry(&self, storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
-        match self.cached_entry(path).filter(|_| !storage.can_rename()) {
-            Some(entry) if storage.has_file(&format!("{}/{MANIFEST}", entry.file))? => Ok(entry),
+        match self.cached_entry(path) {
+            Some(entry)
+                if !storage.can_rename()
+                    && storage.has_file(&format!("{}/{MANIFEST}", entry.file))? =>
+            {
+                Ok(entry)
+            }
             _ => read_catalog_entry_at(storage, path),
         }
     }

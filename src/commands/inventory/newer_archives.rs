@@ -132,11 +132,11 @@ impl DestinationContents {
         let (_, file) = self
             .report_only_archives(&entry.collection)
             .filter_map(|it| Some((timestamp_in_archive_name(it, &entry.collection)?, it)))
-            .filter(|it| {
+            .filter(|&(stamp, file)| {
                 end.as_deref()
-                    .is_none_or(|end| it.0 < end && !is_pruned(it.1))
+                    .is_none_or(|end| stamp < end && !is_pruned(file))
             })
-            .filter(|it| it.0 > own && self.may_be_of_same_server(it.1, entry))
+            .filter(|&(stamp, file)| stamp > own && self.may_be_of_same_server(file, entry))
             .max()?;
         Some(file)
     }

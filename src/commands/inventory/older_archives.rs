@@ -93,7 +93,7 @@ impl ArchiveFolder {
         let stamped = self.file_names_of_collection(collection);
         let stamped =
             stamped.filter_map(|name| Some((timestamp_in_archive_name(name, collection)?, name)));
-        let mut names: Vec<(&str, &String)> = stamped.filter(|it| it.0 < stamp).collect();
+        let mut names: Vec<(&str, &String)> = stamped.filter(|&(other, _)| other < stamp).collect();
         names.sort_unstable();
         names.into_iter().rev().take(most).filter_map(|(_, name)| {
             let archive = self.read_description_if_good(name)?;

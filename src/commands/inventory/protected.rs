@@ -36,7 +36,7 @@ pub(super) fn kept_against_key_loss(
     let current = good.last().and_then(|at| recipients(*at));
     // A key file is of use only if somebody has the key.
     let mut decrypted = good.iter().filter(is_readable);
-    let proven = current.filter(|_| decrypted.any(|at| recipients(*at) == current));
+    let proven = current.filter(|&keys| decrypted.any(|at| recipients(*at) == Some(keys)));
     let last_of_each = good.iter().filter_map(|at| Some((recipients(*at)?, *at)));
     for (earlier, at) in last_of_each.collect::<BTreeMap<&Recipients, usize>>() {
         let is_rekeyed = proven.zip(outline(at));
@@ -61,11 +61,14 @@ pub(super) fn bases_needed_by_differentials<'a>(
     let known = kept.filter_map(|(file, it)| Some((&it.features.base.as_ref()?.name, file)));
     let unreadable = unreadable
         .iter()
-        .map(|it| &it.0)
+        .map(|(file, _)| file)
         .filter(|it| is_differential_archive_name(it));
     let guessed = unreadable.filter_map(|file| {
         let mut before = outlines.range(..=swap_full_and_diff(file));
-        Some((before.rfind(|it| it.1.features.is_base())?.0, file))
+        Some((
+            before.rfind(|(_, outline)| outline.features.is_base())?.0,
+            file,
+        ))
     });
     let all = guessed.chain(known);
     all.map(|(base, file)| (base.as_str(), file.as_str()))

@@ -43,7 +43,7 @@ impl<'a> WantedRestorePoints<'a> {
     fn may_include_archive(&self, name: &str) -> bool {
         self.files.contains(name)
             || split_collection_from_archive_name(name)
-                .is_none_or(|it| self.collections.contains(it.0))
+                .is_none_or(|(collection, _)| self.collections.contains(collection))
     }
 
     /// The collections that the names of the related archives show. A renamed archive may show another one than its own.
@@ -115,7 +115,8 @@ impl SharedDestinations {
         storage: &Arc<dyn Storage>,
     ) -> Result<Arc<CommonContents>> {
         // The lock is held during the read, so that jobs which run at the same time read only once.
-        let (mut all, place) = (self.0.lock(), storage.path(""));
+        let mut all = self.0.lock();
+        let place = storage.path("");
         if let Some(known) = all.get(&place) {
             return Ok(known.clone());
         }
@@ -136,7 +137,7 @@ fn file_names_without_collection(all: &BTreeMap<String, u64>) -> BTreeMap<String
         if !name.starts_with('.') && split_collection_from_archive_name(name).is_none() {
             let start = format!(".{name}");
             let later = all.range(start.clone()..);
-            let hidden = later.take_while(|it| it.0.starts_with(&start));
+            let hidden = later.take_while(|(file, _)| file.starts_with(&start));
             found.extend(hidden.map(|(name, length)| (name.clone(), *length)));
             found.insert(name.clone(), *length);
         }

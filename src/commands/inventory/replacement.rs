@@ -72,7 +72,10 @@ fn former_path(session: &Session, archives: &[&mut PathBuf], new: &Path) -> Opti
     if paths.len() > 1 {
         paths.retain(|it| it.file_name() == new.file_name());
     }
-    let old = paths.pop_first().filter(|_| paths.is_empty())?;
+    let old = paths.pop_first()?;
+    if !paths.is_empty() {
+        return None;
+    }
     let is_nameless = split_collection_from_archive_name(old.file_name()?.to_str()?).is_none();
     let is_resumed = session.unfinished == Unfinished::Resume;
     (is_resumed

@@ -60,10 +60,8 @@ impl Chooser<'_> {
             ));
             warn_of_unaccepted_losses(self.session, &*self.stock.storage, holdings, place);
             let is_typed = self.replacements.iter().any(|it| it.path == path);
-            if let Some(intact) = holdings
-                .losses
-                .last_archive_before_loss(place)
-                .filter(|_| holdings.point_size(place).at_most == 0)
+            if let Some(intact) = holdings.losses.last_archive_before_loss(place)
+                && holdings.point_size(place).at_most == 0
             {
                 let loss = OpenLoss {
                     before: intact,
@@ -82,13 +80,13 @@ impl Chooser<'_> {
             }
             let mut moved = choice.aliases_moved_since_archive(place);
             let is_outdated = !is_typed && (is_everything || chosen.absence.is_some());
-            moved.retain(|it| is_outdated || taken.contains_key(it.1));
+            moved.retain(|&(_, owner)| is_outdated || taken.contains_key(owner));
             for (alias, owner) in &moved {
                 self.emit_note(&format!(
                     "`{name}` does not get alias `{alias}`, which has moved to `{owner}`"
                 ));
             }
-            let moved = moved.into_iter().map(|it| it.0.to_owned());
+            let moved = moved.into_iter().map(|(alias, _)| alias.to_owned());
             result.moved_aliases.insert(path, moved.collect());
         }
         passed
@@ -189,7 +187,7 @@ impl Chooser<'_> {
         };
         let restore = PrintedCommand::new(Verb::Restore);
         let restore = if all.iter().all(is_latest) {
-            let names = all.iter().map(|it| it.0.collection.to_owned());
+            let names = all.iter().map(|(chosen, _)| chosen.collection.to_owned());
             let from = printed::absolute(&self.stock.storage.path(""));
             let label = (self.holdings.servers().len() > 1).then(|| choice.server.to_owned());
             restore
@@ -197,16 +195,16 @@ impl Chooser<'_> {
                 .with(label.map(Flag::ClusterLabel))
         } else if all
             .iter()
-            .any(|it| self.holdings.entry_of_archive(it.1).has_left_out_tenants())
+            .any(|(_, at)| self.holdings.entry_of_archive(*at).has_left_out_tenants())
         {
-            let paths = Vec::from_iter(all.iter().map(|it| self.archive_path(it.1)));
+            let paths = Vec::from_iter(all.iter().map(|(_, at)| self.archive_path(*at)));
             let points = all.iter().zip(&paths);
-            let points = points.map(|(it, path)| (it.0.collection, path.as_path()));
+            let points = points.map(|((chosen, _), path)| (chosen.collection, path.as_path()));
             restore_command_for_points(&Vec::from_iter(points))
         } else {
             restore.operands(
                 all.iter()
-                    .map(|it| printed::absolute(&self.archive_path(it.1))),
+                    .map(|(_, at)| printed::absolute(&self.archive_path(*at))),
             )
         };
         let restore = restore.with(self.flags_for_left_out.to_vec());

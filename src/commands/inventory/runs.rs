@@ -65,8 +65,10 @@ pub(super) fn with_clusters_from_runs(
     runs: &[RunRecord],
 ) -> Vec<CatalogArchive> {
     let mut servers = BTreeMap::new();
-    for run in runs.iter().filter(|_| !archives.is_empty()) {
-        servers.extend(run.archives().map(|it| (&it.file, &run.cluster)));
+    if !archives.is_empty() {
+        for run in runs {
+            servers.extend(run.archives().map(|it| (&it.file, &run.cluster)));
+        }
     }
     for CatalogArchive { entry, .. } in &mut archives {
         if let Some(server) = servers.get(&entry.file) {

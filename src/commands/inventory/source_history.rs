@@ -141,13 +141,10 @@ impl<'a> GroupHistory<'a> {
             )
         };
         let mut held = Reasons::new();
-        for at in self
-            .sources
-            .archives_proving_sources_coexisted()
-            .into_iter()
-            .filter(|_| !self.has_alias_moved())
-        {
-            held.push((at, "it shows that two clusters share its name".to_owned()));
+        if !self.has_alias_moved() {
+            for at in self.sources.archives_proving_sources_coexisted() {
+                held.push((at, "it shows that two clusters share its name".to_owned()));
+            }
         }
         for at in self.archives_awaiting_next_backup(session) {
             let why = if self.has_alias_moved() {
@@ -204,8 +201,9 @@ impl<'a> GroupHistory<'a> {
         if histories.len() < 2 {
             return Vec::new();
         }
-        histories.retain(|it| {
-            it.last()
+        histories.retain(|history| {
+            history
+                .last()
                 .is_some_and(|at| self.archive_entry(*at).file == file)
         });
         histories.concat()

@@ -188,7 +188,7 @@ impl DestinationContents {
         let start = hidden_prefix(&short_name(collection));
         let hidden = names
             .range(start.clone()..)
-            .map(|it| it.0)
+            .map(|(name, _)| name)
             .take_while(move |it| it.starts_with(&start));
         let reported =
             hidden.filter_map(|it| REPORT.stem_of(it.trim_end_matches(ENCRYPTED_ENDING)));
@@ -278,11 +278,13 @@ fn to_catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive 
 fn unreadable_archives(listing: &Listing) -> Vec<CatalogArchive> {
     let mut known: BTreeMap<String, (&str, &str)> = BTreeMap::new();
     let entries = listing.archives.iter().map(|it| &it.entry);
-    for entry in entries.filter(|_| !listing.unreadable.is_empty()) {
-        let own = (entry.collection.as_str(), entry.cluster.as_str());
-        let found = known.entry(short_name(&entry.collection)).or_insert(own);
-        if found.1 != own.1 {
-            found.1 = "";
+    if !listing.unreadable.is_empty() {
+        for entry in entries {
+            let own = (entry.collection.as_str(), entry.cluster.as_str());
+            let found = known.entry(short_name(&entry.collection)).or_insert(own);
+            if found.1 != own.1 {
+                found.1 = "";
+            }
         }
     }
     let holding = |(file, error): &(String, Error)| {

@@ -87,11 +87,11 @@ impl Listing {
 
     /// True if no good archive of its collection is older than the `unfinished` one.
     fn has_none_before(&self, unfinished: &Entry) -> bool {
-        !self.archives.iter().any(|it| {
-            it.status().is_good()
-                && it.entry.has_objects()
-                && it.entry.timestamp <= unfinished.timestamp
-                && short_name(&it.entry.collection) == unfinished.collection
+        !self.archives.iter().any(|archived| {
+            archived.status().is_good()
+                && archived.entry.has_objects()
+                && archived.entry.timestamp <= unfinished.timestamp
+                && short_name(&archived.entry.collection) == unfinished.collection
         })
     }
 

@@ -21,7 +21,7 @@ impl<'a> Chooser<'a> {
             choice
                 .selected_collections(&self.selector)
                 .into_iter()
-                .map(|it| it.1),
+                .map(|(_, chosen)| chosen),
         );
         if selected.is_empty() {
             return Err(if choice.collections.is_empty() {
@@ -53,7 +53,9 @@ impl<'a> Chooser<'a> {
                     name.to_owned(),
                     self.obstacle_to_restore_error(choice, chosen, obstacle),
                 ));
-            } else if let Some(place) = chosen.archive.filter(|_| chosen.is_included_in_restore()) {
+            } else if let Some(place) = chosen.archive
+                && chosen.is_included_in_restore()
+            {
                 if let Some(other) = chosen.needed_by {
                     self.emit_note(&format!("`{name}` is restored although it was deleted or replaced, because `{other}` refers to it"));
                 }
@@ -95,9 +97,8 @@ impl<'a> Chooser<'a> {
         let count = counted(paths.len() as u64, "collection");
         let server = Some(choice.server).filter(|it| !it.is_empty());
         let server = server.map(|it| format!(" of {it}")).unwrap_or_default();
-        if let Some(time) = self
-            .last_backup_time_text(choice)
-            .filter(|_| !paths.is_empty())
+        if let Some(time) = self.last_backup_time_text(choice)
+            && !paths.is_empty()
         {
             self.emit_note(&format!(
                 "the backups up to {time} are used: {count}{server}"
@@ -125,7 +126,7 @@ impl<'a> Chooser<'a> {
                 .iter()
                 .map(|it| (it.total_objects_to_restore(), it)),
         );
-        all.sort_by_key(|it| std::cmp::Reverse(it.0));
+        all.sort_by_key(|(objects, _)| std::cmp::Reverse(*objects));
         let offers = Vec::from_iter(all.iter().map(|(objects, choice)| {
             let time = self
                 .last_backup_time_text(choice)
@@ -137,7 +138,7 @@ impl<'a> Chooser<'a> {
                 time.unwrap_or_default()
             )
         }));
-        let names = Vec::from_iter(all.iter().map(|it| it.1.server));
+        let names = Vec::from_iter(all.iter().map(|(_, choice)| choice.server));
         let message = format!(
             "there are archives from several {}: {}",
             noun_for_clusters(&names),

@@ -39,7 +39,9 @@ pub(in crate::commands) fn update_awaited_tenant_marks(
     let own = archive.place().1;
     let collection = archive.header().collection.as_str();
     let listed = storage.list_starting(&hidden_prefix(&short_name(collection)))?;
-    let marked = listed.iter().filter_map(|it| AWAITED.file.stem_of(&it.0));
+    let marked = listed
+        .iter()
+        .filter_map(|(name, _)| AWAITED.file.stem_of(name));
     let is_not_older = |file: &&str| {
         let stamps = timestamp_in_archive_name(file, collection)
             .zip(timestamp_in_archive_name(own, collection));

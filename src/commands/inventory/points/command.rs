@@ -19,12 +19,12 @@ pub(in crate::commands) const MAX_PRINTED_TENANTS: usize = 20;
 pub(in crate::commands) fn restore_command_for_points(
     archives: &[(&str, &Path)],
 ) -> PrintedCommand {
-    let folder = archives.first().map(|it| parent_folder(it.1));
+    let folder = archives.first().map(|&(_, path)| parent_folder(path));
     let folder = folder.filter(|it| !it.as_os_str().is_empty());
-    let files = archives.iter().flat_map(|it| it.1.file_name());
+    let files = archives.iter().flat_map(|(_, path)| path.file_name());
     PrintedCommand::new(Verb::Restore)
         .with([
-            Flag::Latest(archives.iter().map(|it| it.0.to_owned()).collect()),
+            Flag::Latest(archives.iter().map(|&(name, _)| name.to_owned()).collect()),
             Flag::From(printed::absolute(folder.unwrap_or(Path::new(".")))),
         ])
         .with(files.map(|it| Flag::UseArchive(it.to_string_lossy().into_owned())))
@@ -104,9 +104,9 @@ fn tenant_restore_command_text(
     let archives = group
         .iter()
         .map(|it| (it.collection.as_str(), it.archive.as_path()));
-    let names = group.iter().filter_map(|it| {
-        let name = it.new_name.as_ref()?;
-        Some(Flag::Name(format!("{}={name}", it.collection)))
+    let names = group.iter().filter_map(|member| {
+        let name = member.new_name.as_ref()?;
+        Some(Flag::Name(format!("{}={name}", member.collection)))
     });
     let command = restore_command_for_points(&Vec::from_iter(archives)).with(names);
     if tenants.len() > max_named {
@@ -147,7 +147,7 @@ mod tests {
         ];
         let commands = TenantRestore::printed_commands(&all, &[Flag::Merge]);
         assert_eq!(
-            Vec::from_iter(commands.iter().map(|it| it.1.as_str())),
+            Vec::from_iter(commands.iter().map(|(_, command)| command.as_str())),
             [
                 "`elysiactl col restore --latest A B --from /vault --use-archive A_1 --use-archive B_1 --tenant 'x,y' --merge`",
                 "`elysiactl col restore --latest C D --from /vault --use-archive C_1 --use-archive D_1 --tenant z --merge`",

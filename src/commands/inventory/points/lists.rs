@@ -83,7 +83,7 @@ impl DestinationContents {
         for (tenant, line) in point
             .tenants
             .iter_mut()
-            .filter(|it| it.1.copy != LastCopy::Unknown)
+            .filter(|(_, line)| line.copy != LastCopy::Unknown)
         {
             let holder = line.holder().map(|it| it.file.as_str());
             let lost = unseen

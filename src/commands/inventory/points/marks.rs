@@ -95,8 +95,11 @@ pub(in crate::commands::inventory) fn remove_obsolete_restore_marks(
     storage: &Arc<dyn Storage>,
 ) -> Result<()> {
     let hidden = storage.list_starting(".")?;
-    let mut marks =
-        RestoreMark::read_among(&**storage, hidden.iter().map(|it| it.0.as_str()), |_| true)?;
+    let mut marks = RestoreMark::read_among(
+        &**storage,
+        hidden.iter().map(|(name, _)| name.as_str()),
+        |_| true,
+    )?;
     for collection in BTreeSet::from_iter(marks.iter().map(|it| it.short_name.clone())) {
         if has_unfinished_archive(&**storage, &collection)? {
             marks.retain(|it| it.short_name != collection);
@@ -107,7 +110,7 @@ pub(in crate::commands::inventory) fn remove_obsolete_restore_marks(
     }
     let names = BTreeMap::from_iter(storage.list("")?);
     let is_marked = |name: &str| {
-        let collection = split_collection_from_archive_name(name).map(|it| it.0);
+        let collection = split_collection_from_archive_name(name).map(|(collection, _)| collection);
         marks
             .iter()
             .any(|it| Some(it.short_name.as_str()) == collection)
@@ -187,7 +190,7 @@ pub(in crate::commands) fn is_newest_backup_of_server(
     let names = storage.list_starting(&format!("{}_", short_name(collection)))?;
     let last = names
         .iter()
-        .filter_map(|it| timestamp_in_archive_name(&it.0, collection))
+        .filter_map(|(name, _)| timestamp_in_archive_name(name, collection))
         .max();
     Ok(last.is_some() && last == timestamp_in_archive_name(file, collection))
 }

@@ -124,7 +124,7 @@ impl DestinationContents {
             missing.filter(|file| pruned.iter().all(|it| it != file) && !is_renamed(file));
         let unreadable = self.listing.unreadable.iter();
         let all = (missing.map(|file| (file, IS_MISSING)))
-            .chain(unreadable.map(|it| (it.0.as_str(), "cannot be opened")));
+            .chain(unreadable.map(|(file, _)| (file.as_str(), "cannot be opened")));
         let own = all.filter(|(file, _)| {
             timestamp_in_archive_name(file, collection).is_some()
                 && backup_start_in_name(file).is_some()

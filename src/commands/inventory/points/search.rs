@@ -170,8 +170,8 @@ impl HolderSearch<'_> {
             let holding = &holdings.archives[at];
             let begun = found
                 .to_replace
-                .extract_if(.., |it| it.0.is_newer_than(&holding.entry));
-            search.add_wanted_tenants(begun.flat_map(|it| it.1));
+                .extract_if(.., |(archive, _)| archive.is_newer_than(&holding.entry));
+            search.add_wanted_tenants(begun.flat_map(|(_, tenants)| tenants));
             if search.can_skip_archive(&holding.tenants) {
                 continue;
             }
@@ -396,8 +396,13 @@ impl<'a> SearchFindings<'a> {
         for (tenant, name) in self.wanted {
             let holder = self.holder_of.get(tenant);
             let holder = holder.map(|at| stock.holdings.entry_of_archive(*at).file.as_str());
-            let mut unseen = unseen.iter().filter(|_| self.unnamed.contains(tenant));
-            let unseen = unseen.find(|it| it.may_have_newer_copy(tenant, holder));
+            let unseen = if self.unnamed.contains(tenant) {
+                unseen
+                    .iter()
+                    .find(|it| it.may_have_newer_copy(tenant, holder))
+            } else {
+                None
+            };
             let why = self.passed_over.get(tenant).map(ToString::to_string);
             let cause = match (holder, why.or(unseen.map(|it| it.why.clone()))) {
                 (None, Some(why)) => GapCause::UnusableHolder(why),

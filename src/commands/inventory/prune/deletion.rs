@@ -84,12 +84,12 @@ pub fn prune(
         // A differential may have stayed, or may have been made since the plan.
         let left =
             Listing::read_matching_archives(&storage, &[], catalog::is_differential_archive_name);
-        let removed = left.and_then(|it| {
+        let removed = left.and_then(|remaining| {
             remove_all(
                 &others,
                 protected::bases_needed_by_differentials(
-                    &it.outlines,
-                    &it.unreadable,
+                    &remaining.outlines,
+                    &remaining.unreadable,
                     &BTreeSet::new(),
                 ),
             )

@@ -186,8 +186,10 @@ fn check_keep_tags_exist(
             )));
     }
     // A scheduled backup names its tags before any archive has them.
-    for tag in unknown.iter().filter(|_| request.groups_of.is_empty()) {
-        session.warn(&format!("--keep-tag `{tag}` matches no archive"));
+    if request.groups_of.is_empty() {
+        for tag in &unknown {
+            session.warn(&format!("--keep-tag `{tag}` matches no archive"));
+        }
     }
     Ok(())
 }
@@ -212,9 +214,8 @@ fn fates_by_policy(
     let mut fates: Vec<Fate> = listing.archives.iter().map(unjudged).collect();
     if let Some(policy) = policy {
         for (archived, fate) in listing.archives.iter().zip(&mut fates) {
-            if let Some(why) = needed
-                .get(&archived.entry.file)
-                .filter(|_| *fate == Fate::Deleted)
+            if let Some(why) = needed.get(&archived.entry.file)
+                && *fate == Fate::Deleted
             {
                 *fate = Fate::Needed(why.clone());
             }
@@ -250,7 +251,7 @@ fn keep_needed_holders(
     let holdings = &stock.holdings;
     let lists = |at| stock.read_archive_tenants(at);
     let judged = listing.archives.iter().zip(fates);
-    let deleted = judged.filter(|it| *it.1 == Fate::Deleted);
+    let deleted = judged.filter(|(_, fate)| **fate == Fate::Deleted);
     let mut deleted = BTreeMap::from_iter(deleted.map(|(it, fate)| (&it.entry.file, fate)));
     let all = 0..holdings.archives.len();
     let kept = all.filter(|at| !deleted.contains_key(&holdings.entry_of_archive(*at).file));
@@ -315,11 +316,13 @@ fn decide_final_fates(
     let deleted = archives
         .iter()
         .zip(&fates)
-        .filter(|it| *it.1 == Fate::Deleted);
+        .filter(|(_, fate)| **fate == Fate::Deleted);
     let bases = protected::bases_needed_by_differentials(
         &outlines,
         &unreadable,
-        &deleted.map(|it| it.0.entry.file.as_str()).collect(),
+        &deleted
+            .map(|(archived, _)| archived.entry.file.as_str())
+            .collect(),
     );
     for (archived, fate) in archives.iter().zip(&mut fates) {
         if let Some(dependant) = bases.get(archived.entry.file.as_str())
