@@ -204,7 +204,9 @@ impl<'a> ReadCompletenessCheck<'a> {
             .collect();
         differing.retain(|(tenant, count)| differs(listed(tenant), *count));
         let has_moved = *before != after;
-        if let Some(suspects) = self.suspects.as_ref().filter(|_| has_moved) {
+        if let Some(suspects) = self.suspects.as_ref()
+            && has_moved
+        {
             // Among many tenants with writers, some have as many insertions as deletions during every read.
             differing.retain(|(tenant, _)| suspects.contains(tenant));
         }

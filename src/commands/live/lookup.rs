@@ -379,8 +379,11 @@ async fn missing_collection_error(
         .await
         .unwrap_or_default();
     // A command that changes or deletes must not be led to another collection.
-    let offered = there.iter().filter(|_| client.role() == Role::Source);
-    let names: Vec<CollectionName> = offered.flat_map(Definition::name).collect();
+    let names: Vec<CollectionName> = if client.role() == Role::Source {
+        there.iter().flat_map(Definition::name).collect()
+    } else {
+        Vec::new()
+    };
     error.with_hint(hint_for(name.as_str(), &names))
 }
 

@@ -99,8 +99,9 @@ pub(crate) async fn record_training_states(
     let record = TrainingRecord::read(folder, &live.name)?;
     let new = states
         .iter()
-        .filter(|it| record.is_tenant_trained(it.0).is_none());
-    let new = new.filter_map(|it| Some((short_tenant_hash(it.0), (*it.1)?)));
+        .filter(|&(tenant, _)| record.is_tenant_trained(tenant).is_none());
+    let new =
+        new.filter_map(|(tenant, is_trained)| Some((short_tenant_hash(tenant), (*is_trained)?)));
     let mut all = TrainedByTenant::from_iter(new);
     if all.is_empty() && !record.0.is_empty() {
         return Ok(());

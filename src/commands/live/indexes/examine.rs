@@ -44,7 +44,7 @@ fn why_graph_is_unchecked(index: &VectorIndex, expires: bool) -> Option<&'static
         .why_inexact
         .or(expires.then_some("its objects expire"))
         .or((!one_search_checks_page(index)).then_some("its `flatSearchCutoff` is 1,000 or less"));
-    why.filter(|_| index.is_graph)
+    if index.is_graph { why } else { None }
 }
 
 /// Divides sorted keys into pages that each belong to one tenant and fit into one search.
@@ -207,9 +207,12 @@ impl IndexCheck<'_> {
             Some((index, probe))
         };
         let probes: Option<Vec<_>> = self.indexes.vectors.iter().map(probe).collect();
-        let Some(mut probes) = probes.filter(|_| self.indexes.geo.is_empty()) else {
+        let Some(mut probes) = probes else {
             return Ok(page.iter().cloned().collect());
         };
+        if !self.indexes.geo.is_empty() {
+            return Ok(page.iter().cloned().collect());
+        }
         if probes.is_empty() {
             probes.push((Index::Ids, Embedding::default()));
         }
@@ -243,7 +246,10 @@ impl IndexCheck<'_> {
                 Some((first, probe)) if one_search_checks_page(vector) => {
                     let place = (first.key.tenant.clone(), index.clone());
                     self.probes.lock().insert(place, (*probe).clone());
-                    let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
+                    let keys: Vec<Key> = values
+                        .iter()
+                        .map(|(object, _)| object.key.clone())
+                        .collect();
                     not_by_id.retain(|key| keys.binary_search(key).is_err());
                     self.keys_missed_by_id_filter(node, &index, probe, keys)
                         .await?
@@ -264,7 +270,7 @@ impl IndexCheck<'_> {
             lacked.push((index, keys));
         }
         if expires {
-            not_by_id = lacked.iter().flat_map(|it| it.1.clone()).collect();
+            not_by_id = lacked.iter().flat_map(|(_, keys)| keys.clone()).collect();
         }
         let hidden =
             self.keys_missed_by_id_filter(node, &Index::Ids, &no_value, Vec::from_iter(not_by_id));
@@ -347,7 +353,7 @@ impl IndexCheck<'_> {
                     let (missed, found): (Vec<_>, Vec<_>) =
                         objects_with_searchable_values(&objects, index)
                             .into_iter()
-                            .partition(|it| keys.binary_search(&it.0.key).is_ok());
+                            .partition(|(object, _)| keys.binary_search(&object.key).is_ok());
                     if notes_splits {
                         for (object, _) in found {
                             self.note_found_by_own_vector(&object.key, index);
@@ -363,10 +369,10 @@ impl IndexCheck<'_> {
                     misses.extend(
                         build_misses_for_keys(&objects, index, &keys)
                             .into_iter()
-                            .map(|it| Miss {
+                            .map(|miss| Miss {
                                 is_cut_off: true,
                                 duplicates,
-                                ..it
+                                ..miss
                             }),
                     );
                 }

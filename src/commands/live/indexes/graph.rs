@@ -89,7 +89,7 @@ impl IndexCheck<'_> {
             Some(reached) => reached,
             None => self.reachable_ids_per_graph(&page[0]).await?,
         };
-        let is_outside = |key: &&Key| reached.small.iter().any(|it| !it.1.contains(&key.id));
+        let is_outside = |key: &&Key| reached.small.iter().any(|(_, ids)| !ids.contains(&key.id));
         let mut suspects = BTreeSet::from_iter(page.iter().filter(is_outside).cloned());
         if reached.has_large
             && let Some(step) = self.graph_doubt.step_in_large_graph()
@@ -103,7 +103,8 @@ impl IndexCheck<'_> {
     /// Takes note that a search for its own vector has found the object with this `key` in `index`. If a small graph
     /// did not lead to that object from another vector, the graph is split.
     pub(super) fn note_found_by_own_vector(&self, key: &Key, index: &Index) {
-        let lacks = |it: &(Index, HashSet<ObjectId>)| it.0 == *index && !it.1.contains(&key.id);
+        let lacks =
+            |(graph, ids): &(Index, HashSet<ObjectId>)| graph == index && !ids.contains(&key.id);
         let reached = self.reached.lock();
         let is_outside = reached
             .get(&key.tenant)

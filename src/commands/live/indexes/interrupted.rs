@@ -142,10 +142,9 @@ pub(crate) fn warn_of_unindexed_objects(
     let state = folder.state()?;
     let mut names = Vec::from_iter(state.spec.identity.targets());
     names.retain(|name| missing.iter().all(|it| it.as_str() != *name));
-    if let Some(url) = state
-        .address
-        .as_ref()
-        .filter(|_| !state.is_done && !names.is_empty())
+    if let Some(url) = &state.address
+        && !state.is_done
+        && !names.is_empty()
     {
         let check = PrintedCommand::new(Verb::Check)
             .operands(names)

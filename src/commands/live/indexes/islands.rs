@@ -118,9 +118,9 @@ impl IndexCheck<'_> {
                     .filter(Embedding::is_finite)
                     .collect();
                 // The searches for all of them may end on an island, but hardly one for the opposite vector too.
-                let opposite = vectors.first().map(|it| Embedding {
-                    numbers: it.numbers.iter().map(|number| -number).collect(),
-                    row_length: it.row_length,
+                let opposite = vectors.first().map(|vector| Embedding {
+                    numbers: vector.numbers.iter().map(|number| -number).collect(),
+                    row_length: vector.row_length,
                 });
                 vectors.extend(opposite);
                 for node in self.live.client.clients_to_search(&self.live.name) {

@@ -431,7 +431,9 @@ impl<'a> IndexCheck<'a> {
     ) -> Result<usize> {
         let mut done = Vec::new();
         let outcome = self.reindex_in_batches(mender, keys, &mut done).await;
-        if let Some(rewritten) = self.rewritten.as_ref().filter(|_| !done.is_empty()) {
+        if let Some(rewritten) = self.rewritten.as_ref()
+            && !done.is_empty()
+        {
             rewritten.add(&self.session.state, &done)?;
         }
         outcome.map(|()| done.len())

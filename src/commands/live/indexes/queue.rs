@@ -48,7 +48,11 @@ impl IndexCheck<'_> {
             return Ok(false);
         }
         let retries = self.live.policy.progress.retries();
-        let known = self.no_queue.0.lock().filter(|it| it.1 == retries);
+        let known = self
+            .no_queue
+            .0
+            .lock()
+            .filter(|(_, retries_then)| *retries_then == retries);
         if let Some((answer, _)) = known {
             return Ok(answer);
         }

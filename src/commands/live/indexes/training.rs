@@ -226,7 +226,10 @@ impl CompressionTrainer {
         // The index of an emptied tenant may still hold vectors.
         if !matches!(filled, FillProgress::Earlier) {
             let counts = self.count_objects_per_tenant(spared).await?.into_iter();
-            spared = counts.filter(|it| it.1 > 0).map(|it| it.0).collect();
+            spared = counts
+                .filter(|(_, count)| *count > 0)
+                .map(|(tenant, _)| tenant)
+                .collect();
         }
         policy
             .run("check the collection", || {

@@ -164,7 +164,9 @@ async fn release_write_blocks(
     if !due.is_empty() && drain::is_wait_pending(folder)? {
         drain::wait_before_unblocking_source(session, folder, client).await?;
         // A tenant may have been deactivated meanwhile, and a request for its shard would load it.
-        due.iter_mut().for_each(|it| it.1 = None);
+        for (_, found_blocked) in &mut due {
+            *found_blocked = None;
+        }
     }
     let mut tries = policy.tries("allow writes");
     let mut released = Vec::new();

@@ -82,9 +82,9 @@ pub(super) async fn unblock_shards_and_restore_settings(
 ) -> Result<()> {
     let is_migration = is_migration(folder)?;
     let names = |shards: &[ShardState]| Vec::from_iter(shards.iter().map(|it| it.name.clone()));
-    let mut blocked = match found_blocked.filter(|_| is_migration) {
-        Some(blocked) => blocked,
-        None => read_only_shards_among(folder, client, name, shards).await?,
+    let mut blocked = match found_blocked {
+        Some(blocked) if is_migration => blocked,
+        _ => read_only_shards_among(folder, client, name, shards).await?,
     };
     client.set_shards(name, &names(&blocked), false).await?;
     client.repair_disputed(name).await;

@@ -86,7 +86,7 @@ pub(super) fn choose_tenants(
             choice.add_tenant_by_status(state, reads.inactive);
         }
     }
-    choice.selected = Some(wanted).filter(|_| !reads.tenants.is_empty());
+    choice.selected = (!reads.tenants.is_empty()).then_some(wanted);
     if reads.inactive == Inactive::Refuse && reads.with_data && !choice.skipped.is_empty() {
         let inactive = counted(choice.skipped.len() as u64, "inactive tenant");
         let message = format!("{inactive} of `{collection}` cannot be read");

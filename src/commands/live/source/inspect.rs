@@ -148,7 +148,12 @@ impl InspectedSource {
             .await?;
         lookup::warn_if_counting_by_listing(session, client);
         active.retain(|tenant| presence.is_active(tenant));
-        let filled = Vec::from_iter(counts.iter().filter(|it| it.1 > 0).map(|it| it.0.clone()));
+        let filled = Vec::from_iter(
+            counts
+                .iter()
+                .filter(|(_, count)| *count > 0)
+                .map(|(tenant, _)| tenant.clone()),
+        );
         // A tenant with objects is preferred: only objects show whether gRPC leads to the same server as REST.
         lookup::check_grpc_server_via_tenants(
             session,
@@ -166,7 +171,7 @@ impl InspectedSource {
             filled,
             offloaded,
             selected,
-            count: counts.iter().map(|it| it.1).sum(),
+            count: counts.iter().map(|(_, count)| *count).sum(),
             counts,
             server_time,
             live,

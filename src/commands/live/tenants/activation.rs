@@ -455,7 +455,9 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         let page = (self.source)
             .fetch_page_using_known_counts(&part.lane, &part.cursor, budget, &counts)
             .await?;
-        if let Some(guard) = self.guard.as_ref().filter(|_| !page.keys.is_empty()) {
+        if let Some(guard) = self.guard.as_ref()
+            && !page.keys.is_empty()
+        {
             let is_first = |window: &mut TenantWindow| std::mem::take(&mut window.is_unseen);
             if self
                 .windows
@@ -512,15 +514,16 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     ) -> Result<Page> {
         let keys = Vec::from_iter(
             keys.iter()
-                .filter(|it| {
+                .filter(|key| {
                     !self
                         .presence
-                        .is_deleted(self.source.tenant_name_on_server(&it.tenant))
+                        .is_deleted(self.source.tenant_name_on_server(&key.tenant))
                 })
                 .cloned(),
         );
         let mut inactive = BTreeSet::from_iter(
-            key_counts_by_tenant(&keys).map(|it| self.source.tenant_name_on_server(it.0).clone()),
+            key_counts_by_tenant(&keys)
+                .map(|(tenant, _)| self.source.tenant_name_on_server(tenant).clone()),
         );
         inactive.retain(|it| self.needs_activation(it));
         let inactive = Vec::from_iter(inactive);

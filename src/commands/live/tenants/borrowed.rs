@@ -94,7 +94,10 @@ pub(crate) fn find_all_leftovers(jobs: &StateDir) -> Result<Vec<Leftover>> {
             .read_unlocked(jobs, &job.job)
             .ok()
             .flatten();
-        as_obligations(job, all.filter(|_| !job.is_done).unwrap_or_default())
+        match all {
+            Some(all) if !job.is_done => as_obligations(job, all),
+            _ => Vec::new(),
+        }
     })
 }
 
@@ -232,7 +235,7 @@ async fn tenants_written_by_others(
     let state = folder.cached_state()?;
     let target = (0..)
         .zip(state.spec.identity.targets())
-        .find(|it| it.1 == name.as_str());
+        .find(|(_, target)| *target == name.as_str());
     let job_writes = match target {
         Some((member, _)) => IS_LEFT_TO_APPLICATIONS.of_member(member).of(&state)? != Some(true),
         None => false,

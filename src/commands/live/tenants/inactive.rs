@@ -221,7 +221,8 @@ impl InactiveTenants {
             }
         }
         self.update_created_tenants_record(|record| {
-            (record.tenants, record.are_created) = (tenants, false)
+            record.tenants = tenants;
+            record.are_created = false;
         })
     }
 
@@ -370,7 +371,9 @@ impl InactiveTenants {
         }
         let record = self.record.lock();
         let mut size = WindowSize::from_inactive_tenant_count(record.tenants.len());
-        let created = counts.iter().filter(|it| record.tenants.contains(&it.0));
+        let created = counts
+            .iter()
+            .filter(|(tenant, _)| record.tenants.contains(tenant));
         size.mark_small_tenants(created.map(|(tenant, count)| (tenant, count)));
         *self.size.lock() = Arc::new(size);
     }

@@ -264,7 +264,7 @@ impl TenantStateTracker {
         let mut active = Vec::new();
         for (tenant, status) in listed
             .into_iter()
-            .filter(|it| !self.is_deleted_or_unreadable(&it.0))
+            .filter(|(tenant, _)| !self.is_deleted_or_unreadable(tenant))
         {
             match status {
                 TenantStatus::Hot => active.push(tenant),

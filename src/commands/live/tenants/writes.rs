@@ -87,8 +87,8 @@ fn tenants_with_detected_writes(
     let written = watched
         .iter()
         .zip(answers)
-        .filter(|it| matches!(it.1, Ok(true)));
-    written.map(|it| it.0.tenant.to_string()).collect()
+        .filter(|(_, answer)| matches!(answer, Ok(true)));
+    written.map(|(watch, _)| watch.tenant.to_string()).collect()
 }
 
 /// The number of objects in each of `tenants`, in their order. The list is empty if the request fails.

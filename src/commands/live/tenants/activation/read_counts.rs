@@ -87,10 +87,10 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             let tenant = self.source.tenant_name_on_server(tenant).clone();
             *self.numbers.lock().passed_over.entry(tenant).or_default() += count;
         }
-        let unselected =
-            key_counts_by_tenant(&page.unselected).filter(|it| self.presence.is_active(it.0));
+        let unselected = key_counts_by_tenant(&page.unselected)
+            .filter(|&(tenant, _)| self.presence.is_active(tenant));
         self.unselected
-            .fetch_add(unselected.map(|it| it.1).sum(), Ordering::Relaxed);
+            .fetch_add(unselected.map(|(_, count)| count).sum(), Ordering::Relaxed);
     }
 
     /// Compares the server's count of each tenant with the number of objects read, including those of the page `last`.
@@ -107,8 +107,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             let in_last: u64 = last
                 .into_iter()
                 .flat_map(object_counts_by_tenant)
-                .filter(|it| self.source.tenant_name_on_server(it.0) == tenant)
-                .map(|it| it.1)
+                .filter(|&(read, _)| self.source.tenant_name_on_server(read) == tenant)
+                .map(|(_, objects)| objects)
                 .sum();
             self.numbers.lock().counted.insert(tenant.clone(), count);
             let read = self.objects_read_in_tenant(tenant) + in_last;
