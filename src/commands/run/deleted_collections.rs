@@ -49,7 +49,8 @@ pub(super) async fn leave_out_deleted_collections(
     vanished: Vec<(usize, Result<Outcome>)>,
     outcomes: &mut Outcomes,
 ) {
-    let (session, Work::Backup(all)) = (driver.session, &driver.request.work) else {
+    let session = driver.session;
+    let Work::Backup(all) = &driver.request.work else {
         return;
     };
     let are_all = vanished.len() == all.len();

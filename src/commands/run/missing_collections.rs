@@ -43,8 +43,8 @@ impl FruitlessBackup {
         let names = storage.list("")?;
         let mut archived = names
             .iter()
-            .filter_map(|it| split_collection_from_archive_name(&it.0));
-        if !archived.any(|it| self.selector.selects(it.0)) {
+            .filter_map(|(name, _)| split_collection_from_archive_name(name));
+        if !archived.any(|(collection, _)| self.selector.selects(collection)) {
             return Ok(());
         }
         let time = Timestamp::now();

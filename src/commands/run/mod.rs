@@ -166,11 +166,13 @@ impl Caller {
                 let ran = self
                     .run_job_per_collection(driver, server, named, outcomes)
                     .await;
-                for group in all.iter().filter(|_| !session.is_dry_run) {
-                    let name = group.collection.as_str();
-                    if outcomes.finished().any(|(subject, _)| subject == name) {
-                        let results = restore::drill::last_drill_results(session, group)?;
-                        outcomes.drilled.extend(results);
+                if !session.is_dry_run {
+                    for group in all {
+                        let name = group.collection.as_str();
+                        if outcomes.finished().any(|(subject, _)| subject == name) {
+                            let results = restore::drill::last_drill_results(session, group)?;
+                            outcomes.drilled.extend(results);
+                        }
                     }
                 }
                 return ran;
@@ -310,9 +312,9 @@ impl Caller {
             let is_exhausted = outcome
                 .as_ref()
                 .is_err_and(|error| error.kind() == Kind::Exhausted);
-            let is_last = match open.filter(|_| is_exhausted) {
-                Some(run) => run.is_server_unreachable().await,
-                None => false,
+            let is_last = match open {
+                Some(run) if is_exhausted => run.is_server_unreachable().await,
+                _ => false,
             };
             let outcome =
                 outcome.map_err(|error| checkpoint::prefer_lost_ownership_error(session, error));

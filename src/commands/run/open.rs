@@ -78,11 +78,11 @@ impl<'a> Run<'a> {
                 // A collection that was cleared is not cleared again for the same request.
                 let is_current =
                     run.kind == JobKind::Clear || time_since(run.started) <= session.resume_within;
-                Some((folder, run.clone())).filter(|_| is_current)
+                is_current.then_some((folder, run.clone()))
             }
             None => run_to_continue(driver, &key, &options)?,
         };
-        check_destinations(driver, named.or(continued.as_ref().map(|it| &it.1)))?;
+        check_destinations(driver, named.or(continued.as_ref().map(|(_, state)| state)))?;
         let names = request.work.collections_with_own_job();
         let is_clear = request.work.kind() == JobKind::Clear;
         let confirmed = match named {
@@ -121,7 +121,7 @@ impl<'a> Run<'a> {
             folder,
             state,
             client,
-            confirmed: confirmed.filter(|_| named.is_some()),
+            confirmed: if named.is_some() { confirmed } else { None },
             _hold,
         })
     }
@@ -223,9 +223,12 @@ impl<'a> Run<'a> {
                 Work::Repair(_) => driver.is_resumed_by_id && job.exit_code == Some(0),
                 Work::Restore(_) | Work::Copy(_) => false,
             };
-            let Some(exit_code) = job.exit_code.filter(|_| still_holds) else {
-                due.push((2, number));
-                continue;
+            let exit_code = match job.exit_code {
+                Some(exit_code) if still_holds => exit_code,
+                _ => {
+                    due.push((2, number));
+                    continue;
+                }
             };
             session.emit_note(&format!(
                 "`{name}` is skipped: job {} of this run has finished it",
@@ -476,7 +479,8 @@ fn outlasts_restores(
 /// Fails if a local destination of the backups is gone, although a job of the `run` or an unfinished job that the command
 /// would take up has written there. The record of the run and its next job would create the folder again.
 pub(super) fn check_destinations(driver: &Driver<'_>, run: Option<&RunState>) -> Result<()> {
-    let (session, Work::Backup(all)) = (driver.session, &driver.request.work) else {
+    let session = driver.session;
+    let Work::Backup(all) = &driver.request.work else {
         return Ok(());
     };
     let places = BTreeSet::from_iter(all.iter().map(|it| &it.destination));

@@ -93,7 +93,11 @@ impl Outcomes {
                 self.failures.push((subject.to_owned(), error.kind()));
                 self.errors.push(LeftOut::from_error(subject, &error));
                 if let Some((failed, earlier)) = self.error.replace((subject.to_owned(), error)) {
-                    let hint = earlier.hint().filter(|_| self.left_out.contains(&failed));
+                    let hint = if self.left_out.contains(&failed) {
+                        earlier.hint()
+                    } else {
+                        None
+                    };
                     let hint = hint.map(|it| format!("; {it}")).unwrap_or_default();
                     reporter.event(&Event::Warning(&format!(
                         "`{failed}` failed: {earlier}{hint}"
@@ -129,7 +133,9 @@ impl Outcomes {
 
     /// True if the user has stopped the command.
     pub(crate) fn is_interrupted(&self) -> bool {
-        self.failures.iter().any(|it| it.1 == Kind::Interrupted)
+        self.failures
+            .iter()
+            .any(|(_, kind)| *kind == Kind::Interrupted)
     }
 }
 

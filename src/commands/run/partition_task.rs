@@ -248,7 +248,10 @@ impl<'a> PartitionTask<'a> {
             return Ok(());
         }
         session.reporter.event(&Event::Differences(&differences));
-        let names: Vec<String> = differences.iter().map(|it| format!("`{}`", it.0)).collect();
+        let names: Vec<String> = differences
+            .iter()
+            .map(|(name, _, _)| format!("`{name}`"))
+            .collect();
         let message = format!(
             "job {id} has the run id `{}` and different settings: {}",
             self.partition.run_id,

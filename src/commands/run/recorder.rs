@@ -142,9 +142,12 @@ impl<'a> RunRecorder<'a> {
         for member in &mut self.record.collections {
             member.exit_code = exit_codes.get(member.name.as_str()).copied();
             let path = archives.get(member.name.as_str());
-            let Some(path) = path.filter(|_| member.archive.is_none()) else {
+            let Some(path) = path else {
                 continue;
             };
+            if member.archive.is_some() {
+                continue;
+            }
             match self.new.get_or_read_entry(&storage, path) {
                 Ok(entry) => member.archive = Some(entry.into()),
                 Err(error) if is_resumable_exit_code(error.kind().exit_code()) => {

@@ -115,11 +115,11 @@ fn rebuild_restore_options(
         .unwrap_or_default();
     // The changed definitions are recorded, not the user's changes.
     let changed = jobs.read_about(&job.job, "definition.json")?;
-    let mut definitions = match changed.filter(|_| settings.schema_change_hash().is_some()) {
-        Some(text) => {
+    let mut definitions = match changed {
+        Some(text) if settings.schema_change_hash().is_some() => {
             decode_definitions(String::from_utf8_lossy(&text).into(), identity)?.into_iter()
         }
-        None => Vec::new().into_iter(),
+        _ => Vec::new().into_iter(),
     };
     let mut archived = identity
         .collections

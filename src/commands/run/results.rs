@@ -110,7 +110,7 @@ impl Outcomes {
     /// Returns the exit code with the archive or the error that `subject`, a collection or a verb, has ended with.
     fn result_of_subject(&self, subject: &str) -> CollectionResult {
         let mut result = CollectionResult::default();
-        if let Some((_, outcome)) = self.finished().find(|it| it.0 == subject) {
+        if let Some((_, outcome)) = self.finished().find(|(name, _)| *name == subject) {
             result.exit_code = Some(outcome.exit_code);
             result.archive = outcome.archive.as_ref().map(|it| it.display().to_string());
         } else if let Some(error) = self.error_of_subject(subject) {
@@ -127,7 +127,11 @@ impl Outcomes {
         job: Option<&State>,
     ) -> CollectionResult {
         let result = self.result_of_subject(name);
-        let finished = job.filter(|_| result.exit_code.is_some() && result.error.is_none());
+        let finished = if result.exit_code.is_some() && result.error.is_none() {
+            job
+        } else {
+            None
+        };
         CollectionResult {
             collection: Some(name.to_owned()),
             is_verified: finished.and_then(|job| has_passed_verification(jobs, job)),
