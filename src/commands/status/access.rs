@@ -33,8 +33,9 @@ impl StatusContext<'_> {
             is_last || run.cluster == self.choice.server && run.has_vanished_access()
         });
         let saved = watched.map(|run| (run, stored::access_summary_of_run(run, storage)));
-        let saved =
-            Vec::from_iter(saved.filter(|it| it.1.as_ref().is_none_or(|it| !it.is_empty())));
+        let saved = Vec::from_iter(
+            saved.filter(|(_, summary)| summary.as_ref().is_none_or(|it| !it.is_empty())),
+        );
         if saved.is_empty() {
             return Vec::new();
         }

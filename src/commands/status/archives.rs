@@ -85,7 +85,7 @@ impl StatusContext<'_> {
             .listing
             .archives_in_cold_storage(&*stock.storage, &Vec::from_iter(needed.keys().copied()));
         let error = &cold.first()?.1;
-        let names = Vec::from_iter(cold.iter().map(|it| needed[it.0]));
+        let names = Vec::from_iter(cold.iter().map(|&(file, _)| needed[file]));
         let message = format!(
             "a restore of {} would fail: {error}",
             join_first_few_names(&names)
@@ -243,22 +243,23 @@ impl StatusContext<'_> {
             .collections_to_check_for_restore()
             .into_iter()
             .filter(|it| it.is_included_in_restore() && it.archive.is_some());
-        let (held, restored): (Vec<_>, Vec<_>) = archived.partition(|it| {
-            self.choice.obstacle_to_restore(it).is_some()
-                || forecast.refusals.contains_key(it.collection)
-                || forecast.lacking_targets.contains_key(it.collection)
-                || cold.iter().any(|name| name == it.collection)
+        let (held, restored): (Vec<_>, Vec<_>) = archived.partition(|chosen| {
+            self.choice.obstacle_to_restore(chosen).is_some()
+                || forecast.refusals.contains_key(chosen.collection)
+                || forecast.lacking_targets.contains_key(chosen.collection)
+                || cold.iter().any(|name| name == chosen.collection)
         });
         let last: Vec<&Entry> = restored
             .iter()
             .filter_map(|it| Some(self.catalog_entry_at(it.archive?)))
             .collect();
-        let names = Vec::from_iter(last.iter().map(|it| {
+        let names = Vec::from_iter(last.iter().map(|entry| {
             let is_own =
-                |alias: &&str| self.choice.aliases.get(alias) == Some(&it.collection.as_str());
-            it.alias_used_for_backup()
+                |alias: &&str| self.choice.aliases.get(alias) == Some(&entry.collection.as_str());
+            entry
+                .alias_used_for_backup()
                 .filter(is_own)
-                .unwrap_or(&it.collection)
+                .unwrap_or(&entry.collection)
         }));
         let place = self.request.from.display();
         let holdings = self.choice.holdings;
@@ -320,7 +321,13 @@ impl StatusContext<'_> {
         };
         let others = stock.other_clusters_message(self.choice.server);
         all.extend(others.map(|it| Finding::neutral_note("destination", it)));
-        let unreadable = Vec::from_iter(stock.listing.unreadable.iter().map(|it| it.0.as_str()));
+        let unreadable = Vec::from_iter(
+            stock
+                .listing
+                .unreadable
+                .iter()
+                .map(|(file, _)| file.as_str()),
+        );
         if !unreadable.is_empty() {
             let message = format!(
                 "not counted, because they cannot be opened: {}",

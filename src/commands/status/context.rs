@@ -66,8 +66,8 @@ impl<'a> StatusContext<'a> {
                 let selected = self.choice.selected_collections(selector).into_iter();
                 all.extend(
                     selected
-                        .filter(|it| it.1.absence.is_none())
-                        .map(|it| it.0.to_owned()),
+                        .filter(|(_, chosen)| chosen.absence.is_none())
+                        .map(|(name, _)| name.to_owned()),
                 );
             }
         }
@@ -96,7 +96,7 @@ impl<'a> StatusContext<'a> {
                 self.choice
                     .selected_collections(&self.request.selector)
                     .into_iter()
-                    .map(|it| it.1),
+                    .map(|(_, chosen)| chosen),
             )
         } else {
             self.choice.collections.values().collect()
@@ -117,8 +117,8 @@ impl<'a> StatusContext<'a> {
     pub fn inactive_tenants(&self, name: &str) -> Vec<&'a str> {
         let states = self.server.and_then(|it| it.tenants.get(name));
         let all = states.into_iter().flatten();
-        let inactive = all.filter(|it| *it.1 == TenantStatus::Cold);
-        inactive.map(|it| it.0.as_str()).collect()
+        let inactive = all.filter(|(_, status)| **status == TenantStatus::Cold);
+        inactive.map(|(tenant, _)| tenant.as_str()).collect()
     }
 
     /// True if an unfinished restore or copy writes to the collection `name`, or to the collection behind the alias
@@ -160,7 +160,10 @@ impl<'a> StatusContext<'a> {
     /// archive is not encrypted, or if the destination is the one of the user's profile.
     fn encryption_flags_like_newest_archive(&self) -> Option<Vec<Flag>> {
         let newest = self.choice.newest_chosen_archive();
-        let entry = self.catalog_entry_at(newest.filter(|_| !self.request.is_of_profile)?);
+        if self.request.is_of_profile {
+            return None;
+        }
+        let entry = self.catalog_entry_at(newest?);
         let recipients = self.overview?.stock.encryption_recipients(entry)?;
         let mut flags = vec![Flag::Repeated(
             "format".to_owned(),
@@ -180,6 +183,6 @@ impl<'a> StatusContext<'a> {
     pub fn has_offloaded_tenants(&self) -> bool {
         let tenants = self.server.into_iter().flat_map(|it| it.tenants.values());
         let mut states = tenants.flatten();
-        states.any(|it| !matches!(it.1, TenantStatus::Hot | TenantStatus::Cold))
+        states.any(|(_, status)| !matches!(status, TenantStatus::Hot | TenantStatus::Cold))
     }
 }

@@ -63,8 +63,10 @@ async fn count_objects_in_active_tenants(
     tenants: &TenantStates,
     archived: u64,
 ) -> Result<Option<PointSize>> {
-    let active = tenants.iter().filter(|it| *it.1 == TenantStatus::Hot);
-    let active = Vec::from_iter(active.map(|it| Tenant::named(it.0)));
+    let active = tenants
+        .iter()
+        .filter(|(_, status)| **status == TenantStatus::Hot);
+    let active = Vec::from_iter(active.map(|(tenant, _)| Tenant::named(tenant)));
     let mut sum = 0_u64;
     for some in active.chunks(TENANTS_AT_ONCE) {
         let counts = client.counts_of(name, some).await?;
@@ -90,8 +92,10 @@ fn add_inactive_tenant_estimate(
     place: usize,
 ) -> Result<PointSize> {
     let holdings = &stock.holdings;
-    let inactive = tenants.iter().filter(|it| *it.1 != TenantStatus::Hot);
-    let inactive = inactive.map(|it| TenantHash::from_name(it.0));
+    let inactive = tenants
+        .iter()
+        .filter(|(_, status)| **status != TenantStatus::Hot);
+    let inactive = inactive.map(|(tenant, _)| TenantHash::from_name(tenant));
     let history = holdings.history_until(place);
     let saved =
         holdings.last_saved_tenants(&history, inactive, &|at| stock.read_tenants_with_key(at))?;
@@ -106,6 +110,7 @@ fn add_inactive_tenant_estimate(
     } else {
         0
     };
-    (size.estimate, size.at_most) = (size.at_least, size.at_least.saturating_add(hidden));
+    size.estimate = size.at_least;
+    size.at_most = size.at_least.saturating_add(hidden);
     Ok(size)
 }

@@ -45,9 +45,12 @@ impl StatusContext<'_> {
         let mut findings = Vec::from_iter(self.dropped_activating_backup_problem());
         for chosen in self.collections_to_check_for_restore() {
             let name = chosen.collection;
-            let Some(place) = chosen.newest.filter(|_| chosen.is_included_in_restore()) else {
+            let Some(place) = chosen.newest else {
                 continue;
             };
+            if !chosen.is_included_in_restore() {
+                continue;
+            }
             let newest = &self.choice.holdings.archives[place];
             let mut own = Vec::from_iter(self.overdue_tenants_problem(newest));
             if !self.is_unfinished_job_target(name) {

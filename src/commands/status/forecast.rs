@@ -26,7 +26,11 @@ impl StatusContext<'_> {
             if let Some(error) = forecast.refusals.get(name) {
                 let message = format!("a restore of everything would refuse `{name}`: {error}");
                 let backup = format!("`{}`", self.suggested_backup_command());
-                let remedy = error.hint().filter(|_| error.kind() != Kind::Difference);
+                let remedy = if error.kind() != Kind::Difference {
+                    error.hint()
+                } else {
+                    None
+                };
                 findings.push(
                     Finding::problem("backups", message, remedy.unwrap_or(&backup))
                         .with_collections(&[name]),

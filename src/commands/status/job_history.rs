@@ -113,7 +113,11 @@ impl JobHistory {
                     archived,
                 });
             }
-            let alias = options.switch_alias.filter(|_| job.exit_code == Some(0));
+            let alias = if job.exit_code == Some(0) {
+                options.switch_alias
+            } else {
+                None
+            };
             self.switched_aliases
                 .extend(alias.map(|it| (it, archived.clone())));
         }
@@ -123,10 +127,10 @@ impl JobHistory {
     /// time `until`. Such a restore also deletes objects that were created after `archive`, so its deletions count only
     /// as far as the archive that it restored is smaller.
     pub fn objects_deleted_by_replace(&self, archive: &Entry, until: Timestamp) -> u64 {
-        let jobs = self.replacements.iter().filter(|it| {
-            it.collection == archive.collection
-                && (archive.timestamp..=until).contains(&it.started.second)
-                && !self.backup_started_after_restore(archive, it.started)
+        let jobs = self.replacements.iter().filter(|replacement| {
+            replacement.collection == archive.collection
+                && (archive.timestamp..=until).contains(&replacement.started.second)
+                && !self.backup_started_after_restore(archive, replacement.started)
         });
         let deleted = jobs
             .clone()

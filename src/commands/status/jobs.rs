@@ -77,15 +77,17 @@ impl StateDirFindings {
             if fills && !job.is_done && RecordedJob::of(job).is_at(address) {
                 self.unfinished_targets
                     .extend(identity.targets().map(str::to_owned));
-                let server = server.filter(|_| !it.is_running && kind != ExactKind::Drill);
-                lost = server.and_then(|server| find_deleted_target_collection(state, job, server));
+                if !it.is_running && kind != ExactKind::Drill {
+                    lost = server
+                        .and_then(|server| find_deleted_target_collection(state, job, server));
+                }
             }
             let run = RecordedJob::of(job)
                 .run_id()
                 .and_then(|id| reported.get(&id).copied());
             let archive = missing.get(it.id.as_str());
             // One command solves all problems of a job, and a resume of its run includes the job.
-            let command = match RecordedJob::of(job).run_id().filter(|_| run.is_some()) {
+            let command = match run.and(RecordedJob::of(job).run_id()) {
                 _ if job.is_done || lost.is_some() || archive.is_some() => {
                     printed::jobs_cancel(&it.id)
                 }

@@ -148,8 +148,9 @@ impl StatusContext<'_> {
         let archive = newest.map(|at| &self.choice.holdings.archives[at]);
         move |target| {
             targets.iter().flatten().any(|it| it.as_str() == target)
-                || archive.is_some_and(|it| {
-                    it.references().any(|it| it == target) || it.links.is_none() && live.is_none()
+                || archive.is_some_and(|archive| {
+                    archive.references().any(|it| it == target)
+                        || archive.links.is_none() && live.is_none()
                 })
         }
     }
@@ -160,7 +161,11 @@ impl StatusContext<'_> {
         let chosen = self.choice.collections.get(name)?;
         let is_halved = self.server?.halvings.contains_key(name);
         let before = self.choice.last_archive_before_loss(chosen);
-        before.or(chosen.newest.filter(|_| is_halved))
+        if is_halved {
+            before.or(chosen.newest)
+        } else {
+            before
+        }
     }
 
     /// The index of the archive from which the lost data of the collection `name` can be restored. `None` unless the
@@ -177,7 +182,7 @@ impl StatusContext<'_> {
                 chosen.absence,
                 None | Some(Absence::Deleted { is_loss: true, .. })
             );
-            return chosen.newest.filter(|_| is_lost);
+            return if is_lost { chosen.newest } else { None };
         }
         let same_run = self.archive_of_same_run(name, beside)?;
         // Encrypted archives can hide a loss, which then shows only in how much each backup has read.

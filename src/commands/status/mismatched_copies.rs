@@ -133,7 +133,10 @@ impl StatusContext<'_> {
         let theirs = stock.read_archive_tenants(other).ok()?;
         let ours = ours.record.as_ref()?;
         let theirs = theirs.record.as_ref()?;
-        let filled = ours.tenants.iter().filter(|it| it.1.objects != Some(0));
+        let filled = ours
+            .tenants
+            .iter()
+            .filter(|(_, line)| line.objects != Some(0));
         let mismatched = filled.filter_map(|(tenant, line)| {
             let referring = match &line.copy {
                 LastCopy::Own => place,

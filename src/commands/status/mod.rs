@@ -228,7 +228,7 @@ impl BackupCheck<'_> {
             let archived = Vec::from_iter(archived);
             let names = archived
                 .iter()
-                .map(|it| it.0)
+                .map(|(name, _)| *name)
                 .chain(request.selector.names.iter().map(String::as_str));
             server.read_aliases(client, names.collect()).await;
             if let Some(Overview { stock, .. }) = overview {
@@ -315,10 +315,11 @@ fn other_restorable_servers<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Ch
         return Vec::new();
     }
     let mut all = catalog::choose_archives_for_each_server(own.holdings);
-    all.retain(|it| {
-        it.selected_collections(selector)
+    all.retain(|choice| {
+        choice
+            .selected_collections(selector)
             .iter()
-            .any(|it| it.1.archive.is_some() && it.1.is_included_in_restore())
+            .any(|(_, chosen)| chosen.archive.is_some() && chosen.is_included_in_restore())
     });
     all.sort_by_cached_key(|it| std::cmp::Reverse(it.total_objects_to_restore()));
     all

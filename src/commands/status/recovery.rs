@@ -272,8 +272,8 @@ pub(super) fn empty_server_problem(other: &RestoreAllForecast<'_>) -> Finding {
         .into_iter();
     let names = Vec::from_iter(
         selected
-            .filter(|it| it.1.is_included_in_restore())
-            .map(|it| it.0),
+            .filter(|(_, chosen)| chosen.is_included_in_restore())
+            .map(|(name, _)| name),
     );
     let server = other.choice.server;
     let restore = other.suggested_restore_all_command();
@@ -298,5 +298,5 @@ pub(super) fn last_run_with_roles<'a>(choice: &Choice<'a>) -> Option<&'a RunReco
             && run.has_attachments()
             && !holdings.timeline.is_archive_older_than_run(newest, *rank)
     });
-    found.map(|it| it.1)
+    found.map(|(_, run)| run)
 }

@@ -31,8 +31,9 @@ impl StatusContext<'_> {
             targets.extend(lacking.map(|target| (target.as_str(), name)));
             let (message, remedy) = match self.choice.obstacle_to_restore(chosen) {
                 Some(Obstacle::Refused(at)) => {
-                    let error = self.overview.and_then(|it| {
-                        it.stock
+                    let error = self.overview.and_then(|overview| {
+                        overview
+                            .stock
                             .error_from_opening_archive(self.catalog_entry_at(at))
                     });
                     let why = error.map_or_else(
@@ -53,19 +54,19 @@ impl StatusContext<'_> {
                     let retire = PrintedCommand::of(Verb::Prune, name)
                         .with([Flag::Retire])
                         .with(self.request.remedy_flags.from.clone());
-                    let remedy = match self
+                    let remedy = if self
                         .server
                         .is_none_or(|it| it.has_collection_or_alias(name))
                     {
-                        true => format!("`{}`", self.suggested_backup_command_for(&[name])),
-                        false if chosen.archives.is_empty() => format!(
+                        format!("`{}`", self.suggested_backup_command_for(&[name]))
+                    } else if chosen.archives.is_empty() {
+                        format!(
                             "if it was deleted on purpose, run `{}` once",
                             self.suggested_backup_command()
                                 .with([Flag::Exclude(name.to_owned())])
-                        ),
-                        false => format!(
-                            "if it was deleted on purpose, delete its archives with `{retire}`"
-                        ),
+                        )
+                    } else {
+                        format!("if it was deleted on purpose, delete its archives with `{retire}`")
                     };
                     (
                         format!(
@@ -133,7 +134,9 @@ impl StatusContext<'_> {
         }
         let archives = &self.choice.holdings.archives;
         let switched = self.history.switched_aliases.iter();
-        let mut had = BTreeSet::from_iter(switched.map(|it| (it.0.as_str(), it.1.as_str())));
+        let mut had = BTreeSet::from_iter(
+            switched.map(|(alias, collection)| (alias.as_str(), collection.as_str())),
+        );
         for chosen in self.choice.collections.values() {
             let aliases = chosen
                 .archives
@@ -175,11 +178,11 @@ impl StatusContext<'_> {
             }
         };
         let changed = self.server?.aliases.iter().filter(is_changed);
-        let changed = changed.filter(|it| {
+        let changed = changed.filter(|(_, target)| {
             self.server
-                .is_some_and(|server| server.has_collection_or_alias(it.1))
+                .is_some_and(|server| server.has_collection_or_alias(target))
         });
-        let names = Vec::from_iter(changed.map(|it| it.0.as_str()));
+        let names = Vec::from_iter(changed.map(|(alias, _)| alias.as_str()));
         let message = format!(
             "until the next backup, a restore would not set these aliases as they are now: {}",
             join_first_few_names(&names)

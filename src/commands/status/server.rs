@@ -182,7 +182,7 @@ impl ServerState {
             let real = self.resolve_alias(name);
             self.unloaded.contains_key(real)
         };
-        all.retain(|it| self.has_collection_or_alias(it.0) && !is_unloaded(it.0));
+        all.retain(|(name, _)| self.has_collection_or_alias(name) && !is_unloaded(name));
         let requests = Vec::from_iter(
             all.iter()
                 .map(|(name, last)| self.read_count_and_tenants(client, name, stock, *last)),

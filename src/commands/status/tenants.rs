@@ -157,7 +157,7 @@ impl StatusContext<'_> {
                 .revectorize_flag_if_needed(names.iter().copied()),
         );
         let commands = TenantRestore::printed_commands(&restores, &flags).into_iter();
-        let mut restore = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
+        let mut restore = Vec::from_iter(commands.map(|(_, command)| command)).join(" and ");
         let mut message = format!(
             "a restore has left tenants of `{}` in other archives",
             names.join("`, `")

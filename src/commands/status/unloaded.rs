@@ -59,12 +59,14 @@ impl StatusContext<'_> {
     /// `None` unless it is certain that no shard is loaded, and the archive can restore the whole collection.
     fn delete_and_restore_remedy(&self, unloaded: &Unloaded) -> Option<String> {
         let name = unloaded.collection.as_str();
-        let chosen = self
-            .choice
-            .collections
-            .get(name)
-            .filter(|_| unloaded.is_whole)?;
-        let place = chosen.archive.filter(|_| chosen.is_included_in_restore())?;
+        let chosen = self.choice.collections.get(name)?;
+        if !unloaded.is_whole {
+            return None;
+        }
+        let place = chosen.archive?;
+        if !chosen.is_included_in_restore() {
+            return None;
+        }
         let entry = self.catalog_entry_at(place);
         let stock = &self.overview?.stock;
         let point = self.recovery.points.get(name);

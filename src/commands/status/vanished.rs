@@ -80,9 +80,10 @@ impl StatusContext<'_> {
         let all = self.choice.collections.values();
         let mut restored = all.filter(|it| it.is_included_in_restore());
         self.unfinished_targets.is_empty()
-            && restored.all(|it| {
+            && restored.all(|chosen| {
                 let matches = |at| self.live_schema_matches_archive(self.catalog_entry_at(at));
-                self.choice.obstacle_to_restore(it).is_none() && it.archive.is_some_and(matches)
+                self.choice.obstacle_to_restore(chosen).is_none()
+                    && chosen.archive.is_some_and(matches)
             })
     }
 
@@ -93,7 +94,7 @@ impl StatusContext<'_> {
             return false;
         };
         let is_archived = |name: &str| self.choice.collections.contains_key(name);
-        let mut archived = server.schemas.iter().filter(|it| is_archived(it.0));
+        let mut archived = server.schemas.iter().filter(|(name, _)| is_archived(name));
         archived.all(|(name, schema)| {
             let has_lost =
                 |it: &TenantRestore| it.collection == *name && it.tenants.len() == names.len();
@@ -112,9 +113,9 @@ impl StatusContext<'_> {
                 .flat_map(|it| &it.collections),
         );
         let mut checked = self.collections_to_check_for_restore();
-        checked.retain(|it| {
-            !self.is_unfinished_job_target(it.collection)
-                && !reported.contains(&it.collection.to_owned())
+        checked.retain(|chosen| {
+            !self.is_unfinished_job_target(chosen.collection)
+                && !reported.contains(&chosen.collection.to_owned())
         });
         let mut vanished = Vec::from_iter(
             checked
@@ -129,15 +130,15 @@ impl StatusContext<'_> {
         ));
         vanished
             .iter_mut()
-            .for_each(|it| it.tenants.retain(|it| *it <= last_printed));
+            .for_each(|group| group.tenants.retain(|it| *it <= last_printed));
         let restores = stock.plan_awaited_tenant_restores(&vanished);
         let names = restores
             .iter()
             .flat_map(|it| it.tenants.iter().map(String::as_str));
         let names = Vec::from_iter(BTreeSet::from_iter(names));
-        let is_in_last = vanished.iter().all(|it| {
-            let chosen = self.choice.collections.get(self.collection_at(it.place));
-            chosen.is_some_and(|own| own.newest == Some(it.place) && own.archive == own.newest)
+        let is_in_last = vanished.iter().all(|group| {
+            let chosen = self.choice.collections.get(self.collection_at(group.place));
+            chosen.is_some_and(|own| own.newest == Some(group.place) && own.archive == own.newest)
         });
         let backup = if is_in_last {
             "last backup"
@@ -167,7 +168,7 @@ impl StatusContext<'_> {
                 self.recovery.suggested_restore_of_tenants(&names)
             } else {
                 let commands = TenantRestore::printed_commands(&restores, &flags).into_iter();
-                Vec::from_iter(commands.map(|it| it.1)).join(" and ")
+                Vec::from_iter(commands.map(|(_, command)| command)).join(" and ")
             };
             let which = if names.len() < all.len() {
                 "some of them"

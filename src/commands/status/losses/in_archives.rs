@@ -41,10 +41,10 @@ impl StatusContext<'_> {
         let earlier = self.catalog_entry_at(loss.before);
         // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
         let by_tenant = || {
-            let then = stock
-                .read_archive_tenants(loss.before)
-                .ok()
-                .filter(|_| !earlier.has_left_out_tenants())?;
+            let then = stock.read_archive_tenants(loss.before).ok()?;
+            if earlier.has_left_out_tenants() {
+                return None;
+            }
             let lost =
                 then.objects_lost_in_later_archive(&*stock.read_archive_tenants(loss.proof).ok()?)?;
             Some(earlier.object_count.saturating_sub(lost))
@@ -180,9 +180,9 @@ impl StatusContext<'_> {
         // Once a loss is accepted, a restore takes the newest archive without a warning. If that archive is still small,
         // a new backup must come first.
         let size = |at: usize| self.choice.holdings.point_size(at);
-        let needs_backup = linked.iter().any(|it| {
-            let is_small = |at| size(it.objects.before).halving(&size(at)).is_some();
-            it.objects.unexplained > 0 && it.newest.is_some_and(is_small)
+        let needs_backup = linked.iter().any(|loss| {
+            let is_small = |at| size(loss.objects.before).halving(&size(at)).is_some();
+            loss.objects.unexplained > 0 && loss.newest.is_some_and(is_small)
         });
         if needs_backup {
             self.build_finding_advising_backup(|backup| {
@@ -228,13 +228,12 @@ impl StatusContext<'_> {
         let mut findings = Vec::new();
         let mut reported = BTreeSet::new();
         for chosen in self.collections_to_check_for_restore() {
-            let Some(Obstacle::Deleted(last)) = self
-                .choice
-                .obstacle_to_restore(chosen)
-                .filter(|_| !reported.contains(chosen.collection))
-            else {
+            let Some(Obstacle::Deleted(last)) = self.choice.obstacle_to_restore(chosen) else {
                 continue;
             };
+            if reported.contains(chosen.collection) {
+                continue;
+            }
             let names = Vec::from_iter(
                 self.choice
                     .archives_of_collections_deleted_together(last)
@@ -243,9 +242,9 @@ impl StatusContext<'_> {
             );
             reported.extend(names.iter().copied());
             let mut gone = names.clone();
-            gone.retain(|it| {
+            gone.retain(|name| {
                 self.server
-                    .is_none_or(|server| !server.has_collection_or_alias(it))
+                    .is_none_or(|server| !server.has_collection_or_alias(name))
             });
             if gone.is_empty() || names.iter().any(|it| self.is_unfinished_job_target(it)) {
                 // The collections are back or are being restored, which the next backup will record.

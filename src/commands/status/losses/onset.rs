@@ -147,7 +147,7 @@ impl StatusContext<'_> {
                 let own = Vec::from_iter(
                     shrunk
                         .iter()
-                        .filter(|it| self.collection_at(*it.0) == self.collection_at(point)),
+                        .filter(|(at, _)| self.collection_at(**at) == self.collection_at(point)),
                 );
                 let others = tenants
                     .iter()
@@ -193,7 +193,7 @@ impl StatusContext<'_> {
         let commands = restores
             .iter()
             .flat_map(|it| TenantRestore::printed_commands(it, &flags));
-        let commands = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
+        let commands = Vec::from_iter(commands.map(|(_, command)| command)).join(" and ");
         let names = restores.iter().flatten().flat_map(|it| &it.tenants);
         let names = BTreeSet::from_iter(names.map(String::as_str));
         let message = format!(

@@ -38,8 +38,9 @@ impl<'a> StatusContext<'a> {
             .choice
             .selected_collections(&self.request.selector)
             .into_iter();
-        let all = all.filter(|it| {
-            !self.is_unfinished_job_target(it.0) && !self.is_unfinished_job_target(it.1.collection)
+        let all = all.filter(|(name, chosen)| {
+            !self.is_unfinished_job_target(name)
+                && !self.is_unfinished_job_target(chosen.collection)
         });
         all.filter_map(with_archive).collect()
     }
@@ -196,19 +197,19 @@ impl<'a> StatusContext<'a> {
     ) -> bool {
         let sum = |all: &[&ArchivedCollection<'_>]| {
             all.iter()
-                .map(|it| {
+                .map(|shrunk| {
                     self.choice
-                        .last_archive_before_loss(it.chosen)
+                        .last_archive_before_loss(shrunk.chosen)
                         .map_or(0, |at| self.choice.holdings.point_size(at).estimate)
-                        .max(it.size.estimate)
+                        .max(shrunk.size.estimate)
                 })
                 .fold(0, u64::saturating_add)
         };
-        let left = there.iter().map(|it| {
+        let left = there.iter().map(|shrunk| {
             server
-                .object_count(it.name)
+                .object_count(shrunk.name)
                 .unwrap_or(u64::MAX)
-                .min(it.size.estimate)
+                .min(shrunk.size.estimate)
         });
         let left = left.fold(0, u64::saturating_add);
         is_half_or_more_lost(sum(there).saturating_add(sum(lost)), left)
