@@ -103,7 +103,8 @@ pub fn add_referenced(names: &mut Vec<CollectionName>, all: &[Definition]) -> Re
             );
         }
     }
-    let graph = ReferenceGraph::from_iter(references.iter().map(|it| (&it.0, &it.1)));
+    let graph =
+        ReferenceGraph::from_iter(references.iter().map(|(name, reference)| (name, reference)));
     let needed = graph.needs(&Vec::from_iter(names.iter()));
     let needed = Vec::from_iter(needed.iter().map(|it| it.collection.clone()));
     names.extend(needed);

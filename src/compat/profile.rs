@@ -44,19 +44,19 @@ pub fn read(
     environment: &Environment,
 ) -> Result<(Option<Profile>, Vec<String>)> {
     let (found, names) = find(path, name, environment)?;
-    let profile = found.map(|it| Profile {
-        url: it.url,
-        grpc_url: it.grpc_url,
-        api_key_file: it.api_key_file,
-        api_key_command: it.api_key_command,
-        token_file: it.token_file,
-        headers: it.headers,
-        ca_cert: it.ca_cert,
-        client_cert: it.client_cert,
-        client_key: it.client_key,
-        access: it.access,
-        protect: it.protect,
-        hooks: it.hooks,
+    let profile = found.map(|stored| Profile {
+        url: stored.url,
+        grpc_url: stored.grpc_url,
+        api_key_file: stored.api_key_file,
+        api_key_command: stored.api_key_command,
+        token_file: stored.token_file,
+        headers: stored.headers,
+        ca_cert: stored.ca_cert,
+        client_cert: stored.client_cert,
+        client_key: stored.client_key,
+        access: stored.access,
+        protect: stored.protect,
+        hooks: stored.hooks,
     });
     Ok((profile, names))
 }

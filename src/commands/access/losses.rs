@@ -142,7 +142,7 @@ pub(in crate::commands) fn mark_and_warn_lost_access(
     // Only an archive leads a restore to the roles and users of its run.
     let last = runs
         .iter()
-        .rposition(|it| it.collections.iter().any(|it| it.archive.is_some()));
+        .rposition(|run| run.collections.iter().any(|it| it.archive.is_some()));
     for (place, run) in runs.iter().enumerate() {
         let is_marked = run.has_vanished_access();
         if !is_marked && (Some(place) != last || run.is_access_settled()) {

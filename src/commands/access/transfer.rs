@@ -417,10 +417,12 @@ fn describe_added_items(added: &[&AccessItem], key_file: Option<&Path>) -> Strin
         .zip(nouns)
         .filter(|(count, _)| *count > 0);
     let parts: Vec<String> = parts.map(|(count, noun)| counted(count, noun)).collect();
-    let keys = key_file.filter(|_| counts[2] > 0);
-    let keys = keys.map(|path| format!("; the new keys are in `{}`", path.display()));
+    let keys = match key_file {
+        Some(path) if counts[2] > 0 => format!("; the new keys are in `{}`", path.display()),
+        _ => String::new(),
+    };
     match parts[..] {
         [] => "no role, user or assignment is added".to_owned(),
-        _ => format!("added {}{}", parts.join(", "), keys.unwrap_or_default()),
+        _ => format!("added {}{keys}", parts.join(", ")),
     }
 }

@@ -184,7 +184,9 @@ impl<'a> Scan<'a> {
     async fn search_window_once(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
         let session = self.session;
         let ScanPlan { client, name, .. } = self.plan;
-        if let Some(first) = window.first().filter(|_| !self.is_grpc_confirmed) {
+        if let Some(first) = window.first()
+            && !self.is_grpc_confirmed
+        {
             lookup::check_grpc_is_same_server(session, client, name, first).await?;
             self.is_grpc_confirmed = true;
         }
@@ -218,7 +220,9 @@ impl<'a> Scan<'a> {
             let mut misses = found.unwrap_or_default().misses;
             misses.retain(|it| Some(&it.key) > self.reported.as_ref());
             misses = Box::pin(self.check.confirm_misses(misses, others)).await?;
-            if let Some(mending) = self.mending.filter(|_| !misses.is_empty()) {
+            if let Some(mending) = self.mending
+                && !misses.is_empty()
+            {
                 let missed = keys_of_misses(&misses).len();
                 let left = Box::pin(mending.reindex_missed_objects(&self.check, misses)).await?;
                 // The repair itself has written these objects during the check, which must not excuse them.

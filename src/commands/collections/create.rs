@@ -47,8 +47,9 @@ pub async fn create_collection(
     let mut made = Vec::new();
     for (index, wanted) in all.iter().enumerate() {
         let mut waiting = wanted.references()?;
-        waiting.retain(|it| {
-            it.targets()
+        waiting.retain(|reference| {
+            reference
+                .targets()
                 .iter()
                 .any(|target| names[index + 1..].contains(target))
         });
@@ -287,7 +288,7 @@ fn strip_exported_objects(session: &Session, definition: Definition) -> Result<D
     if data.is_empty() {
         return Ok(definition);
     }
-    let names = Vec::from_iter(data.into_iter().map(|it| it.0)).join("`, `");
+    let names = Vec::from_iter(data.into_iter().map(|(name, _)| name)).join("`, `");
     session.emit_note(&format!(
         "only the schema in the file is used; these members were not read: `{names}`"
     ));

@@ -170,7 +170,10 @@ impl Earlier {
         let mut message = String::new();
         if let Fate::Replaced(Some(why)) = &self.fate {
             // The text after the last semicolon says that the job starts over, which a partitioned one does not.
-            message = format!("{}; ", why.rsplit_once("; ").map_or(&**why, |it| it.0));
+            message = format!(
+                "{}; ",
+                why.rsplit_once("; ").map_or(&**why, |(start, _)| start)
+            );
         }
         message += &format!("job {job} is partitioned and cannot start over by itself");
         Error::new(Kind::Mismatch, message).with_hint(format!(

@@ -138,5 +138,9 @@ impl RestoreOptions {
 }
 
 fn selected_flags(all: impl IntoIterator<Item = (bool, Flag)>) -> Vec<Flag> {
-    Vec::from_iter(all.into_iter().filter(|it| it.0).map(|it| it.1))
+    Vec::from_iter(
+        all.into_iter()
+            .filter(|(is_selected, _)| *is_selected)
+            .map(|(_, flag)| flag),
+    )
 }
