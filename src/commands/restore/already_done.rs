@@ -109,12 +109,12 @@ pub(super) fn note_repeated_overwrite(
     wanted: &Identity,
     group: &[ArchivePlan],
 ) -> Result<()> {
-    let overwritten = Vec::from_iter(group.iter().filter(|it| {
-        let request = &it.request;
+    let overwritten = Vec::from_iter(group.iter().filter(|planned| {
+        let request = &planned.request;
         request.merge
             && request.on_conflict == ConflictPolicy::Overwrite
             && !(request.skip_data || request.fills || request.retry.is_some())
-            && it.target.collection_exists()
+            && planned.target.collection_exists()
     }));
     if overwritten.is_empty() {
         return Ok(());

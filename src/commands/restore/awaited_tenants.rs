@@ -80,8 +80,12 @@ impl ArchivePlan {
             return;
         }
         // A tenant that is named for a merge may exist already, so it is not marked as awaited.
-        let named = request.tenants.iter().filter(|_| request.merge);
-        let existing = named.chain(&sources.merged).map(String::as_str);
+        let named = if request.merge {
+            &request.tenants[..]
+        } else {
+            &[]
+        };
+        let existing = named.iter().chain(&sources.merged).map(String::as_str);
         let mut awaited =
             &hash_tenant_names(sources.tenants_from_holders()) - &hash_tenant_names(existing);
         if !request.merge || request.fills {
@@ -139,9 +143,9 @@ impl CollectionRestore<'_> {
     fn incompletely_restored_tenants(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
         let rejects = self.target.folder.rejected()?.unwrap_or_default();
         let reasons = parse_reject_reasons(&rejects, self.number)?.into_iter();
-        let unlinked = reasons.filter(|it| it.1 == LACKS_REFERENCES);
+        let unlinked = reasons.filter(|(_, reason)| *reason == LACKS_REFERENCES);
         let mut tenants = facts.half_restored_tenants()?;
-        tenants.extend(unlinked.map(|it| it.0.tenant));
+        tenants.extend(unlinked.map(|(key, _)| key.tenant));
         Ok(tenants)
     }
 

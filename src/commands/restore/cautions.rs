@@ -85,11 +85,10 @@ impl ArchivePlan {
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
         all.extend(rules.lost_ref2vec_warning(target)?);
-        all.extend(
-            rules
-                .new_timestamps_warning(target)?
-                .filter(|_| !is_scratch_collection(&self.target.name)),
-        );
+        let timestamps_warning = rules.new_timestamps_warning(target)?;
+        if !is_scratch_collection(&self.target.name) {
+            all.extend(timestamps_warning);
+        }
         if !is_scratch_collection(&self.target.name)
             && needs_given_vectors(target)?
             && !request.skip_vectors

@@ -199,8 +199,8 @@ impl CollectionRestore<'_> {
         if self.request.replace {
             return selected_backed_up_tenants(&self.archive, &taken.selection);
         }
-        let filled = taken.tenants.iter().filter(|it| it.1 > 0);
-        Ok(filled.map(|it| it.0.clone()).collect())
+        let filled = taken.tenants.iter().filter(|(_, count)| *count > 0);
+        Ok(filled.map(|(tenant, _)| tenant.clone()).collect())
     }
 
     /// Fails if an existing object differs from its archived version. `--on-conflict fail` runs this check before

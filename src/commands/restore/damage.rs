@@ -135,7 +135,11 @@ impl RestoreOperation<'_> {
         let jobs = unfinished::with_same_ends(&session.state, identity).unwrap_or_default();
         let job = jobs.into_iter().next();
         let failed = error.member().or((!identity.is_group()).then_some(0));
-        let failed = failed.filter(|_| error.can_be_salvaged());
+        let failed = if error.can_be_salvaged() {
+            failed
+        } else {
+            None
+        };
         let is_found = |member| failed == Some(member) || self.damaged.contains(&member);
         let mut offered = Vec::new();
         let mut is_written = false;

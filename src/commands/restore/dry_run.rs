@@ -28,12 +28,11 @@ pub(super) async fn dry_run(
         Ok(Some(conflicts)) => conflicts.describe_counts_for_plan(request.on_conflict),
         _ => plan::describe_conflicts(planned).to_owned(),
     };
-    let selects = request.subset.selects_objects();
-    let selected = planned
-        .contents
-        .get()
-        .filter(|_| selects)
-        .map(|it| it.count);
+    let selected = if request.subset.selects_objects() {
+        planned.contents.get().map(|it| it.count)
+    } else {
+        None
+    };
     let mut plan = plan::build_plan_with_counts(planned, &conflicts, selected);
     let archive = &planned.archive;
     let selection = &planned.selection;

@@ -85,6 +85,9 @@ impl EarlierRestore {
             .member_restoring(planned.archive.hash(), planned.target.name.as_str())?;
         let note = HAS_ITS_ARCHIVE.of_member(member);
         let has_failed = self.job.is_done && note.of(&self.job).ok()? == Some(false);
-        self.options.get(member as usize).filter(|_| !has_failed)
+        if has_failed {
+            return None;
+        }
+        self.options.get(member as usize)
     }
 }

@@ -162,13 +162,17 @@ impl MemberFacts {
     /// The tenants that have half of their archived objects or fewer after the restore, for example because the server
     /// has refused the others.
     pub fn half_restored_tenants(&self) -> Result<BTreeSet<Tenant>> {
-        let lacking = BTreeMap::from_iter(self.shortfalls.iter().map(|it| (&it.0, it.1)));
+        let lacking = BTreeMap::from_iter(
+            self.shortfalls
+                .iter()
+                .map(|(tenant, missing)| (tenant, *missing)),
+        );
         let archived = self.selected_archive_part()?.tenants.iter();
         let halved = archived.filter(|(tenant, count)| {
             let missing = lacking.get(tenant).copied().unwrap_or(0);
             is_half_or_more_lost(*count, count.saturating_sub(missing))
         });
-        Ok(halved.map(|it| it.0.clone()).collect())
+        Ok(halved.map(|(tenant, _)| tenant.clone()).collect())
     }
 
     /// The number of objects in the collection after all were written.

@@ -75,7 +75,7 @@ impl<'a> Forecaster<'a> {
         archive: Archive,
         live: Option<&Definition>,
     ) -> Result<()> {
-        let live = live.filter(|_| !archive.is_readable());
+        let live = if archive.is_readable() { None } else { live };
         if live.is_none() && !archive.is_readable() {
             return Ok(());
         }
@@ -116,7 +116,7 @@ impl<'a> Forecaster<'a> {
                 .iter()
                 .map(|it| (&it.name, &it.fitted.definition)),
         );
-        let planned = BTreeSet::from_iter(all.iter().map(|it| it.0.as_str()));
+        let planned = BTreeSet::from_iter(all.iter().map(|(name, _)| name.as_str()));
         for (name, definition) in &all {
             if let Some(target) = definition.first_reference_target(|it| !archived.contains(it))? {
                 self.forecast

@@ -60,7 +60,7 @@ impl Group {
         if let Some((old, _)) = pairs.iter().find(|(old, _)| !seen.insert(old.clone())) {
             let parts = archives
                 .iter()
-                .map(|it| &it.0)
+                .map(|(archive, _)| archive)
                 .filter(|it| it.header().collection == *old);
             let hint = if parts.clone().any(Archive::is_ours) {
                 "name only one of them; a second restore can put the other under another --name, or add it with --merge".to_owned()
@@ -76,7 +76,10 @@ impl Group {
             .with_hint(hint));
         }
         let renames = Renames::of(pairs)?;
-        let stored = archives.iter().map(|it| it.0.clone()).collect();
+        let stored = archives
+            .iter()
+            .map(|(archive, _)| archive.clone())
+            .collect();
         let mut parts = Vec::new();
         for (request, (archive, name)) in requests.iter().zip(archives) {
             let mut definition = with_names(archive.last_definition(), &renames)?;

@@ -125,7 +125,11 @@ impl RestoreOperation<'_> {
             let shared = self.destinations.clone();
             let search = move || search_all_holders(&session, shared.as_ref(), searches);
             let searched = run_on_blocking_thread(search).await?;
-            found.extend(searched.into_iter().map(|it| (it.0, Some(it.1))));
+            found.extend(
+                searched
+                    .into_iter()
+                    .map(|(member, holders)| (member, Some(holders))),
+            );
         }
         for (member, holders) in &mut found {
             if let Some(older) = holders.as_mut().and_then(|it| it.older_copy.take()) {
@@ -217,7 +221,12 @@ impl RestoreOperation<'_> {
         };
         // A job that was killed while it compared or saved its target has not recorded its holders yet.
         let recorded = EarlierRestore::load_for_job(self.session, job.clone())?;
-        Ok(recorded.is_some_and(|it| it.options.get(member).is_some_and(|it| it.is_restore_point)))
+        Ok(recorded.is_some_and(|restore| {
+            restore
+                .options
+                .get(member)
+                .is_some_and(|options| options.is_restore_point)
+        }))
     }
 
     /// Asks the server which of the tenants that the archive of `member` has left out exist already, and returns the
@@ -456,10 +465,10 @@ fn describe_schema_mismatch(holder: &Definition, newest: &Definition) -> Result<
 /// if a property of type `object` has gained nested properties.
 fn first_mismatched_property<'a>(old: &'a [PropertyType], new: &[PropertyType]) -> Option<&'a str> {
     let fits = |old: &PropertyType| {
-        new.iter().any(|it| {
-            stored_name(&it.name) == stored_name(&old.name)
-                && (&it.data_type, it.is_list) == (&old.data_type, old.is_list)
-                && first_mismatched_property(&old.nested, &it.nested).is_none()
+        new.iter().any(|property| {
+            stored_name(&property.name) == stored_name(&old.name)
+                && (&property.data_type, property.is_list) == (&old.data_type, old.is_list)
+                && first_mismatched_property(&old.nested, &property.nested).is_none()
         })
     };
     old.iter().find(|it| !fits(it)).map(|it| it.name.as_str())
@@ -487,7 +496,7 @@ impl ArchivePlan {
 /// The paths of the holders that a job has noted.
 pub(super) fn noted_holder_paths(job: &State) -> Vec<PathBuf> {
     let members = (0..).zip(&job.spec.identity.collections);
-    let notes = members.filter_map(|it| HOLDERS.of_member(it.0).of(job).ok()?);
+    let notes = members.filter_map(|(member, _)| HOLDERS.of_member(member).of(job).ok()?);
     let paths = |note: String| Vec::from_iter(note.lines().map(PathBuf::from));
     notes.flat_map(paths).collect()
 }

@@ -234,12 +234,13 @@ pub(super) fn build_restore_job_identity(
     settings.extend(settings_for_switched_aliases(requests, &names));
     settings.extend(retry.iter().map(Retry::job_identity_setting));
     let retry = retry.as_ref();
-    settings.extend(
-        everything
-            .iter()
-            .filter(|_| retry.is_none())
-            .flat_map(RestoreAllRequest::job_identity_settings),
-    );
+    if retry.is_none() {
+        settings.extend(
+            everything
+                .iter()
+                .flat_map(RestoreAllRequest::job_identity_settings),
+        );
+    }
     // The program decides whether an empty collection is filled or a new one is created, so the identity is the same
     // for both.
     let (merge, conflict) = if *fills {

@@ -49,7 +49,7 @@ impl ExistingTenants {
         listed: u64,
         present: u64,
     ) -> Self {
-        let policy = Some(request.on_conflict).filter(|_| is_return && !request.replace);
+        let policy = (is_return && !request.replace).then_some(request.on_conflict);
         ExistingTenants {
             keeps_newer: matches!(policy, Some(ConflictPolicy::Skip | ConflictPolicy::Newer)),
             adds_to_all: policy == Some(ConflictPolicy::Skip) && request.tenants.is_empty(),
@@ -79,7 +79,7 @@ impl ExistingTenants {
                     .iter()
                     .any(|it| it.tenants.contains(&TenantHash::from_name(name)))
             };
-            merged.extend(self.states.extract_if(.., is_awaited).map(|it| it.0));
+            merged.extend(self.states.extract_if(.., is_awaited).map(|(name, _)| name));
         }
         if self.keeps_newer && !self.states.is_empty() && holdings.precedes_loss(place) {
             let entry = holdings.entry_of_archive(place);
@@ -122,8 +122,8 @@ impl ExistingTenants {
             TenantStatus::Cold => with_inactive,
             _ => false,
         });
-        let unread = self.unread.iter().filter(move |_| with_inactive);
-        counted.map(|it| it.0).chain(unread)
+        let unread: &[String] = if with_inactive { &self.unread } else { &[] };
+        counted.map(|(name, _)| name).chain(unread)
     }
 
     /// The number of tenants that may be part of a loss, and that the job neither reports as left alone nor counts.

@@ -187,12 +187,15 @@ impl Operation for RestoreOperation<'_> {
         for request in planned.chain(&mut self.requests) {
             request.revectorize |= matches!(risk, Risk::Cost(_));
         }
-        for planned in group.iter_mut().filter(|_| matches!(risk, Risk::Cost(_))) {
-            // The question about the cost has already covered the vectors of an old model, so their caution is dropped.
-            planned
-                .target
-                .cautions
-                .retain(|it| it.topic != VectorModelChange::TOPIC);
+        if matches!(risk, Risk::Cost(_)) {
+            for planned in group.iter_mut() {
+                // The question about the cost has already covered the vectors of an old model, so their caution is
+                // dropped.
+                planned
+                    .target
+                    .cautions
+                    .retain(|it| it.topic != VectorModelChange::TOPIC);
+            }
         }
     }
 
@@ -254,7 +257,9 @@ impl Operation for RestoreOperation<'_> {
         let lacks_survey = |it: &ArchivePlan| {
             it.request.replace && it.survey.is_none() && it.target.collection_exists()
         };
-        if let Some(earlier) = earlier.filter(|_| group.iter().any(lacks_survey)) {
+        if let Some(earlier) = earlier
+            && group.iter().any(lacks_survey)
+        {
             return Err(earlier
                 .needs_confirmation_error()
                 .with_restart_hint(Restart::pass_to("see and confirm the plan")));
@@ -411,8 +416,8 @@ pub(super) fn build_restore_verb<'a>(
 ) -> Result<Restore<'a>> {
     group.retain(|planned| planned.request.has_anything_to_restore());
     // A resumed job may have searched for holders again, because it had not used them yet. So they are saved again.
-    for planned in group.iter().filter(|_| claimed.is_resumed) {
-        if planned.request.tenant_sources.is_some() {
+    for planned in &group {
+        if claimed.is_resumed && planned.request.tenant_sources.is_some() {
             planned.save_holders(&claimed.folder)?;
             claimed
                 .folder

@@ -287,7 +287,10 @@ pub(super) async fn warn_of_missing_tenants(
             is_refused: is_refused(planned),
         });
     }
-    let Some(first) = group.first().filter(|_| !lacking.is_empty()) else {
+    if lacking.is_empty() {
+        return Ok(false);
+    }
+    let Some(first) = group.first() else {
         return Ok(false);
     };
     let address = first.target.client.address().to_owned();
@@ -330,9 +333,9 @@ fn missing_tenant_warnings(
         found.map(|it| it.target.as_str())
     };
     let mut awaited = stock.awaited_tenants(&session.state)?;
-    awaited.retain(|it| {
-        let collection = &stock.holdings.entry_of_archive(it.place).collection;
-        it.address == address && target_of(collection) == Some(collection)
+    awaited.retain(|tenants| {
+        let collection = &stock.holdings.entry_of_archive(tenants.place).collection;
+        tenants.address == address && target_of(collection) == Some(collection)
     });
     let mut warnings = Vec::new();
     for it in all.iter().filter(|it| !it.absent.is_empty()) {
@@ -368,14 +371,15 @@ fn missing_tenant_warnings(
                 .into_iter()
                 .map(TenantHash::from_name),
         );
-        let place = stock
-            .index_of_archive(&it.archive)
-            .filter(|_| !tenants.is_empty());
-        awaited.extend(place.map(|place| AwaitedTenants {
-            place,
-            address: address.to_owned(),
-            tenants,
-        }));
+        if !tenants.is_empty()
+            && let Some(place) = stock.index_of_archive(&it.archive)
+        {
+            awaited.push(AwaitedTenants {
+                place,
+                address: address.to_owned(),
+                tenants,
+            });
+        }
     }
     let mut restores = stock.plan_awaited_tenant_restores(&awaited);
     for it in &mut restores {

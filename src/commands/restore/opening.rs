@@ -341,11 +341,11 @@ impl OpenedArchives {
         let mut names = Vec::new();
         for place in operation.collections_needing_no_write().await? {
             let archived = archived_collection_name(&self.requests[place]);
-            if let Some(name) = archived.filter(|it| {
-                !named
+            if let Some(name) = archived
+                && !named
                     .iter()
-                    .any(|word| typed_name_matches_collection(word, it))
-            }) {
+                    .any(|word| typed_name_matches_collection(word, name))
+            {
                 names.push(name.to_string());
                 places.insert(place);
             }
@@ -412,7 +412,7 @@ fn assign_switch_aliases(
     for word in typed {
         let (alias, named) = word
             .split_once('=')
-            .map_or((word.as_str(), None), |it| (it.0, Some(it.1)));
+            .map_or((word.as_str(), None), |(alias, named)| (alias, Some(named)));
         let mut pairs = archived.iter().zip(&mut *requests);
         let found = pairs.find(|(old, request)| match named {
             Some(named) => request

@@ -324,11 +324,13 @@ impl InheritedRejects {
         for planned in plans_with_anything_to_restore(group) {
             targets.push(check_retry_target_identity(session, identity, &folder, planned).await?);
         }
+        let rejects = read_job_rejects(&folder, &state)?;
+        let since = SERVER_START_TIME.of(&state)?;
         Ok(Some(InheritedRejects {
             earlier_job: retry.job.clone(),
-            rejects: read_job_rejects(&folder, &state)?,
+            rejects,
             targets,
-            since: SERVER_START_TIME.of(&state)?.filter(|_| retry.is_merge),
+            since: if retry.is_merge { since } else { None },
         }))
     }
 
@@ -358,7 +360,10 @@ impl InheritedRejects {
         group: &[ArchivePlan],
         mut claimed: ClaimedJob,
     ) -> Result<ClaimedJob> {
-        let Some(first) = group.first().filter(|_| PROVISIONAL.is_in(&claimed.state)) else {
+        if !PROVISIONAL.is_in(&claimed.state) {
+            return Ok(claimed);
+        }
+        let Some(first) = group.first() else {
             return Ok(claimed);
         };
         let checked =

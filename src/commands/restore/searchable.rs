@@ -137,7 +137,7 @@ impl CollectionRestore<'_> {
     ) -> Result<()> {
         let tally = job.tally_of(self.number);
         let absent = self.target.objects_recorded_as_missing()?.count;
-        let in_tenants: u64 = facts.shortfalls.iter().map(|it| it.1).sum();
+        let in_tenants: u64 = facts.shortfalls.iter().map(|(_, missing)| *missing).sum();
         let is_short = in_tenants > tally.rejected + absent
             || facts.final_object_count()? + facts.selected_archive_part()?.repeated + absent
                 < tally.accepted;

@@ -374,7 +374,7 @@ impl TenantChanges {
         }
         sources
             .into_iter()
-            .filter_map(|it| Some((it.0, it.1?)))
+            .filter_map(|(tenant, source)| Some((tenant, source?)))
             .collect()
     }
 
@@ -405,7 +405,7 @@ impl TenantChanges {
                 _ if holders
                     .last()
                     .zip(source)
-                    .is_some_and(|it| it.0.id == it.1.id) =>
+                    .is_some_and(|(holder, source)| holder.id == source.id) =>
                 {
                     equal.insert(tenant.clone());
                 }
@@ -457,7 +457,7 @@ impl TenantChanges {
             let group = groups.entry(source.or(named.as_ref())).or_default();
             let hash = TenantHash::from_name(tenant.as_str());
             if source.is_some() && created.contains(tenant) {
-                let objects = counts.get(tenant).map_or(0, |it| it.0);
+                let objects = counts.get(tenant).map_or(0, |(objects, _)| *objects);
                 let is_secret = self.archive.is_encrypted();
                 group.created.insert(hash, (!is_secret).then_some(objects));
             } else {

@@ -48,11 +48,10 @@ impl OpenedArchives {
         let mut misfits = Vec::new();
         let mut fitting = BTreeSet::new();
         for (place, request) in self.requests.iter().enumerate() {
-            let Some(archive) = request
-                .opened
-                .as_ref()
-                .filter(|_| !request.tenants.is_empty())
-            else {
+            if request.tenants.is_empty() {
+                continue;
+            }
+            let Some(archive) = &request.opened else {
                 continue;
             };
             // A single file of another program is judged when it is read.
@@ -221,7 +220,7 @@ impl MatchInOlderArchive {
         let names = Vec::from_iter(restores.iter().map(|it| it.collection.as_str()));
         let hint = format!(
             "to restore it from there, run {}, or choose an earlier backup with --at; to do without it, leave `{}` out of the command",
-            Vec::from_iter(commands.map(|it| it.1)).join(" and "),
+            Vec::from_iter(commands.map(|(_, command)| command)).join(" and "),
             names.join("`, `")
         );
         Error::new(Kind::NotFound, &self.message).with_hint(hint)

@@ -245,7 +245,9 @@ impl RestoreOperation<'_> {
         let own = finished
             .iter()
             .filter_map(|it| Some((it, it.options_if_same_archive(planned)?)));
-        let own = Vec::from_iter(own.filter(|it| has_same_objects_and_schema(it.1, request)));
+        let own = Vec::from_iter(
+            own.filter(|(_, options)| has_same_objects_and_schema(options, request)),
+        );
         let mut change = None;
         let mut unmerged = request.selected_tenants_archive_omits(&planned.stored);
         // If the archive has left out every tenant, the merges that name them are the whole restore.
@@ -281,7 +283,7 @@ impl RestoreOperation<'_> {
             }
             let verdict = verify_skipped_collection(session, planned, job, options).await?;
             let earlier = EarlierRestore {
-                has_access: own.iter().any(|it| it.0.has_access),
+                has_access: own.iter().any(|(restore, _)| restore.has_access),
                 ..earlier.clone()
             };
             return Ok((verdict != Some(Verdict::Different)).then_some((earlier, verdict)));

@@ -57,15 +57,17 @@ impl RestoreOperation<'_> {
             if !(1..all.len()).contains(&more.len()) {
                 return (Err(error), left_out);
             }
-            let places = BTreeSet::from_iter(more.iter().map(|it| it.0));
+            let places = BTreeSet::from_iter(more.iter().map(|(place, _)| *place));
             let kept = all
                 .into_iter()
                 .enumerate()
-                .filter(|it| !places.contains(&it.0));
-            all = kept.map(|it| it.1).collect();
+                .filter(|(place, _)| !places.contains(place));
+            all = kept.map(|(_, options)| options).collect();
             request.work = Work::Restore(all.clone());
-            request.left_out.extend(more.iter().map(|it| it.1.clone()));
-            left_out.extend(more.into_iter().map(|it| it.1));
+            request
+                .left_out
+                .extend(more.iter().map(|(_, part)| part.clone()));
+            left_out.extend(more.into_iter().map(|(_, part)| part));
         }
     }
 
@@ -102,17 +104,21 @@ impl RestoreOperation<'_> {
             let targets = part.wanted.definition.referred_collections().ok();
             (
                 &part.name,
-                targets
-                    .filter(|_| !request.skip_references)
-                    .unwrap_or_default(),
+                if request.skip_references {
+                    Default::default()
+                } else {
+                    targets.unwrap_or_default()
+                },
             )
         });
         let graph = ReferenceGraph::among(&Vec::from_iter(collections));
-        for dependent in graph.dependents(&Vec::from_iter(found.iter().map(|it| it.0))) {
+        for dependent in graph.dependents(&Vec::from_iter(found.iter().map(|(place, _)| *place))) {
             let place = dependent.collection;
             // Of several targets that are left out, the message names the one that is reported first.
-            let target = found.iter().find(|it| graph.refers_to(place, it.0));
-            let target = &parts[target.map_or(dependent.cause, |it| it.0)].name;
+            let target = found
+                .iter()
+                .find(|(other, _)| graph.refers_to(place, *other));
+            let target = &parts[target.map_or(dependent.cause, |(other, _)| *other)].name;
             let name = &parts[place].name;
             let message = format!("`{name}` is left out, because it refers to `{target}`");
             // The last error is that of the command, and should be a cause.
@@ -134,9 +140,10 @@ impl RestoreOperation<'_> {
             .unloaded()
             .and_then(|unloaded| parts.find(|it| it.name.as_str() == unloaded.collection));
         let is_chosen = self.requests.iter().all(|it| it.is_restore_point);
-        let Some(part) = broken.filter(|_| {
-            is_chosen && self.requests.len() > 1 && !may_skip_unloaded_collections(&self.requests)
-        }) else {
+        if !is_chosen || self.requests.len() <= 1 || may_skip_unloaded_collections(&self.requests) {
+            return error;
+        }
+        let Some(part) = broken else {
             return error;
         };
         error.with_further_hint(&format!(
@@ -152,7 +159,8 @@ impl RestoreOperation<'_> {
             return error;
         };
         let mut all = self.requests.iter().zip(&self.group.parts);
-        let Some((request, part)) = all.find(|it| it.1.name.as_str() == unloaded.collection) else {
+        let Some((request, part)) = all.find(|(_, part)| part.name.as_str() == unloaded.collection)
+        else {
             return error;
         };
         let archive = &part.archive;

@@ -148,10 +148,11 @@ impl Restore<'_> {
                 .get(&member.number)
                 .copied()
                 .unwrap_or_default();
-            let error = job
-                .set_aside
-                .get(&member.number)
-                .filter(|_| !facts.shared.is_released);
+            let error = if facts.shared.is_released {
+                None
+            } else {
+                job.set_aside.get(&member.number)
+            };
             let mut notes = Vec::from_iter(error.cloned());
             let verdict = error
                 .is_none()
@@ -279,9 +280,12 @@ impl Verb for Restore<'_> {
             .receiver
             .prepare_collections_for_pass(pass, job, &facts.members)
             .await?;
-        if open.iter().all(|it| it.0.request.everything.is_some()) {
+        if open
+            .iter()
+            .all(|(member, _)| member.request.everything.is_some())
+        {
             // After a disaster, small collections should not wait for a large one.
-            open.sort_by_key(|it| it.0.archive.object_count());
+            open.sort_by_key(|(member, _)| member.archive.object_count());
         }
         let mut expected = 0;
         let mut sources = Vec::new();

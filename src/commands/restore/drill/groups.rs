@@ -44,8 +44,8 @@ pub(crate) fn group_archives_by_references(
             session.emit_note(&note);
         }
     }
-    let links = links.iter().filter(|it| archives.contains_key(&it.1));
-    let graph = ReferenceGraph::from_iter(links.map(|it| (&it.0, &it.1)));
+    let links = links.iter().filter(|(_, to)| archives.contains_key(to));
+    let graph = ReferenceGraph::from_iter(links.map(|(from, to)| (from, to)));
     let options = |group: Vec<&CollectionName>| {
         Some(DrillOptions {
             collection: (*group.first()?).clone(),

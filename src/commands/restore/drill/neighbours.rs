@@ -167,7 +167,11 @@ impl Search {
     /// Returns all distances that this search has kept, or `None` if they have not changed since the last call.
     pub fn take_changed_distances(&mut self) -> Option<Distances> {
         std::mem::take(&mut self.is_changed).then(|| Distances {
-            found: self.found.iter().map(|it| it.1.map(f32::to_bits)).collect(),
+            found: self
+                .found
+                .iter()
+                .map(|(_, distance)| distance.map(f32::to_bits))
+                .collect(),
             nearest: self.nearest.iter().map(|it| it.to_bits()).collect(),
         })
     }

@@ -93,7 +93,10 @@ impl Sample {
 
     /// The keys whose vectors were recorded without their components, and so must be read from the archive again.
     pub fn keys_to_reread(&self) -> impl Iterator<Item = &Key> {
-        let lacking = self.vectors.values().filter(|it| it.1.numbers.is_empty());
+        let lacking = self
+            .vectors
+            .values()
+            .filter(|(_, vector)| vector.numbers.is_empty());
         lacking.map(|(key, _)| key)
     }
 
@@ -133,7 +136,13 @@ mod tests {
             if !with_numbers {
                 (0..700).for_each(|id| offer(&mut resumed, id));
             }
-            let all = |it: Sample| Vec::from_iter(it.into_vectors().map(|it| (it.0, it.1.numbers)));
+            let all = |sample: Sample| {
+                Vec::from_iter(
+                    sample
+                        .into_vectors()
+                        .map(|(key, vector)| (key, vector.numbers)),
+                )
+            };
             assert_eq!(all(resumed), all(whole));
         }
     }

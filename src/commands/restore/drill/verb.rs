@@ -116,7 +116,8 @@ impl Drill<'_> {
         let mut summary = self.restore.summary(job, &facts.restore)?;
         summary.notes.clear();
         let recalls = require_stage_result(Stage::Search, facts.recalls.as_ref())?;
-        let (finished, mut results) = (self.restore.receiver.finished.lock(), Vec::new());
+        let finished = self.restore.receiver.finished.lock();
+        let mut results = Vec::new();
         let members = self.restore.receiver.members.iter().zip(&*finished);
         for (((member, restored), vectors), own) in members.zip(recalls).zip(&facts.restore.members)
         {
@@ -323,9 +324,9 @@ impl Verb for Drill<'_> {
                     .map(|it| (&it.target.name, it.archive.skipped_tenants()));
                 let skipped = Vec::from_iter(skipped);
                 let is_whole = |name: &CollectionName, tenant: &Tenant| {
-                    !skipped
-                        .iter()
-                        .any(|it| it.0 == name && it.1.contains(&tenant.to_string()))
+                    !skipped.iter().any(|(collection, tenants)| {
+                        *collection == name && tenants.contains(&tenant.to_string())
+                    })
                 };
                 for (member, own) in members.iter().zip(&mut facts.restore.members) {
                     own.dangling =

@@ -82,15 +82,18 @@ fn describe_mismatches(
             "objects have properties that the schema lacks: {}",
             some_of(strange.keys())
         ));
+    } else {
+        for (name, some) in strange {
+            misfits.push(format!(
+                "objects have the property `{name}`, which the schema lacks: {}",
+                some.describe_count_and_keys()
+            ));
+        }
     }
-    for (name, some) in strange.iter().filter(|_| !are_many) {
-        misfits.push(format!(
-            "objects have the property `{name}`, which the schema lacks: {}",
-            some.describe_count_and_keys()
-        ));
-    }
-    let columns = archive.columns().filter(|_| !strange.is_empty());
-    if let Some(name) = columns.and_then(|it| it.unstored_keys.as_ref()) {
+    if !strange.is_empty()
+        && let Some(columns) = archive.columns()
+        && let Some(name) = &columns.unstored_keys
+    {
         misfits.push(format!(
             "the schema also lacks `{name}`, from which the ids are derived"
         ));
@@ -109,7 +112,7 @@ fn describe_mismatches(
     for (name, some) in contents
         .strange_vectors
         .iter()
-        .filter(|it| is_refused(it.0))
+        .filter(|(name, _)| is_refused(name))
     {
         misfits.push(format!(
             "objects have {}, which the schema lacks: {}",
@@ -132,7 +135,11 @@ fn choose_mismatch_hint(
     qualify: &dyn Fn(&str) -> String,
 ) -> (&'static [AdvisedOption], String) {
     let strange = &contents.strange_properties;
-    let columns = archive.columns().filter(|_| !strange.is_empty());
+    let columns = if strange.is_empty() {
+        None
+    } else {
+        archive.columns()
+    };
     let is_reshaped = !request.reshape.is_empty();
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let can_add =

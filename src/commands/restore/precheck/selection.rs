@@ -49,15 +49,13 @@ impl Precheck<'_> {
             self.refuse_mismatches(contents, there.as_ref()).await?;
             protected = self.protected_columns(contents, there.as_ref())?;
             self.require_moved_tenant(contents)?;
-            for (some, reason) in contents
-                .misfits
-                .values()
-                .filter(|_| self.session.is_dry_run)
-            {
-                self.session.warn(&format!(
-                    "objects will be rejected: {}; {reason}",
-                    some.describe_count_and_keys()
-                ));
+            if self.session.is_dry_run {
+                for (some, reason) in contents.misfits.values() {
+                    self.session.warn(&format!(
+                        "objects will be rejected: {}; {reason}",
+                        some.describe_count_and_keys()
+                    ));
+                }
             }
             // The server stores no null, but auto-schema would add the property (seen with 1.40).
             let nulls = contents
@@ -106,7 +104,10 @@ impl Precheck<'_> {
             tenants = id_counts_by_tenant(contents, &selection);
         }
         if retry.is_none() {
-            left_out.extend(empty_blob_hashes_warning(self.definition)?.filter(|_| expected > 0));
+            let warning = empty_blob_hashes_warning(self.definition)?;
+            if expected > 0 {
+                left_out.extend(warning);
+            }
         }
         Ok(SelectedPart {
             selection,
@@ -346,23 +347,23 @@ pub(in crate::commands::restore) fn build_archive_selection(
 ) -> Result<Selection> {
     let left_out = dropped_vectors(definition)?.into_iter().collect();
     let retry = request.retry.as_ref();
-    let tenants = match request.tenants.is_empty() || !definition.has_tenants()? {
-        _ if retry.is_some() && definition.has_tenants()? => {
-            let objects = retry.iter().flat_map(|retry| &retry.objects);
-            Some(objects.map(|key| key.tenant.clone()).collect())
-        }
-        true => None,
-        false if archive.is_ours() => {
-            let names = archive.tenants().iter().map(|tenant| tenant.name.as_str());
-            let chosen = lookup::tenants_matching_patterns(
-                &request.tenants,
-                names,
-                archive.header().collection.as_str(),
-            )?;
-            Some(chosen.iter().map(|name| Tenant::named(name)).collect())
-        }
+    let selects_all = request.tenants.is_empty() || !definition.has_tenants()?;
+    let tenants = if retry.is_some() && definition.has_tenants()? {
+        let objects = retry.iter().flat_map(|retry| &retry.objects);
+        Some(objects.map(|key| key.tenant.clone()).collect())
+    } else if selects_all {
+        None
+    } else if archive.is_ours() {
+        let names = archive.tenants().iter().map(|tenant| tenant.name.as_str());
+        let chosen = lookup::tenants_matching_patterns(
+            &request.tenants,
+            names,
+            archive.header().collection.as_str(),
+        )?;
+        Some(chosen.iter().map(|name| Tenant::named(name)).collect())
+    } else {
         // The tenants of a foreign document are known only after reading it.
-        false => None,
+        None
     };
     let left_out_properties = if request.skip_references {
         reference_property_names(request, archive)?
@@ -370,10 +371,12 @@ pub(in crate::commands::restore) fn build_archive_selection(
         BTreeSet::new()
     };
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
-    let described = match lacks_definition {
-        true if request.reshape.property_patches().is_empty() => definition,
-        true => request.reshape.schema.as_ref().unwrap_or(definition),
-        false => archive.last_definition(),
+    let described = if !lacks_definition {
+        archive.last_definition()
+    } else if request.reshape.property_patches().is_empty() {
+        definition
+    } else {
+        request.reshape.schema.as_ref().unwrap_or(definition)
     };
     Ok(Selection {
         tenants,

@@ -40,7 +40,8 @@ pub(super) fn trailer_summary_if_all_declared(
     measure: &CheckCriteria<'_>,
 ) -> Result<Option<Contents>> {
     let is_declared = archive.trailer().is_some_and(Trailer::has_only_declared);
-    Ok(summary_from_trailer(archive, measure)?.filter(|_| is_declared))
+    let summary = summary_from_trailer(archive, measure)?;
+    Ok(if is_declared { summary } else { None })
 }
 
 /// The summary of the objects from the archive's table of contents, or `None` if that is incomplete or something does
@@ -355,9 +356,15 @@ mod tests {
             };
             assert!(attempts > 10);
             assert_eq!(essence(&resumed), essence(&whole));
-            let without_lengths = |it| {
+            let without_lengths = |contents| {
                 let lengths = DimensionCounts::default();
-                format!("{:?}", Contents { lengths, ..it })
+                format!(
+                    "{:?}",
+                    Contents {
+                        lengths,
+                        ..contents
+                    }
+                )
             };
             assert_eq!(without_lengths(resumed), without_lengths(whole));
         }

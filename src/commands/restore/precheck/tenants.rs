@@ -57,15 +57,15 @@ impl Precheck<'_> {
         let is_empty = contents.count == 0
             && !self.archive.is_ours()
             && !self.request.subset.selects_objects();
-        match self.archive.tenant_move().filter(|_| is_empty) {
-            Some(moved) => {
+        match self.archive.tenant_move() {
+            Some(moved) if is_empty => {
                 let message = format!("the file has no object of tenant `{}`", moved.from);
                 Err(
                     incompatible_error(message, "correct the name after --tenant")
                         .advising(&[AdvisedOption::Tenant]),
                 )
             }
-            None => Ok(()),
+            _ => Ok(()),
         }
     }
 

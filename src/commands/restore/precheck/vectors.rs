@@ -71,7 +71,10 @@ impl Precheck<'_> {
     /// The names of the target's vectors that the objects of the archive may lack. An archive of elysiactl holds all
     /// vectors that its collection had.
     pub fn vectors_archive_may_lack(&self, there: Option<&Definition>) -> Result<Vec<String>> {
-        match there.filter(|_| self.request.restores_vectors(self.archive)) {
+        if !self.request.restores_vectors(self.archive) {
+            return Ok(Vec::new());
+        }
+        match there {
             None => Ok(Vec::new()),
             Some(there) if self.archive.is_ours() => {
                 vectors_missing_in_source(self.archive.last_definition(), there)

@@ -64,7 +64,9 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
         ProgressCounter::start(target.session, doing, surplus.count().await? as usize);
     while let Some((key, version)) = next {
         next = all.next().await?;
-        let is_last = next.as_ref().is_none_or(|it| it.0.tenant != key.tenant);
+        let is_last = next
+            .as_ref()
+            .is_none_or(|(next_key, _)| next_key.tenant != key.tenant);
         let tenant = [key.tenant.clone()];
         some.insert(key, version);
         if is_last || some.len() == IN_MEMORY {

@@ -90,9 +90,13 @@ impl<'a> ReplaceStart<'a> {
         let request = &self.planned.request;
         let live = &self.live;
         let tenants = &self.survey.replaced;
-        let named = tenants.iter().filter(|_| self.survey.has_other_tenants);
+        let named = if self.survey.has_other_tenants {
+            tenants.iter().map(ToString::to_string).collect()
+        } else {
+            Vec::new()
+        };
         let wanted = BackupOptions {
-            tenants: named.map(ToString::to_string).collect(),
+            tenants: named,
             inactive: Inactive::Activate,
             encrypt_to: request.encrypt_to.clone(),
             is_append_only: request.is_append_only,
@@ -205,7 +209,11 @@ impl ArchivePlan {
             // Without that note, the collection did not exist at the start of the job.
             let had_objects = OVERWRITE_UNTIL.of_member(member).is_in(state);
             let found = self.find_unrecorded_safety_archive(session, state)?;
-            let found = found.as_deref().filter(|_| had_objects).map(Path::new);
+            let found = if had_objects {
+                found.as_deref().map(Path::new)
+            } else {
+                None
+            };
             if found.is_some() || !had_objects {
                 let archive = found.map(|path| (path, None));
                 completed = folder.update_state(|it| SafetyPromise::record(it, member, archive))?;
@@ -227,10 +235,17 @@ impl ArchivePlan {
         };
         let name = self.target.name.as_str();
         let backup = Identity::of(JobKind::Backup, name, &absolute_path(destination)?);
-        let is_step_of_restore = |it: &State| {
-            let request =
-                Request::load(&jobs.folder(&it.job), |file| jobs.read_about(&it.job, file));
-            request.is_ok_and(|it| it.is_some_and(|it| matches!(it.work, Work::Restore(_))))
+        let is_step_of_restore = |state: &State| {
+            let request = Request::load(&jobs.folder(&state.job), |file| {
+                jobs.read_about(&state.job, file)
+            });
+            matches!(
+                request,
+                Ok(Some(Request {
+                    work: Work::Restore(_),
+                    ..
+                }))
+            )
         };
         let last = past::successes_before(jobs, &backup, job)?
             .into_iter()

@@ -158,33 +158,34 @@ impl ArchivePlan {
         };
         let files = create_temporary_key_lists(session)?;
 
-        let ((counts, seen_until), witnesses) =
-            match new_job.filter(|_| !inactive.is_empty() && !session.is_dry_run) {
-                None => (
-                    self.count_differences_from_target(session, selection, files.as_ref(), None)
-                        .await?,
-                    Vec::new(),
-                ),
-                Some((new, identity)) => {
-                    let live = self.target.existing_collection_handle(session, &found);
-                    let mut activation = Activation::in_earlier_or_provisional_job(
-                        &live, &inactive, &hot, earlier, new, identity,
-                    )
-                    .await?;
-                    let compared = Box::pin(async {
-                        let first = &inactive[..inactive.len().min(TENANTS_PER_WINDOW)];
-                        let files = files.as_ref();
-                        let others = Some(activation.activate_witness_tenants(first).await?);
-                        let seen = self
-                            .count_differences_from_target(session, selection, files, others)
-                            .await?;
-                        Ok::<_, Error>((seen, find_witnesses(&live, first, files).await?))
-                    })
-                    .await;
-                    activation.deactivate_and_clean_up(session).await?;
-                    compared?
-                }
-            };
+        let must_activate = !inactive.is_empty() && !session.is_dry_run;
+        let activating_job = if must_activate { new_job } else { None };
+        let ((counts, seen_until), witnesses) = match activating_job {
+            None => (
+                self.count_differences_from_target(session, selection, files.as_ref(), None)
+                    .await?,
+                Vec::new(),
+            ),
+            Some((new, identity)) => {
+                let live = self.target.existing_collection_handle(session, &found);
+                let mut activation = Activation::in_earlier_or_provisional_job(
+                    &live, &inactive, &hot, earlier, new, identity,
+                )
+                .await?;
+                let compared = Box::pin(async {
+                    let first = &inactive[..inactive.len().min(TENANTS_PER_WINDOW)];
+                    let files = files.as_ref();
+                    let others = Some(activation.activate_witness_tenants(first).await?);
+                    let seen = self
+                        .count_differences_from_target(session, selection, files, others)
+                        .await?;
+                    Ok::<_, Error>((seen, find_witnesses(&live, first, files).await?))
+                })
+                .await;
+                activation.deactivate_and_clean_up(session).await?;
+                compared?
+            }
+        };
 
         self.add_replace_cautions(
             &found,

@@ -37,13 +37,13 @@ impl OpenedArchives {
                     let hint = differing_schema_hint(planned);
                     checked =
                         checked.and(target.check_schema_allows_merge(session, found).map_err(
-                            |it| match it.remedy() {
+                            |error| match error.remedy() {
                                 Some(Remedy::UseOptions(all))
                                     if all.contains(&AdvisedOption::SchemaPatch) =>
                                 {
-                                    extend_hint_for_refused_options(&planned.request, it)
+                                    extend_hint_for_refused_options(&planned.request, error)
                                 }
-                                _ => it.with_hint(hint),
+                                _ => error.with_hint(hint),
                             },
                         ));
                 }
@@ -57,7 +57,7 @@ impl OpenedArchives {
             }
         }
         // A replace deletes objects, so it can break references in both directions.
-        let held = Vec::from_iter(errors.iter().map(|it| it.0));
+        let held = Vec::from_iter(errors.iter().map(|(place, _)| *place));
         for Reached {
             collection: place,
             cause,
@@ -65,8 +65,8 @@ impl OpenedArchives {
         {
             let kind = errors
                 .iter()
-                .find(|it| it.0 == cause)
-                .map_or(Kind::Failed, |it| it.1.kind());
+                .find(|(failed, _)| *failed == cause)
+                .map_or(Kind::Failed, |(_, error)| error.kind());
             let name = &group[place].target.name;
             let cause = &group[cause].target.name;
             let error = Error::new(
@@ -78,7 +78,7 @@ impl OpenedArchives {
                 error.with_hint(format!("it follows once you have decided about `{cause}`")),
             ));
         }
-        let places = BTreeSet::from_iter(errors.iter().map(|it| it.0));
+        let places = BTreeSet::from_iter(errors.iter().map(|(place, _)| *place));
         // The last error becomes that of the command, so the order is reversed to end with a cause and not with a
         // consequence.
         for (place, error) in errors.into_iter().rev() {
@@ -106,12 +106,9 @@ async fn warn_of_items_beyond_backup(
     let mut aliases = Vec::new();
     let is_excluded = |name: &str| excluded.iter().any(|it| is_meant(it, name));
     let archive_of = |name: &str| {
-        group.iter().find(|it| {
-            [
-                it.target.name.as_str(),
-                it.archive.header().collection.as_str(),
-            ]
-            .contains(&name)
+        group.iter().find(|planned| {
+            planned.target.name.as_str() == name
+                || planned.archive.header().collection.as_str() == name
         })
     };
     for definition in policy
