@@ -147,7 +147,11 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         let mut all = BTreeSet::from([Stage::Create, Stage::CreateTenants]);
         all.extend([Stage::MakeSearchable, Stage::Settle, Stage::Release]);
         all.extend(checks.then_some(Stage::CheckConflicts));
-        all.extend(own.iter().filter(|it| it.1).map(|it| it.0));
+        all.extend(
+            own.iter()
+                .filter(|(_, is_needed)| *is_needed)
+                .map(|(stage, _)| *stage),
+        );
         all.into_iter().partition(|it| *it <= Stage::FindIds)
     }
 

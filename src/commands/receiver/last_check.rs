@@ -28,9 +28,15 @@ impl<M: Supplier> Receiver<'_, M> {
         job: &Job,
         group: &mut [(&M, &mut M::Facts)],
     ) -> Result<()> {
-        let is_decided = group.iter().any(|it| it.1.is_alias_switched().is_some());
+        let is_decided = group
+            .iter()
+            .any(|(_, facts)| facts.is_alias_switched().is_some());
         let switches = AliasSwitch::job_switches_any_alias(&*self.folder.cached_state()?);
-        if is_decided || !group.iter().any(|it| is_outdated(it.0, it.1, switches)) {
+        if is_decided
+            || !group
+                .iter()
+                .any(|(member, facts)| is_outdated(*member, facts, switches))
+        {
             return Ok(());
         }
         let in_use = self.find_switched_targets(group).await?;

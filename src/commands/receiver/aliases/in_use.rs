@@ -142,11 +142,13 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
     for (member, name) in (0..).zip(job.targets()) {
         let switch = AliasSwitch::from_job_state(state, member)?;
         let name = CollectionName::parse(name)?;
-        if let Some(it) = switch.as_ref().filter(|_| action == JobAction::Resume) {
-            it.check_if_leads_to_target(
+        if action == JobAction::Resume
+            && let Some(switch) = &switch
+        {
+            switch.check_if_leads_to_target(
                 &state.job,
                 name.as_str(),
-                aliases.get(it.alias.as_str()).map(String::as_str),
+                aliases.get(switch.alias.as_str()).map(String::as_str),
             )?;
         }
         let unseen = AliasToUnfinishedTarget {
@@ -161,7 +163,10 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
         if unseen.could_lose_application_writes(action) {
             at_risk.push((name.clone(), unseen.action_deletes_target_data(action)));
         }
-        for (alias, _) in aliases.iter().filter(|it| it.1 == name.as_str()) {
+        for (alias, _) in aliases
+            .iter()
+            .filter(|(_, target)| *target == name.as_str())
+        {
             let switch = switch.as_ref().filter(|it| it.alias.as_str() == alias);
             let is_foreign = match EXPECTED_ALIASES.of_member(member).of(state)? {
                 Some(all) => all.split(' ').all(|it| it != alias),
@@ -190,11 +195,11 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
     }
     refusal.map_or(Ok(()), Err)?;
     if is_listed {
-        let names = Vec::from_iter(at_risk.iter().map(|it| &it.0));
+        let names = Vec::from_iter(at_risk.iter().map(|(name, _)| name));
         let ask = || client.with_hidden_aliases(&names);
         let policy = session.context().policy;
         let hidden = policy.run("check the permissions of the key", ask).await?;
-        at_risk.retain(|it| hidden.contains(&it.0));
+        at_risk.retain(|(name, _)| hidden.contains(name));
     }
     for (name, deletes) in at_risk {
         let found = session.server_handle(client).collection(&name).await?;

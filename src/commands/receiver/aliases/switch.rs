@@ -88,8 +88,9 @@ impl AliasSwitch {
             self.previous.as_deref(),
             self.source.as_deref(),
         ];
-        let Some(third) = now.filter(|_| !known.contains(&now)) else {
-            return Ok(now == Some(target));
+        let third = match now {
+            Some(third) if !known.contains(&now) => third,
+            _ => return Ok(now == Some(target)),
         };
         let message = format!(
             "alias `{}` now leads to `{third}`, which applications may have written to",

@@ -162,7 +162,7 @@ impl HashedContent {
         let mut copied = copy.reference_beacons()?.into_iter().peekable();
         for (property, beacon) in self.reference_beacons()? {
             if copied
-                .next_if(|it| it.0 == property && id(&it.1) == id(&beacon))
+                .next_if(|(name, other)| *name == property && id(other) == id(&beacon))
                 .is_none()
             {
                 lacking.push(beacon);
@@ -333,7 +333,7 @@ impl HashingVisitor<'_> {
     /// Adds the list of references in property `name` to the content of the current object. A null counts as no list.
     fn hash_reference_list(&mut self, name: &str, json: &str) -> Result<()> {
         let is_absent = json.trim_ascii() == "null";
-        if let Some((key, content)) = self.object.as_mut().filter(|_| !is_absent) {
+        if !is_absent && let Some((key, content)) = &mut self.object {
             self.list_digester.object(key, content.times)?;
             self.list_digester.property(name, json)?;
             self.list_digester.end()?;
@@ -399,8 +399,9 @@ impl Visit for HashingVisitor<'_> {
         }
         let is_computed = self.settings.computed.contains(stored)
             || self.settings.shape.centroids.vectors.contains(stored);
-        let Some((key, content)) = self.object.as_mut().filter(|_| is_computed) else {
-            return self.digester.vector(name, vector);
+        let (key, content) = match &mut self.object {
+            Some(object) if is_computed => object,
+            _ => return self.digester.vector(name, vector),
         };
         self.list_digester.object(key, content.times)?;
         self.list_digester.vector(name, vector)?;

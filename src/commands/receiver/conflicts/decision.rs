@@ -175,7 +175,11 @@ impl ConflictResolver {
             existing: existing.recording_found_keys_in(seen.clone()),
             began: notes::job_start_millis(&state)?,
             updated_until,
-            failed_since: rules.retried_since.filter(|_| target.has_replicas()),
+            failed_since: if target.has_replicas() {
+                rules.retried_since
+            } else {
+                None
+            },
             seen,
             has_earlier_plans,
             planned,
@@ -233,14 +237,15 @@ impl ConflictResolver {
         let keys = Vec::from_iter(ours.keys().cloned());
         let began = Instant::now();
         let is_unread = self.scope == PassScope::Missing && !is_repeated;
-        let own_writes = self
-            .tenants
-            .own_writes
-            .as_ref()
-            .filter(|_| self.knows_own_writes);
+        let own_writes = if self.knows_own_writes {
+            self.tenants.own_writes.as_ref()
+        } else {
+            None
+        };
         let sent: HashSet<Key> = match own_writes {
             Some(own) if !is_unread => own.keys_written_by_job(keys.iter())?.into_iter().collect(),
-            _ => keys.iter().filter(|_| is_repeated).cloned().collect(),
+            _ if is_repeated => keys.iter().cloned().collect(),
+            _ => HashSet::new(),
         };
         let stored = if is_unread {
             self.existing.read_update_times_only(&keys).await?
@@ -288,21 +293,23 @@ impl ConflictResolver {
                 decided[*key] == ConflictDecision::Keep && it.times.created >= self.began
             });
             self.planned
-                .add(recent.map(|it| (it.0.clone(), Version::Uncertain)))?;
+                .add(recent.map(|(key, _)| (key.clone(), Version::Uncertain)))?;
         }
         self.record_planned_writes(&absent, &stored, &decided)?;
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
             ages.record_times_and_checksums(&written)?;
         }
-        let written = Vec::from_iter(written.into_iter().map(|it| it.0.clone()));
+        let written = Vec::from_iter(written.into_iter().map(|(key, _)| key.clone()));
         match own_writes {
             Some(own) => own.record_write_start(&written)?,
             None => self.tenants.record_intended_writes(&written)?,
         }
         // The sink indexes the doubted objects again, and the adopted ones get references. Both change their update times.
-        let adopted = decided.iter().filter(|it| *it.1 == ConflictDecision::Adopt);
-        let touched = adopted.map(|it| it.0).chain(&doubted).cloned();
+        let adopted = decided
+            .iter()
+            .filter(|(_, decision)| **decision == ConflictDecision::Adopt);
+        let touched = adopted.map(|(key, _)| key).chain(&doubted).cloned();
         self.tenants
             .record_intended_writes(&Vec::from_iter(touched))?;
         let updated = stored.into_iter().map(|(key, it)| (key, it.times.updated));
@@ -328,9 +335,11 @@ impl ConflictResolver {
         stored: &BTreeMap<Key, HashedContent>,
         decided: &BTreeMap<Key, ConflictDecision>,
     ) -> Result<()> {
-        let overwritten = stored.iter().filter(|it| decided[it.0].is_overwrite());
-        let overwritten =
-            overwritten.map(|it| (it.0.clone(), Version::Updated(it.1.times.updated)));
+        let overwritten = stored
+            .iter()
+            .filter(|(key, _)| decided[*key].is_overwrite());
+        let overwritten = overwritten
+            .map(|(key, content)| (key.clone(), Version::Updated(content.times.updated)));
         let added = absent.iter().map(|key| (key.clone(), Version::Uncertain));
         self.planned.add(overwritten.chain(added))?;
         // A merge that has lost this record would take its own writes for objects to keep.
@@ -502,15 +511,15 @@ impl BatchDecisions {
         if let Some(file) = &self.resolver.unlinked {
             let unlinked = decided
                 .iter()
-                .filter(|it| it.1.is_missing_references_rejection());
-            file.add(unlinked.map(|it| (it.0.clone(), Version::Uncertain)))?;
+                .filter(|(_, decision)| decision.is_missing_references_rejection());
+            file.add(unlinked.map(|(key, _)| (key.clone(), Version::Uncertain)))?;
         }
         if let Some(file) = &self.resolver.kept {
             let perhaps_own = self.kept_but_perhaps_own()?;
             let kept = self
                 .ours
                 .iter()
-                .filter(|it| decided.get(it.0) == Some(&ConflictDecision::Keep));
+                .filter(|(key, _)| decided.get(*key) == Some(&ConflictDecision::Keep));
             file.add(kept.map(|(key, ours)| {
                 if perhaps_own.contains(key) {
                     (key.clone(), Version::Uncertain)

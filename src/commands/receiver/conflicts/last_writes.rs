@@ -194,7 +194,10 @@ impl KeptObjects<'_> {
             return false;
         };
         let mut readers = self.readers.lock();
-        let nearest = readers.range(..=key).next_back().map(|it| it.0.clone());
+        let nearest = readers
+            .range(..=key)
+            .next_back()
+            .map(|(position, _)| position.clone());
         let reader = nearest.and_then(|it| readers.remove(&it));
         let mut reader = reader.unwrap_or_else(|| file.reader_for_range(None, None));
         let recorded = reader.version_of_key(key);
@@ -249,7 +252,10 @@ mod tests {
                 created,
                 updated: 10,
             });
-            let stored = keys.into_iter().zip(times).filter(|it| it.1.created > 0);
+            let stored = keys
+                .into_iter()
+                .zip(times)
+                .filter(|(_, times)| times.created > 0);
             let found = times_of_own_writes(&written, &stored.collect());
             assert_eq!(found, expected.map(|it| (it > 0).then_some(it)), "{case}");
         }

@@ -211,7 +211,7 @@ impl TargetObjectReader {
                 let unreadable = page.unreadable.into_iter();
                 let unreadable = unreadable.map(|reject| (reject.key, HashedContent::default()));
                 let all = readable.into_iter().chain(unreadable);
-                stored.extend(all.filter(|it| of_tenant.binary_search(&it.0).is_ok()));
+                stored.extend(all.filter(|(key, _)| of_tenant.binary_search(key).is_ok()));
             }
         }
         Ok(stored)

@@ -130,8 +130,8 @@ impl ConflictSink {
     ) -> Result<<CollectionSink as Sink>::Batch> {
         let decided = decisions.current_decisions().into_iter();
         let unsent = decided
-            .filter(|it| it.1 != ConflictDecision::Overwrite)
-            .map(|it| it.0);
+            .filter(|(_, decision)| *decision != ConflictDecision::Overwrite)
+            .map(|(key, _)| key);
         let unsent = Arc::new(HashSet::from_iter(unsent));
         let mut sent = self.sink.begin(&batch.lane);
         for key in batch.keys.iter().filter(|key| unsent.contains(*key)) {
@@ -344,10 +344,8 @@ impl Sink for ConflictSink {
             let written = || batch.keys.iter().filter(|key| !left.contains(key));
             applied.receipt.span = written().min().cloned().zip(written().max().cloned());
         }
-        if let Some(on_left) = self
-            .on_unwritten
-            .as_ref()
-            .filter(|_| !applied.left.is_empty())
+        if !applied.left.is_empty()
+            && let Some(on_left) = &self.on_unwritten
         {
             on_left(&applied.left)?;
         }

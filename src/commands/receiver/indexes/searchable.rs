@@ -307,7 +307,10 @@ impl<'a> MakeSearchableStage<'a> {
     async fn train_quantizers(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let target = self.target;
         let trainer = target.quantizer_trainer(&self.check.live.definition)?;
-        let Some(trainer) = trainer.filter(|_| self.recent.is_none()) else {
+        if self.recent.is_some() {
+            return Ok(false);
+        }
+        let Some(trainer) = trainer else {
             return Ok(false);
         };
         let source = match self.source_training.get() {
@@ -317,8 +320,10 @@ impl<'a> MakeSearchableStage<'a> {
                 self.source_training.get_or_init(|| source)
             }
         };
-        let is_created = target.is_created_but_unreleased()?;
-        let Some(source) = source.as_ref().filter(|_| is_created) else {
+        if !target.is_created_but_unreleased()? {
+            return Ok(false);
+        }
+        let Some(source) = source.as_ref() else {
             return Ok(false);
         };
         let outcome = trainer

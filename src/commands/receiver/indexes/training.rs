@@ -89,7 +89,9 @@ impl Target<'_> {
         // The other processes of a partitioned job would not wait.
         let may_train = self.is_created_but_unreleased()? && !self.inactive.is_job_share();
         let mut early = None;
-        if let Some(trainer) = self.quantizer_trainer(made)?.filter(|_| may_train) {
+        if let Some(trainer) = self.quantizer_trainer(made)?
+            && may_train
+        {
             let totals = BTreeMap::from_iter(totals.iter().cloned());
             // The journal may have been lost during a training.
             let has_begun = self.may_have_received_batches(job)

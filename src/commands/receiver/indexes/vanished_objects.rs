@@ -41,9 +41,9 @@ impl Target<'_> {
         })?;
         restored?;
         for mut window in self.divide_tenants_into_windows().await? {
-            window.retain(|it| {
+            window.retain(|tenant| {
                 walks
-                    .get(it)
+                    .get(tenant)
                     .is_none_or(|walk| walk.remaining_keys().is_some())
             });
             if window.is_empty() {
@@ -112,10 +112,10 @@ impl Target<'_> {
             }
             while last
                 .as_ref()
-                .is_none_or(|it| it.as_ref().is_some_and(|it| *it < key))
+                .is_none_or(|read| read.as_ref().is_some_and(|listed_key| *listed_key < key))
             {
                 self.session.stop.check()?;
-                last = Some(listed.next().await?.map(|it| it.0));
+                last = Some(listed.next().await?.map(|(listed_key, _)| listed_key));
             }
             if last.as_ref().and_then(Option::as_ref) != Some(&key) {
                 missing.push(key.clone());

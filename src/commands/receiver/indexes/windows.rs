@@ -45,7 +45,11 @@ impl Target<'_> {
             return Ok(Vec::new());
         }
         let mut counts = std::mem::take(&mut self.indexing.early.lock().counts);
-        let counted_now = BTreeSet::from_iter(counts.keys().filter(|_| self.is_resumed).cloned());
+        let counted_now = if self.is_resumed {
+            BTreeSet::from_iter(counts.keys().cloned())
+        } else {
+            BTreeSet::new()
+        };
         if self.server_may_have_restarted().await? {
             counts.clear();
         }
@@ -53,7 +57,7 @@ impl Target<'_> {
             let progress = self.open_count_progress(tenants.len()).await?;
             let mut recorded = progress.recorded_tenant_counts()?;
             let doubted = self.tenants_found_active()?;
-            recorded.retain(|it| !doubted.contains(&it.0));
+            recorded.retain(|(tenant, _)| !doubted.contains(tenant));
             counts.extend(recorded);
             let is_earlier = |it: &&Tenant| counts.contains_key(it) && !counted_now.contains(it);
             if self.is_resumed {
@@ -183,7 +187,7 @@ impl MakeSearchableStage<'_> {
                 .all(|it| target.inactive.is_created_by_job(it));
         self.check.has_small_tenants = are_activated && window.len() > TENANTS_PER_WINDOW;
         self.make_tenants_searchable(&tenants, is_flushed).await?;
-        if let Some(progress) = self.counting.as_ref().filter(|_| does_all_checks) {
+        if does_all_checks && let Some(progress) = &self.counting {
             let counts = progress.count_and_record_objects(target, window).await?;
             target.indexing.early.lock().counts.extend(counts);
         }

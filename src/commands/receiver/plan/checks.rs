@@ -232,8 +232,8 @@ pub(in crate::commands) async fn find_unacceptable_reference_property(
 ) -> Result<Option<(CollectionName, String)>> {
     for property in definition.references()? {
         for other in property.targets() {
-            let there = match others.iter().find(|it| it.0 == other) {
-                Some(it) => Collection::Found(it.1.clone()),
+            let there = match others.iter().find(|(name, _)| *name == other) {
+                Some(&(_, schema)) => Collection::Found(schema.clone()),
                 None => session.server_handle(client).collection(other).await?,
             };
             let name = definition.name()?;

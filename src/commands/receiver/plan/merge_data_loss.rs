@@ -104,10 +104,10 @@ impl TargetPlan {
     ) -> Result<()> {
         let rules = self.rules;
         let mut lost = Vec::new();
-        let Some(found) = self
-            .schema_to_merge_into()
-            .filter(|_| rules.may_overwrite_existing())
-        else {
+        if !rules.may_overwrite_existing() {
+            return Ok(());
+        }
+        let Some(found) = self.schema_to_merge_into() else {
             return Ok(());
         };
         let computed = found.computed_vectors()?;
@@ -118,7 +118,10 @@ impl TargetPlan {
         if rules.skip_references && !found.references()?.is_empty() {
             lost.push("references, because of --skip-references".to_owned());
         }
-        for (vector, of) in lacking.iter().filter(|it| !computed.contains(&it.0)) {
+        for (vector, of) in lacking
+            .iter()
+            .filter(|(vector, _)| !computed.contains(vector))
+        {
             let vectors = computed_vectors::vectors_label_for_message(vector);
             lost.push(format!(
                 "{vectors}, if they have any, because {origin} has none for {of}"
@@ -152,10 +155,10 @@ impl TargetPlan {
     ) -> Result<()> {
         let name = &self.name;
         let rules = self.rules;
-        let Some(found) = self
-            .schema_to_merge_into()
-            .filter(|_| rules.is_narrowed && rules.may_overwrite_existing())
-        else {
+        if !rules.is_narrowed || !rules.may_overwrite_existing() {
+            return Ok(());
+        }
+        let Some(found) = self.schema_to_merge_into() else {
             return Ok(());
         };
         let hasher = ContentHasher {

@@ -51,7 +51,7 @@ pub(in crate::commands) async fn find_missing_modules(
     let (what, mut names) = if has_vectorizer {
         (
             "the vectorizer module",
-            lacking.into_iter().map(|it| it.1).collect(),
+            lacking.into_iter().map(|(_, module)| module).collect(),
         )
     } else {
         ("a module", others)
@@ -73,7 +73,10 @@ fn cloud_vectorizer_warning(definition: &Definition, address: &str) -> Result<Op
         return Ok(None);
     }
     let name = definition.name()?;
-    let mut modules = definition.vectorizers()?.into_iter().map(|it| it.1);
+    let mut modules = definition
+        .vectorizers()?
+        .into_iter()
+        .map(|(_, module)| module);
     Ok(modules.find(|it| it.ends_with("2vec-weaviate") || it.ends_with("2multivec-weaviate")).map(|module| {
         format!(
             "the vectorizer `{module}` of `{name}` needs the credentials of Weaviate Cloud, so {address} may refuse \
@@ -91,7 +94,7 @@ pub(in crate::commands) fn non_vectorizer_modules(definition: &Definition) -> Re
         .as_object()
         .into_iter()
         .flatten()
-        .map(|it| it.0);
+        .map(|(name, _)| name);
     Ok(names
         .filter(|name| *name != "none" && !vectorizers.contains(name))
         .cloned()

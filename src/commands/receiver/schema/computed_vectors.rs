@@ -168,7 +168,9 @@ impl VectorModelChange {
             if changed.iter().all(|it| it.vector != new.vector)
                 && let Some(old) = Vectorizer::find_for_vector(source, &new.vector)?
                 && let Some(settings) = new.settings.as_object()
-                && let Some((name, _)) = settings.iter().find(|it| old.settings[it.0] != *it.1)
+                && let Some((name, _)) = settings
+                    .iter()
+                    .find(|(name, value)| old.settings[*name] != **value)
             {
                 let vectors = vectors_label_for_message(&new.vector);
                 return Ok(Some(format!(

@@ -128,7 +128,7 @@ impl Reshape {
             .iter()
             .filter_map(|it| it["vectorConfig"].as_object())
             .flatten();
-        for (name, _) in named.filter(|it| it.1.is_null() && !known.contains(it.0)) {
+        for (name, _) in named.filter(|(name, change)| change.is_null() && !known.contains(*name)) {
             let meant = closest(name, known.iter().map(String::as_str));
             let meant = meant
                 .map(|it| format!("; did you mean `{it}`?"))

@@ -55,7 +55,8 @@ impl<'a> PropertyPatches<'a> {
     fn patch_entry_for_property(self, name: &str) -> Option<&'a Value> {
         let name = stored_name(name);
         let mut all = self.0?.iter();
-        all.find(|it| stored_name(it.0) == name).map(|it| it.1)
+        all.find(|(key, _)| stored_name(key) == name)
+            .map(|(_, entry)| entry)
     }
 
     /// The name that a property of the source has after the schema patch; `None` if the patch drops it.

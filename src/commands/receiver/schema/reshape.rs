@@ -72,7 +72,12 @@ impl Reshape {
             .patch
             .as_ref()
             .and_then(|it| it.get("multiTenancyConfig"));
-        settings.is_some_and(|it| it.is_null() || it.get("enabled").is_some_and(|it| *it != true))
+        settings.is_some_and(|config| {
+            config.is_null()
+                || config
+                    .get("enabled")
+                    .is_some_and(|enabled| *enabled != true)
+        })
     }
 
     /// The `source` schema with the properties renamed as the patch says, and with no other change.

@@ -21,13 +21,16 @@ impl Reshape {
     pub(crate) fn divide_patch_among_collections(
         group: Vec<(&mut Reshape, Definition)>,
     ) -> Result<()> {
-        let Some(changes) = group.first().and_then(|it| it.0.cloned_property_patches()) else {
+        let Some(changes) = group
+            .first()
+            .and_then(|(reshape, _)| reshape.cloned_property_patches())
+        else {
             return Ok(());
         };
         if group.len() < 2 {
             return Ok(());
         }
-        let schemas = group.iter().map(|it| it.1.value());
+        let schemas = group.iter().map(|(_, schema)| schema.value());
         let schemas = schemas.collect::<Result<Vec<Value>>>()?;
         let lists = Vec::from_iter(schemas.iter().map(|it| &it["properties"]));
         if let Some((path, meant)) = find_unmatched_patch_entry(&changes, &lists) {

@@ -72,9 +72,10 @@ pub(super) fn name_replacing_unnamed_vector<'a>(
     source: &Value,
     target: &'a Value,
 ) -> Option<&'a str> {
-    let named = target["vectorConfig"]
-        .as_object()
-        .filter(|_| has_unnamed_vector(source))?;
+    if !has_unnamed_vector(source) {
+        return None;
+    }
+    let named = target["vectorConfig"].as_object()?;
     let is_only = named.len() == 1 && !has_unnamed_vector(target);
     let is_heir = |name: &&String| {
         source["vectorConfig"][*name].is_null() && (is_only || *name == DEFAULT_VECTOR_NAME)

@@ -76,7 +76,7 @@ pub(super) fn check_patched_schema(
             let new = "a new vector needs one, such as \
                 {\"vectorizer\": {\"none\": {}}, \"vectorIndexType\": \"hnsw\"}";
             let known = members_of(&source["vectorConfig"]);
-            let hint = match closest(name, known.map(|it| it.0.as_str())) {
+            let hint = match closest(name, known.map(|(vector, _)| vector.as_str())) {
                 Some(meant) => format!("did you mean `{meant}`? ({new})"),
                 None => new.to_owned(),
             };
@@ -121,7 +121,7 @@ pub(in crate::commands) fn check_all_distance_metrics(definition: &Definition) -
 /// The settings of each named vector in a schema or a patch, and then `class` itself for the unnamed vector.
 fn vector_settings(class: &Value) -> impl Iterator<Item = &Value> {
     members_of(&class["vectorConfig"])
-        .map(|it| it.1)
+        .map(|(_, settings)| settings)
         .chain([class])
 }
 
@@ -166,19 +166,20 @@ fn check_type_and_distance(vector: &Value, place: &str) -> Result<()> {
 /// Refuses a patch that has the name of a property or a vector at its top level, where the settings of the collection
 /// belong, or that misspells `properties`.
 fn refuse_misplaced_patch_keys(source: &Value, patch: &Value) -> Result<()> {
-    for (name, change) in members_of(patch).filter(|it| {
-        source[it.0].is_null()
-            && !["description", "properties", "vectorizer"].contains(&it.0.as_str())
+    for (name, change) in members_of(patch).filter(|&(name, _)| {
+        source[name].is_null()
+            && !["description", "properties", "vectorizer"].contains(&name.as_str())
     }) {
         let mut properties = source["properties"].as_array().into_iter().flatten();
-        let place = match properties.any(|it| it["name"] == **name) {
-            true => "properties",
-            false if !source["vectorConfig"][name].is_null() => "vectorConfig",
-            false if closest(name, ["properties"]).is_some() => {
-                let message = format!("in the patch, `{name}` is not a setting of a collection");
-                return Err(invalid_schema_error(message, "did you mean `properties`?"));
-            }
-            false => continue,
+        let place = if properties.any(|it| it["name"] == **name) {
+            "properties"
+        } else if !source["vectorConfig"][name].is_null() {
+            "vectorConfig"
+        } else if closest(name, ["properties"]).is_some() {
+            let message = format!("in the patch, `{name}` is not a setting of a collection");
+            return Err(invalid_schema_error(message, "did you mean `properties`?"));
+        } else {
+            continue;
         };
         let message = format!("in the patch, `{name}` is not a setting of a collection");
         return Err(invalid_schema_error(
@@ -291,7 +292,7 @@ fn validate_property_list(list: &Value, within: &str, place: &str) -> Result<()>
 /// A copy of the JSON schema of a property without its member `name`.
 pub(super) fn property_settings_without_name(property: &Value) -> Value {
     members_of(property)
-        .filter(|it| it.0 != "name")
+        .filter(|(name, _)| *name != "name")
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect()
 }

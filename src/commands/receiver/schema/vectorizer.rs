@@ -76,8 +76,8 @@ impl Vectorizer {
     /// own settings say `skip`.
     fn explicit_input_properties(&self) -> BTreeSet<&str> {
         let lists = members_of(&self.settings)
-            .filter(|it| setting_holds_property_names(it.0))
-            .filter_map(|it| it.1.as_array());
+            .filter(|(name, _)| setting_holds_property_names(name))
+            .filter_map(|(_, value)| value.as_array());
         lists.flatten().filter_map(Value::as_str).collect()
     }
 
@@ -232,10 +232,13 @@ pub(in crate::commands) fn inherit_vectorizer_settings(
         let replaces = |old: &&Vectorizer| old.vector == it.vector;
         let is_renamed =
             |old: &&Vectorizer| new.len() == 1 && old.vector.is_empty() != it.vector.is_empty();
-        let earlier = old
-            .iter()
-            .find(replaces)
-            .or_else(|| old.iter().find(is_renamed).filter(|_| old.len() == 1));
+        let earlier = old.iter().find(replaces).or_else(|| {
+            if old.len() == 1 {
+                old.iter().find(is_renamed)
+            } else {
+                None
+            }
+        });
         inherit_settings_for_one_vectorizer(&mut class, it, earlier, &old)?;
     }
     for it in &old {
@@ -272,7 +275,9 @@ fn inherit_settings_for_one_vectorizer(
     {
         return Ok(());
     }
-    if let Some(earlier) = successor_of.filter(|_| new.module.starts_with("text2")) {
+    if let Some(earlier) = successor_of
+        && new.module.starts_with("text2")
+    {
         for name in ["properties", "vectorizeClassName"] {
             if new.settings[name].is_null() && !earlier.settings[name].is_null() {
                 let path = [module_settings_path(&new.vector, &new.module), vec![name]].concat();

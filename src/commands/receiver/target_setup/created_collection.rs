@@ -106,19 +106,17 @@ impl CreatedCollection {
         // Nothing identifies the collection yet, so the job has committed no object. Objects in it may be anybody's,
         // whatever the user vouches for.
         let is_empty = || is_collection_empty(client, &self.name, &found);
-        match policy.run("count objects", is_empty).await? {
-            true if session.is_moved => Ok(Ownership::Ours(found)),
-            true => Ok(Ownership::EmptyAndUnproven),
-            false
-                if Box::pin(
-                    self.holds_only_interrupted_writes(session, client, folder, &found),
-                )
-                .await? =>
-            {
-                Ok(Ownership::OnlyFirstBatches(found))
-            }
-            false => Ok(Ownership::NotIdentified(MAY_HOLD_OTHERS.into())),
+        if policy.run("count objects", is_empty).await? {
+            return Ok(if session.is_moved {
+                Ownership::Ours(found)
+            } else {
+                Ownership::EmptyAndUnproven
+            });
         }
+        if Box::pin(self.holds_only_interrupted_writes(session, client, folder, &found)).await? {
+            return Ok(Ownership::OnlyFirstBatches(found));
+        }
+        Ok(Ownership::NotIdentified(MAY_HOLD_OTHERS.into()))
     }
 
     /// True if the collection holds only objects of the batches that the job was writing when it stopped. False also if
@@ -134,7 +132,7 @@ impl CreatedCollection {
         let live = CollectionHandle::new(session, client, &self.name, found);
         let Some((member, _)) = (0..)
             .zip(identity.targets())
-            .find(|it| it.1 == self.name.as_str())
+            .find(|(_, target)| *target == self.name.as_str())
         else {
             return Ok(false);
         };

@@ -116,7 +116,7 @@ impl Target<'_> {
         if self.rules.merge {
             counts = self.object_counts_by_tenant(&made).await?;
             // Temporarily activated tenants are not counted. An earlier job may have left them active.
-            counts.retain(|it| !self.inactive.manages_tenant(&it.0));
+            counts.retain(|(tenant, _)| !self.inactive.manages_tenant(tenant));
             lookup::warn_if_counting_by_listing(self.session, &self.client);
         }
         Ok(PreparedCollection {

@@ -227,10 +227,9 @@ pub(in crate::commands) async fn are_finished_targets_unchanged(
         return Ok(false);
     }
     for target in group {
-        if let Some(home) = state
-            .address
-            .as_ref()
-            .filter(|_| !is_at_job_address(state, &target.client) && !session.is_moved)
+        if let Some(home) = &state.address
+            && !is_at_job_address(state, &target.client)
+            && !session.is_moved
         {
             let why = format!(
                 "at {home}, and this command connects to {}",
@@ -239,11 +238,14 @@ pub(in crate::commands) async fn are_finished_targets_unchanged(
             return Err(target.already_written_error(state, &why));
         }
         let switch = AliasSwitch::from_job_state(state, target.member)?;
-        let why = match switch.filter(|_| state.exit_code == Some(0)) {
+        let has_succeeded = state.exit_code == Some(0);
+        let why = match switch {
             // Once the alias leads to the target, its changes are those of applications, and are expected.
-            Some(_) if target.is_alias_already_switched() => None,
-            Some(it) => Some(format!("alias `{}` no longer leads to it", it.alias)),
-            None => {
+            Some(_) if has_succeeded && target.is_alias_already_switched() => None,
+            Some(it) if has_succeeded => {
+                Some(format!("alias `{}` no longer leads to it", it.alias))
+            }
+            _ => {
                 target
                     .describe_change_since_job(session, state, false)
                     .await?
@@ -300,10 +302,13 @@ mod tests {
     fn left(counts: &[(&str, u64)]) -> FinishedContents {
         FinishedContents {
             ended: None,
-            tenants: pair_tenants_with_status(counts.iter().map(|it| it.0), TenantStatus::Hot),
+            tenants: pair_tenants_with_status(
+                counts.iter().map(|(name, _)| *name),
+                TenantStatus::Hot,
+            ),
             counts: counts
                 .iter()
-                .map(|it| (Tenant::named(it.0), it.1))
+                .map(|(name, count)| (Tenant::named(name), *count))
                 .collect(),
         }
     }

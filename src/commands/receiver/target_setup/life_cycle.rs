@@ -202,8 +202,10 @@ pub(in crate::commands) async fn job_state_initializer<'a>(
     Ok(move |state: &mut State| {
         for target in group {
             state.address = Some(target.client.address().to_owned());
-            let own = aliases.iter().filter(|it| it.1 == target.name.as_str());
-            let own = Vec::from_iter(own.map(|it| it.0.as_str())).join(" ");
+            let own = aliases
+                .iter()
+                .filter(|(_, collection)| *collection == target.name.as_str());
+            let own = Vec::from_iter(own.map(|(alias, _)| alias.as_str())).join(" ");
             EXPECTED_ALIASES.of_member(target.member).set(state, &own);
             target.record_planned_switch(state);
             if is_local && target.rules.merge {
@@ -356,14 +358,13 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         let all = CreatedCollection::all_of_job(&folder, state)?;
         if remove_target {
             delete_created_collections(session, client, &all, &folder, state, false).await?;
-        }
-        for name in state.spec.identity.targets().filter(|_| !remove_target) {
-            let name = CollectionName::parse(name)?;
-            if let Ok(Collection::Missing) = client.collection(&name).await {
-                missing.push(name);
+        } else {
+            for name in state.spec.identity.targets() {
+                let name = CollectionName::parse(name)?;
+                if let Ok(Collection::Missing) = client.collection(&name).await {
+                    missing.push(name);
+                }
             }
-        }
-        if !remove_target {
             for note in describe_created_collections(client, state, &all, &missing).await {
                 session.emit_note(&note);
             }

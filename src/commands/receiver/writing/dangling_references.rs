@@ -116,11 +116,14 @@ impl<'a> DanglingReferenceFinder<'a> {
         tenant: &Tenant,
         beacon: &str,
     ) -> Result<bool> {
-        let target = Beacon::parse(beacon).and_then(|it| {
-            let name = CollectionName::parse(self.renames.name(it.collection?)).ok()?;
-            Some((name, ObjectId::parse(it.id).ok()?))
+        let target = Beacon::parse(beacon).and_then(|parsed| {
+            let name = CollectionName::parse(self.renames.name(parsed.collection?)).ok()?;
+            Some((name, ObjectId::parse(parsed.id).ok()?))
         });
-        let Some((name, id)) = target.filter(|_| *tenant != Tenant::NONE) else {
+        if *tenant == Tenant::NONE {
+            return Ok(false);
+        }
+        let Some((name, id)) = target else {
             return Ok(false);
         };
         if !(self.is_whole)(&name, tenant) {

@@ -66,8 +66,10 @@ impl Target<'_> {
         let mut commands = Vec::new();
         let mut next = keys.next().await?;
         while let Some((Key { tenant, id }, _)) = next {
-            (ids, count, next) = (ids + &format!("{id}\n"), count + 1, keys.next().await?);
-            if next.as_ref().is_none_or(|it| it.0.tenant != tenant) {
+            ids += &format!("{id}\n");
+            count += 1;
+            next = keys.next().await?;
+            if next.as_ref().is_none_or(|(key, _)| key.tenant != tenant) {
                 let name = format!(
                     "unlinked-{}-{}.ids",
                     self.member,

@@ -46,7 +46,9 @@ impl Target<'_> {
         // Tenants that others have deactivated or deleted are skipped here; the job reports them elsewhere.
         let (active, inactive) = self.deactivate_idle_and_partition_tenants().await?;
         let mut tenants: BTreeSet<Tenant> = active.into_iter().collect();
-        tenants.extend(inactive.into_iter().filter(|_| with_inactive));
+        if with_inactive {
+            tenants.extend(inactive);
+        }
         let progress = progress.with_steps_surviving_writes();
         progress.record_tenants_of_attempt(&tenants)?;
         let mut walk = progress.resume_key_walk(|(): ()| {})?;

@@ -92,7 +92,7 @@ pub(in crate::commands) async fn build_source_and_sink<S: Source>(
         sources.push((target.member, one.source));
         sinks.push((target.member, sink));
     }
-    let ends = if sinks.iter().any(|it| it.1.existing.is_some()) {
+    let ends = if sinks.iter().any(|(_, sink)| sink.existing.is_some()) {
         Ends::new(Group::of(sources), Group::of(sinks))
     } else {
         // References alone need less memory and fewer workers.
@@ -168,10 +168,14 @@ impl<K: Sink> Sink for SecondPassSink<K> {
     fn append(&self, batch: &mut SecondPassBatch, page: &Page) -> Result<Appetite> {
         let first_pass = (self.first_pass)(&batch.lane, page)?;
         let all = page.keys.iter().zip(&first_pass);
-        let left = all.filter(|it| *it.1 == FirstPassOutcome::Existed && self.existing.is_some());
-        let left: HashSet<&Key> = left.map(|it| it.0).collect();
+        let left = all.filter(|(_, outcome)| {
+            **outcome == FirstPassOutcome::Existed && self.existing.is_some()
+        });
+        let left: HashSet<&Key> = left.map(|(key, _)| key).collect();
         let written = Vec::from_iter(first_pass.iter().map(|it| *it == FirstPassOutcome::Written));
-        if let Some(existing) = self.existing.as_ref().filter(|_| !left.is_empty()) {
+        if !left.is_empty()
+            && let Some(existing) = &self.existing
+        {
             let next = batch.existing.insert(existing.begin(&batch.lane));
             existing.append(next, &page.only(|key| left.contains(key)))?;
         }
