@@ -91,10 +91,10 @@ impl CollectionCopy<'_> {
 
     /// True if `count` has not yet compared all keys of these tenants of the source.
     pub(super) fn has_uncounted_tenants(&self, count: &ChangeCount, tenants: &[Tenant]) -> bool {
-        let is_left = |it| {
+        let is_left = |tenant| {
             count
                 .walk
-                .has_keys_left_in(&self.request.tenant_in_target(it))
+                .has_keys_left_in(&self.request.tenant_in_target(tenant))
         };
         tenants.iter().any(is_left)
     }
@@ -108,10 +108,10 @@ impl CollectionCopy<'_> {
         let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed_tenant(it);
         let windows = group_tenants_into_windows(tenants.iter(), is_borrowed).into_iter();
         windows
-            .map(|it| {
+            .map(|window| {
                 (
-                    it.clone(),
-                    Vec::from_iter(self.request.tenants_in_target(&it)),
+                    window.clone(),
+                    Vec::from_iter(self.request.tenants_in_target(&window)),
                 )
             })
             .collect()

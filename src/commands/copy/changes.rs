@@ -517,7 +517,7 @@ impl Differences<'_> {
         let Some(kept) = &mut self.kept else {
             return Ok(false);
         };
-        let stays = |it| match it {
+        let stays = |version| match version {
             Version::Updated(time) => self.of.keeps_every_version || time == times.updated,
             // The target may hold what an interrupted attempt has copied.
             _ => times.updated < self.of.began,
@@ -594,7 +594,10 @@ impl Differences<'_> {
             }
         }
         if let Some(file) = &self.of.vanished {
-            let vanished = found.changed.iter().filter(|it| it.1 == Change::Vanished);
+            let vanished = found
+                .changed
+                .iter()
+                .filter(|(_, change)| *change == Change::Vanished);
             file.add(vanished.map(|(key, _)| (key.clone(), Version::Uncertain)))?;
         }
         self.of.compare_objects(&doubtful, &mut found).await?;

@@ -142,9 +142,9 @@ impl CollectionCopy<'_> {
                 .closed
                 .iter()
                 .map(|name| Tenant::named(name))
-                .any(|it| {
-                    let is_left_out = seen.chosen.binary_search(&it).is_err()
-                        || seen.presence.is_deleted_or_unreadable(&it);
+                .any(|tenant| {
+                    let is_left_out = seen.chosen.binary_search(&tenant).is_err()
+                        || seen.presence.is_deleted_or_unreadable(&tenant);
                     is_left_out || verifies && !seen.presence.may_activate
                 });
         changes.has_unread_tenants |= self.may_have_objects(&tenants.new).await?;
@@ -295,11 +295,11 @@ impl CollectionCopy<'_> {
     ) -> Result<Changes> {
         let comparison = self.comparison_with_copied_versions(facts, now)?;
         let mut tenants = tenants.to_vec();
-        tenants.retain(|it| {
+        tenants.retain(|tenant| {
             !facts
                 .shared
                 .deleted_tenants
-                .contains(&self.request.tenant_in_target(it))
+                .contains(&self.request.tenant_in_target(tenant))
         });
         let name = &self.request.collection;
         let policy = self.session.context().policy.apart();

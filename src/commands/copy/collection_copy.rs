@@ -222,10 +222,10 @@ impl CollectionCopy<'_> {
                 offloaded.join(", ")
             ));
         }
-        left_out.extend(
-            empty_blob_hashes_warning(&self.target.definition)?
-                .filter(|_| self.source_object_count() != Some(0)),
-        );
+        let blob_warning = empty_blob_hashes_warning(&self.target.definition)?;
+        if self.source_object_count() != Some(0) {
+            left_out.extend(blob_warning);
+        }
         let tally = job.tally_of(self.number);
         left_out.extend(
             self.request
@@ -249,13 +249,16 @@ impl CollectionCopy<'_> {
             let tenant = Tenant::named(&state.name);
             self.seen.chosen.binary_search(&tenant).is_ok()
         };
-        let chosen = self.seen.tenants.iter().filter(is_chosen);
-        let chosen = chosen.filter(|_| self.request.moved.is_none());
+        let mut tenants = Vec::new();
+        if self.request.moved.is_none() {
+            tenants.extend(self.seen.tenants.iter().filter(is_chosen).cloned());
+        }
         let added = self.request.tenant_for_all.clone().map(|name| TenantState {
             name,
             status: TenantStatus::Hot,
         });
-        chosen.cloned().chain(added).collect()
+        tenants.extend(added);
+        tenants
     }
 
     /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
@@ -334,7 +337,7 @@ impl CollectionCopy<'_> {
 
     /// The number of objects in the source; `None` if it has inactive tenants.
     pub fn source_object_count(&self) -> Option<u64> {
-        Some(self.seen.count).filter(|_| self.seen.to_activate.is_empty())
+        self.seen.to_activate.is_empty().then_some(self.seen.count)
     }
 
     /// Opens the source and the sink of the objects pass for this collection.

@@ -159,9 +159,8 @@ impl CollectionPlan {
         let reads = request.source_read_scope();
         let seen =
             InspectedSource::inspect(session, &ends.source, &ends.found, reads, activated).await?;
-        if let Some(tenant) = request
-            .moved_source_tenant()
-            .filter(|_| seen.chosen.is_empty())
+        if let Some(tenant) = request.moved_source_tenant()
+            && seen.chosen.is_empty()
         {
             let message = format!(
                 "tenant `{tenant}` of `{}` is not active",
@@ -234,12 +233,12 @@ impl CollectionPlan {
     /// Fails if the alias of `--switch-alias` already leads to the target, because applications then use that
     /// collection.
     pub fn refuse_already_switched_alias(&self) -> Result<()> {
-        let alias = self
-            .request
-            .switch_alias
-            .as_ref()
-            .filter(|_| self.target.is_alias_already_switched());
-        alias.map_or(Ok(()), |it| Err(alias_in_use_error(it, &self.request.name)))
+        if let Some(alias) = &self.request.switch_alias
+            && self.target.is_alias_already_switched()
+        {
+            return Err(alias_in_use_error(alias, &self.request.name));
+        }
+        Ok(())
     }
 
     /// Builds the comparison of `tenants` of the source with the existing target, whose schema is `found`.
@@ -271,10 +270,8 @@ impl CollectionPlan {
             .existing_collection_handle(session, found)
             .fetch_active_tenants()
             .await?;
-        if let Some(own) = self
-            .request
-            .single_target_tenant()
-            .filter(|_| self.request.merge)
+        if self.request.merge
+            && let Some(own) = self.request.single_target_tenant()
         {
             tenants.retain(|tenant| *tenant == own);
         }
@@ -300,7 +297,9 @@ impl CollectionPlan {
         ];
         let left_out = parts.into_iter().filter(|(is_left_out, _)| *is_left_out);
         let left_out: Vec<&str> = left_out.map(|(_, part)| part).collect();
-        if let Some(alias) = switch_alias.as_ref().filter(|_| !left_out.is_empty()) {
+        if let Some(alias) = switch_alias.as_ref()
+            && !left_out.is_empty()
+        {
             let left_out = left_out.join(", ");
             session.warn(&format!("only a part of `{collection}` is copied; applications that use `{alias}` will not see the rest: {left_out}"));
         }
@@ -434,7 +433,7 @@ impl CollectionPlan {
             self.refuse_source_as_target(session, group).await?;
         }
         if follows || !earlier.is_some_and(Earlier::will_be_resumed) {
-            let active = self.seen.counts.iter().map(|it| it.0.clone());
+            let active = self.seen.counts.iter().map(|(tenant, _)| tenant.clone());
             let keys = self
                 .seen
                 .live

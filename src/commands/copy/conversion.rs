@@ -127,10 +127,11 @@ impl CollectionPlan {
         for vector in vector_names(target)? {
             known.extend(possible_source_vector_names(target, &vector)?);
         }
-        let mut names = vector_names(source)?
-            .into_iter()
-            .filter(|_| !self.request.skip_vectors);
-        let Some(name) = names.find(|name| !known.contains(name)) else {
+        let names = vector_names(source)?;
+        if self.request.skip_vectors {
+            return Ok(());
+        }
+        let Some(name) = names.into_iter().find(|name| !known.contains(name)) else {
             return Ok(());
         };
         Err(match name.as_str() {

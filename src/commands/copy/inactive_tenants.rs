@@ -159,7 +159,8 @@ impl CollectionCopy<'_> {
 
     /// The report's note on the inactive tenants that only an earlier attempt has read.
     pub(super) fn unread_tenants_note(&self, facts: &MemberFacts) -> Result<Option<String>> {
-        let (copied, unread) = (self.copied_tenants(facts)?, self.unread.lock());
+        let copied = self.copied_tenants(facts)?;
+        let unread = self.unread.lock();
         let is_resting = |it: &&Tenant| unread.contains(it) && self.seen.to_activate.contains(it);
         Ok(earlier_checks_note(
             copied.iter().filter(is_resting).count(),

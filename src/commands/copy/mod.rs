@@ -504,7 +504,7 @@ impl Operation for CopyOperation<'_> {
         self.holds_targets.fetch_or(!only_syncs, Ordering::Relaxed);
         let job = WithAccess {
             verb: &verb,
-            access: self.access.filter(|_| !only_syncs),
+            access: if only_syncs { None } else { self.access },
         };
         let run = Box::pin(self.session.run_job(&job, claimed, &subject));
         let run = verb.run_while_watching_tenants(run);

@@ -45,8 +45,10 @@ impl<'a> NeverCopied<'a> {
     pub fn check_object(&self, key: &Key, times: Times) -> bool {
         let tenant = self.member.request.tenant_in_source(&key.tenant);
         let is_inactive = !self.member.seen.presence.is_active(tenant);
-        let until = self.cut_over.promised_until.filter(|_| is_inactive);
-        let until = until.unwrap_or(self.cut_over.source_time);
+        let until = match self.cut_over.promised_until {
+            Some(promised) if is_inactive => promised,
+            _ => self.cut_over.source_time,
+        };
         // An old object may match a filter only since its update.
         let selected_since = if self.member.selection.filters.is_empty() {
             times.created

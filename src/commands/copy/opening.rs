@@ -67,10 +67,13 @@ fn open_collection_copy<'a>(
         &planned.ends.found.definition,
         began,
     )?;
-    let unread = planned.seen.chosen.iter();
-    let unread = unread.filter(|_| target.is_resumed);
+    let unread = if target.is_resumed {
+        planned.seen.chosen.iter().cloned().collect()
+    } else {
+        Default::default()
+    };
     let member = CollectionCopy {
-        unread: Mutex::new(unread.cloned().collect()),
+        unread: Mutex::new(unread),
         watch: TenantWatch::default(),
         number: target.member,
         session: target.session,

@@ -275,8 +275,9 @@ impl CollectionCopy<'_> {
             ));
         }
         let stays = folder.obligations()?.iter().any(Obligation::may_stay);
-        let doubt = drain::possible_write_loss_reason(folder)?
-            .filter(|_| facts.is_alias_switched() == Some(true));
+        let reason = drain::possible_write_loss_reason(folder)?;
+        let is_switched = facts.is_alias_switched() == Some(true);
+        let doubt = if is_switched { reason } else { None };
         if let Some(done) = facts.cut_over_result().filter(|done| done.blocked_ms > 0) {
             let time = humantime::format_duration(Duration::from_millis(done.blocked_ms));
             let name = &self.request.collection;

@@ -23,11 +23,10 @@ impl SourceDeletionDetector {
     /// True if `error` came from the deletion of a source that a pattern has selected. It asks the server whether the
     /// collection still exists.
     pub async fn is_source_deletion_error(&self, error: &Error) -> bool {
-        let Some(live) = self
-            .0
-            .as_ref()
-            .filter(|_| error.kind() != Kind::Interrupted)
-        else {
+        if error.kind() == Kind::Interrupted {
+            return false;
+        }
+        let Some(live) = &self.0 else {
             return false;
         };
         matches!(

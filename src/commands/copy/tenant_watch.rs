@@ -36,7 +36,8 @@ impl TenantWatch {
 
     /// The sum of the noted differences in these tenants.
     pub fn differences_in(&self, tenants: &[Tenant]) -> Changes {
-        let (differences, mut sum) = (self.differences.lock(), Changes::default());
+        let differences = self.differences.lock();
+        let mut sum = Changes::default();
         for found in tenants.iter().filter_map(|it| differences.get(it)) {
             sum.add_object_counts(*found);
         }

@@ -68,13 +68,12 @@ impl CollectionCopy<'_> {
         now: &Definition,
         tenants: Vec<Tenant>,
     ) -> Result<()> {
-        let Some(trainer) = self
-            .target
-            .quantizer_trainer(now)?
-            .filter(|_| !tenants.is_empty())
-        else {
+        let Some(trainer) = self.target.quantizer_trainer(now)? else {
             return Ok(());
         };
+        if tenants.is_empty() {
+            return Ok(());
+        }
         let live = &self.seen.live;
         let tenants = BTreeSet::from_iter(tenants);
         let look = || Box::pin(quantizers::fetch_training_states(live, &tenants));

@@ -23,13 +23,11 @@ pub(super) fn read_recorded_ends(
     earlier: &Earlier,
     requests: &[CopyOptions],
 ) -> Result<Vec<RecordedEnds>> {
-    let mut definitions = match earlier
-        .folder
-        .definition()?
-        .filter(|_| earlier.will_be_resumed())
-    {
-        Some(text) => decode_definitions(text, &earlier.state.spec.identity)?.into_iter(),
-        None => Vec::new().into_iter(),
+    let mut definitions = match earlier.folder.definition()? {
+        Some(text) if earlier.will_be_resumed() => {
+            decode_definitions(text, &earlier.state.spec.identity)?.into_iter()
+        }
+        _ => Vec::new().into_iter(),
     };
     let owed = earlier.folder.obligations()?;
     let known = |request: &CopyOptions| {
@@ -45,7 +43,10 @@ pub(super) fn read_recorded_ends(
 /// Rewords the hint of a source's refusal for a resumed copy, because the hint advises flags that the job would refuse.
 pub(super) fn advise_restart_for_other_flags(error: Error) -> Error {
     let is_plain_refusal = error.kind() == Kind::SourceRefused && error.remedy().is_none();
-    let Some(advice) = error.hint().filter(|_| is_plain_refusal) else {
+    if !is_plain_refusal {
+        return error;
+    }
+    let Some(advice) = error.hint() else {
         return error;
     };
     let restart = Restart::start_over()

@@ -44,9 +44,9 @@ pub(in crate::commands) async fn copy_loaded_collections(
             Ok(_) => return (Err(error), left_out),
             Err(other) => return (Err(other), left_out),
         };
-        all.retain(|it| {
+        all.retain(|options| {
             more.iter()
-                .all(|part| part.subject != it.collection.as_str())
+                .all(|part| part.subject != options.collection.as_str())
         });
         request.work = Work::Copy(all.clone());
         request.left_out.extend(more.iter().cloned());

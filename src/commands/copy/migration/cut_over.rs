@@ -141,7 +141,10 @@ async fn watch_sources_after_last_pass(
             watched.push((*member, facts));
         }
     }
-    let Some((first, _)) = group.first().filter(|_| !stays) else {
+    if stays {
+        return Ok(());
+    }
+    let Some((first, _)) = group.first() else {
         return Ok(());
     };
     let session = first.session;
@@ -469,11 +472,11 @@ async fn block_writes_and_copy_changes(
     rounds: &mut Rounds<'_>,
     limit: &BlockLimit,
 ) -> Result<Option<Error>> {
-    let is_replicated = rounds.members.iter().any(|it| {
-        it.member
-            .source
-            .checks_replicas(&it.member.request.collection)
-    });
+    let is_replicated = rounds
+        .members
+        .iter()
+        .map(|it| &it.member)
+        .any(|member| member.source.checks_replicas(&member.request.collection));
     let mut passes = 0;
     loop {
         passes += 1;

@@ -40,8 +40,9 @@ pub(in crate::commands::copy) async fn lift_leftover_write_block(
         .any(|owed| is_write_block(owed) && !owed.may_stay());
     obligations::release_temporary_write_blocks(session, folder, source).await?;
     let state = folder.state()?;
-    let Some(since) = SINCE.of(&state)?.filter(|_| was_blocked) else {
-        return Ok(());
+    let since = match SINCE.of(&state)? {
+        Some(since) if was_blocked => since,
+        _ => return Ok(()),
     };
     let now = Timestamp::now().as_millisecond();
     // The clock may have been set back.

@@ -130,12 +130,9 @@ impl Rounds<'_> {
         // Collections with centroid vectors come last, because a centroid is computed from the vectors that the target
         // has at that moment.
         let mut ordered = Vec::from_iter(&mut self.members);
-        ordered.sort_by_cached_key(|it| {
-            it.member
-                .target
-                .definition
-                .centroids()
-                .is_ok_and(|it| !it.vectors.is_empty())
+        ordered.sort_by_cached_key(|source| {
+            let centroids = source.member.target.definition.centroids();
+            centroids.is_ok_and(|it| !it.vectors.is_empty())
         });
         for member in ordered {
             member.run_pass_with_retries(writes_blocked).await?;

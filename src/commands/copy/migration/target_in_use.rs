@@ -92,12 +92,12 @@ pub(in crate::commands::copy) async fn check_targets_unused(
 ) -> Result<()> {
     // After the switch of an alias, the job expects such writes and keeps them.
     let is_switched = group.iter().any(|it| it.target.is_alias_already_switched());
-    let Some(last) = RUNNING_AT
-        .of(state)?
-        .filter(|_| !is_switched && !session.is_moved)
-    else {
+    let Some(last) = RUNNING_AT.of(state)? else {
         return Ok(());
     };
+    if is_switched || session.is_moved {
+        return Ok(());
+    }
     // Standbys are not checked here, because their records show exactly what others have written.
     let watched = || group.iter().filter(|it| !it.is_standby);
     let since = last.saturating_add(MARGIN);

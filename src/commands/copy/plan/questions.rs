@@ -26,8 +26,10 @@ pub(in crate::commands::copy) async fn questions_before_copy(
                 .await?;
     }
     let mut questions = Vec::new();
-    for planned in group.iter().filter(|_| !is_confirmed) {
-        questions.extend(questions_for_collection(session, planned).await?);
+    if !is_confirmed {
+        for planned in group {
+            questions.extend(questions_for_collection(session, planned).await?);
+        }
     }
     Ok(questions)
 }

@@ -193,11 +193,11 @@ impl<'a> StandbyUpdater<'a> {
         let is_active = |status: Option<TenantStatus>| status == Some(TenantStatus::Hot);
         for status in [TenantStatus::Hot, TenantStatus::Cold] {
             let wanted = is_active(Some(status));
-            let differing = self.standby.tenants_where(|it| {
-                matches!(it.treatment, Treatment::Follow | Treatment::Skip)
-                    && it.standby.is_some()
-                    && is_active(it.source) == wanted
-                    && is_active(it.standby) != wanted
+            let differing = self.standby.tenants_where(|tenant| {
+                matches!(tenant.treatment, Treatment::Follow | Treatment::Skip)
+                    && tenant.standby.is_some()
+                    && is_active(tenant.source) == wanted
+                    && is_active(tenant.standby) != wanted
             });
             self.standby
                 .set_tenant_status(&tenant_names(&differing), status)
@@ -293,11 +293,12 @@ impl<'a> StandbyUpdater<'a> {
         if target.search_verdict_with_notes(&mut Vec::new())? != Verdict::Complete {
             lacks.push("has failed the search check".to_owned());
         }
-        let unsynced = BTreeSet::from_iter(self.standby.tenants_where(|it| match it.treatment {
-            Treatment::Skip | Treatment::Hidden => true,
-            Treatment::Ignore => it.source.is_some() && it.standby.is_none(),
-            Treatment::Follow | Treatment::Delete => false,
-        }));
+        let unsynced =
+            BTreeSet::from_iter(self.standby.tenants_where(|tenant| match tenant.treatment {
+                Treatment::Skip | Treatment::Hidden => true,
+                Treatment::Ignore => tenant.source.is_some() && tenant.standby.is_none(),
+                Treatment::Follow | Treatment::Delete => false,
+            }));
         if !unsynced.is_empty() {
             let there = fetch_visible_tenants(&target.client, old).await?;
             let mut names = Vec::from_iter(there.iter().map(|it| it.name.as_str()));

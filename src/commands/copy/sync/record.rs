@@ -530,7 +530,9 @@ impl StandbyRecord {
     pub fn record_versions_and_clear_intents(&self, versions: Vec<(Key, Version)>) -> Result<()> {
         let keys: Vec<Key> = versions.iter().map(|(key, _)| key.clone()).collect();
         for file in [&self.lifetimes, &self.replaced] {
-            let deleted = versions.iter().filter(|it| it.1 == Version::Deleted);
+            let deleted = versions
+                .iter()
+                .filter(|(_, version)| *version == Version::Deleted);
             file.add(deleted.cloned())?;
         }
         self.standby.add(versions)?;

@@ -252,7 +252,8 @@ impl Standby<'_> {
                 .as_ref()
                 .and_then(|it| it.start_of_object_lifetime(times))
                 .map(Version::Updated);
-            if let Some(start) = start.filter(|_| self.folder.is_some())
+            if self.folder.is_some()
+                && let Some(start) = start
                 && starts.version_of_key(&key)? != Some(start)
             {
                 new_starts.push(key.clone(), start)?;

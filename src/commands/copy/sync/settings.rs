@@ -39,7 +39,7 @@ mod tests {
     fn with(properties: &[(&str, bool)]) -> Definition {
         let all = properties
             .iter()
-            .map(|it| json!({"name": it.0, "dataType": ["text"], "indexFilterable": it.1}));
+            .map(|(name, is_indexed)| json!({"name": name, "dataType": ["text"], "indexFilterable": is_indexed}));
         Definition::parse(json!({"class": "A", "properties": Vec::from_iter(all)}).to_string())
             .unwrap()
     }

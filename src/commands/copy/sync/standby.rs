@@ -294,7 +294,9 @@ impl<'a> Standby<'a> {
         let known = [before.vectors()?.named, self.now.target.vectors()?.named];
         let is_new = |name: &String| !known.iter().flatten().any(|it| it == name);
         let new = now.vectors()?.named.into_iter().find(is_new);
-        let new = new.filter(|_| !self.request.skip_vectors);
+        if self.request.skip_vectors {
+            return Ok(None);
+        }
         Ok(new.map(|name| format!("it lacks the new vector `{name}`")))
     }
 
