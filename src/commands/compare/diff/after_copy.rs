@@ -101,7 +101,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         began: part.began,
         // A cut-over with rejected objects explains nothing, because the ends were never equal and no alias was
         // switched.
-        cut_over: part.cut_over.filter(|_| has_no_rejects),
+        cut_over: if has_no_rejects { part.cut_over } else { None },
         was_never_copied: part.was_never_copied,
         is_filtered: !part.selection.filters.is_empty(),
     };

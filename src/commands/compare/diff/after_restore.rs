@@ -178,12 +178,11 @@ impl<'a> ReplaceJudge<'a> {
     /// Returns the version to record for an object. In a repeated read, a recent object counts as uncertain, because it
     /// was either missed by a stale replica or created in the meantime.
     fn certain_or_uncertain_version(&self, times: Times) -> Version {
-        match self
-            .began
-            .filter(|_| self.is_repeated.load(Ordering::Relaxed))
-        {
-            Some(began) => Version::from_update_time(times.updated, began),
-            None => Version::Updated(times.updated),
+        match self.began {
+            Some(began) if self.is_repeated.load(Ordering::Relaxed) => {
+                Version::from_update_time(times.updated, began)
+            }
+            _ => Version::Updated(times.updated),
         }
     }
 }

@@ -35,10 +35,10 @@ struct ReportedTenant<'a> {
 
 /// Serialises the counts and digests of the tenants one at a time, because there may be 100,000 tenants.
 fn write_tenants<S: Serializer>(tallies: &[TenantTally], to: S) -> Result<S::Ok, S::Error> {
-    to.collect_seq(tallies.iter().map(|it| ReportedTenant {
-        count: it.count,
-        digest: Hex(it.digest),
-        tenant: &it.tenant,
+    to.collect_seq(tallies.iter().map(|tally| ReportedTenant {
+        count: tally.count,
+        digest: Hex(tally.digest),
+        tenant: &tally.tenant,
     }))
 }
 

@@ -251,11 +251,10 @@ impl<'a> Merge<'a> {
     /// explained or as different.
     fn classify_computed_vector_differences(&mut self) -> Result<()> {
         let undecided = std::mem::take(&mut self.undecided);
-        let Some(computed) = self
-            .judge
-            .vectors_target_may_compute()
-            .filter(|_| !undecided.is_empty())
-        else {
+        if undecided.is_empty() {
+            return Ok(());
+        }
+        let Some(computed) = self.judge.vectors_target_may_compute() else {
             return Ok(());
         };
         let parts = self.differing_properties_and_vectors(&undecided.keys().cloned().collect())?;

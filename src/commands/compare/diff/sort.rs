@@ -82,8 +82,8 @@ impl Visit for SortBuffer {
 
     fn end(&mut self) -> Result<()> {
         self.writer.end()?;
-        if let Some(place) = self.places.last_mut() {
-            place.2 = self.writer.text().len();
+        if let Some((_, _, end)) = self.places.last_mut() {
+            *end = self.writer.text().len();
         }
         Ok(())
     }
@@ -105,7 +105,7 @@ impl Sorter {
             return Ok(());
         }
         // A stable sort: objects with the same key keep their order.
-        self.run.places.sort_by(|one, two| one.0.cmp(&two.0));
+        self.run.places.sort_by(|(one, ..), (two, ..)| one.cmp(two));
         let mut out = self.create_scratch_file()?;
         for (key, start, end) in &self.run.places {
             write_key_and_line(&mut out, key, &self.run.writer.text()[*start..*end])?;

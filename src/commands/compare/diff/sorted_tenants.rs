@@ -76,12 +76,12 @@ fn group_tenants_by_size<'a>(
     let mut groups = VecDeque::<BTreeSet<Tenant>>::new();
     let mut objects = OBJECTS_AT_ONCE;
     for (tenant, count) in counts {
-        match groups.back_mut().filter(|_| objects < OBJECTS_AT_ONCE) {
-            Some(group) => {
+        match groups.back_mut() {
+            Some(group) if objects < OBJECTS_AT_ONCE => {
                 group.insert(tenant.clone());
                 objects = objects.saturating_add(count);
             }
-            None => {
+            _ => {
                 groups.push_back(BTreeSet::from([tenant.clone()]));
                 objects = count;
             }

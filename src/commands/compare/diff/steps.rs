@@ -167,10 +167,10 @@ impl StepRecorder<'_> {
 
 /// Converts the object count and the digest of each tenant into the form that a step records.
 fn to_step_tallies(tallies: &Tallies) -> Vec<StepTally> {
-    let all = tallies.list().iter().map(|it| StepTally {
-        tenant: it.tenant.clone(),
-        count: it.count,
-        digest: Digest(it.digest),
+    let all = tallies.list().iter().map(|tally| StepTally {
+        tenant: tally.tenant.clone(),
+        count: tally.count,
+        digest: Digest(tally.digest),
     });
     all.collect()
 }

@@ -55,7 +55,7 @@ impl<'a> KeyWriter<'a> {
     }
 
     pub fn add_key(&mut self, key: &Key, version: Version) {
-        let last = |range: &[(Key, Version)]| range.last().map(|it| it.0.clone());
+        let last = |range: &[(Key, Version)]| range.last().map(|(key, _)| key.clone());
         let entry = (key.clone(), version);
         let before = self
             .ranges

@@ -222,7 +222,7 @@ impl InspectedEnd {
             let allowed: Vec<String> = allowed;
             to_activate.tenants = allowed.iter().map(|name| Tenant::named(name)).collect();
             live.inactive = inactive;
-            live.to_activate = Some(to_activate).filter(|_| !allowed.is_empty());
+            live.to_activate = (!allowed.is_empty()).then_some(to_activate);
         }
     }
 
@@ -334,7 +334,11 @@ impl InspectedEnd {
             EndContent::Live(live) => {
                 let selection = Selection {
                     tenants: None,
-                    properties: selection.properties.clone().filter(|_| !live.is_converted),
+                    properties: if live.is_converted {
+                        None
+                    } else {
+                        selection.properties.clone()
+                    },
                     ..selection
                 };
                 let ranges =
@@ -355,7 +359,12 @@ impl InspectedEnd {
             EndContent::Archived(archive) => {
                 let source = Arc::new(archive.source().only(selection));
                 let pages = |lanes| Pages::new(&policy, READ, source.clone(), lanes, ARCHIVED_PAGE);
-                let Some(spans) = frames_in_key_order(archive).filter(|_| !unsorted) else {
+                let spans = if unsorted {
+                    None
+                } else {
+                    frames_in_key_order(archive)
+                };
+                let Some(spans) = spans else {
                     let doing = format!("sort the objects of {}", self.title);
                     session.reporter.event(&Event::Stage { doing: &doing });
                     let sorted = sort::sort_by_key(pages(source.lanes()), &session.state).await?;

@@ -186,7 +186,10 @@ impl Scope {
         seen: &InspectedEnd,
         read: &EndTally,
     ) -> Option<String> {
-        let archive = seen.archive().filter(|_| read.objects == 0)?;
+        if read.objects != 0 {
+            return None;
+        }
+        let archive = seen.archive()?;
         let skipped = archive.skipped_tenants().into_iter();
         let skipped = skipped.filter(|name| self.selection.has(&Tenant::named(name)));
         let is_told = match (archive.object_count(), skipped.count()) {
