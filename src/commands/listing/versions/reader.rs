@@ -84,7 +84,7 @@ impl<'a> VersionReader<'a> {
     /// Returns the recorded version of the object with this `key`, if it has one. Keys must be asked for in ascending
     /// order.
     pub fn version_of_key(&mut self, key: &Key) -> Result<Option<Version>> {
-        if self.peeked.as_ref().is_none_or(|it| it.0 < *key) {
+        if self.peeked.as_ref().is_none_or(|(peeked, _)| peeked < key) {
             self.peeked = None;
             self.skip_to(key)?;
             self.peeked = self.next_key_and_version()?;
@@ -92,8 +92,8 @@ impl<'a> VersionReader<'a> {
         Ok(self
             .peeked
             .as_ref()
-            .filter(|it| it.0 == *key)
-            .map(|it| it.1))
+            .filter(|(peeked, _)| peeked == key)
+            .map(|(_, version)| *version))
     }
 
     /// Returns the next key in the reader's range with its last recorded version. Deleted objects are skipped.
@@ -122,7 +122,7 @@ impl<'a> VersionReader<'a> {
         }
         let mut last: Option<(Key, Version)> = None;
         while let Some(mut run) = self.open.peek_mut()
-            && last.as_ref().is_none_or(|it| it.0 == *run.key())
+            && last.as_ref().is_none_or(|(key, _)| key == run.key())
         {
             last = run.entries.pop_front();
             if run.entries.is_empty() {
@@ -140,7 +140,7 @@ impl<'a> VersionReader<'a> {
             }
         }
         while let Some(mut run) = self.open.peek_mut().filter(|it| it.key() < key) {
-            if let Some(skipped) = run.entries.iter().position(|it| it.0 >= *key) {
+            if let Some(skipped) = run.entries.iter().position(|(listed, _)| listed >= key) {
                 run.entries.drain(..skipped);
             } else {
                 PeekMut::pop(run);

@@ -71,7 +71,7 @@ fn every_reader_agrees_with_a_plain_map() {
             let ends = some_keys(&mut random, 2);
             let after = &ends[0];
             let until = &ends[ends.len() - 1];
-            let range = map.range(after..=until).filter(|it| it.0 != after);
+            let range = map.range(after..=until).filter(|(key, _)| *key != after);
             let range = Vec::from_iter(range.map(|(key, version)| (Key::clone(key), *version)));
             let older_reader = versions.reader_for_range(Some(after.clone()), Some(until.clone()));
 
