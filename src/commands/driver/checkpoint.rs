@@ -220,7 +220,7 @@ pub(crate) fn prefer_lost_ownership_error(session: &Session, error: Error) -> Er
     // A process that was suspended may fail on its successor's changes before it notices the takeover, so the store is
     // asked.
     let is_stop = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);
-    if let Some(checkpoint) = session.state.checkpoint().filter(|_| !is_stop) {
+    if !is_stop && let Some(checkpoint) = session.state.checkpoint() {
         let _ = checkpoint.check_leases(true);
     }
     match lost_ownership_error(session) {

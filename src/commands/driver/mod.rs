@@ -122,7 +122,7 @@ impl<'a> Driver<'a> {
         let listed = self.session.state.job(job);
         self.request.partition.is_none()
             && !self.session.is_dry_run
-            && listed.is_some_and(|it| it.state.is_ok_and(|it| !it.is_done))
+            && listed.is_some_and(|listed| listed.state.is_ok_and(|state| !state.is_done))
     }
 
     /// With `--checkpoint`, takes ownership of the job's log at the checkpoint, from another process if necessary. A
@@ -135,7 +135,10 @@ impl<'a> Driver<'a> {
     ) -> Result<Option<LogOwnership>> {
         let session = self.session;
         let key = operation.unfinished_job_lookup_key();
-        let Some(checkpoint) = session.state.checkpoint().filter(|_| !session.is_dry_run) else {
+        if session.is_dry_run {
+            return Ok(None);
+        }
+        let Some(checkpoint) = session.state.checkpoint() else {
             return Ok(None);
         };
         let log = checkpoint.log_name(&key.key());
@@ -284,9 +287,9 @@ impl<'a> Driver<'a> {
 
     /// Adds the requested roles and users to the target server. Does nothing in a dry run.
     async fn add_missing_access(&self) -> Result<()> {
-        match self.access.filter(|_| !self.session.is_dry_run) {
-            Some(access) => access.add_missing_items_once().await,
-            None => Ok(()),
+        match self.access {
+            Some(access) if !self.session.is_dry_run => access.add_missing_items_once().await,
+            _ => Ok(()),
         }
     }
 
@@ -319,7 +322,9 @@ impl<'a> Driver<'a> {
             return Ok(());
         }
         let questions = Box::pin(operation.questions_to_confirm(plan, earlier)).await?;
-        if let Some(earlier) = resumed.filter(|_| !questions.is_empty()) {
+        if let Some(earlier) = resumed
+            && !questions.is_empty()
+        {
             return Err(earlier.needs_confirmation_error());
         }
         self.ask_for_confirmation(&questions).await?;

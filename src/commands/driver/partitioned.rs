@@ -200,7 +200,11 @@ impl<'a> PartitionedJobShares<'a> {
         if let Some(lane) = job.open_lanes().next() {
             return Err(self.missing_share_error(lane.id % self.count));
         }
-        for (name, all) in names.iter().zip(witnesses).filter(|it| !it.1.is_empty()) {
+        for (name, all) in names
+            .iter()
+            .zip(witnesses)
+            .filter(|(_, all)| !all.is_empty())
+        {
             let mut marks = IdentityMarks::read(&folder, &before, name)?;
             marks.witnesses.clear();
             marks.add_witnesses(all);
@@ -294,11 +298,12 @@ pub(crate) fn sum_up_share_progress(
     let local = StateDir::look(checkpoint.scratch_dir_path());
     for whole in named::one_or_all(&local, only)? {
         let is_in_shares = PLANNED.is_in(&whole) && !JOINED.is_in(&whole);
-        let Some(shares) =
-            PartitionedJobShares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares)
-        else {
-            checkpoint.record_process_running_share(&whole.job, None);
-            continue;
+        let shares = match PartitionedJobShares::of_job(checkpoint, &whole)? {
+            Some(shares) if is_in_shares => shares,
+            _ => {
+                checkpoint.record_process_running_share(&whole.job, None);
+                continue;
+            }
         };
         let mut tally = Tally::default();
         let mut retries = 0;
@@ -317,7 +322,11 @@ pub(crate) fn sum_up_share_progress(
             retries += share.state.retries;
             done += u32::from(SHARE_DONE.is_in(&share.state));
             running += u32::from(share.active_holder().is_some());
-            let lately = share.last_writer_if_recent(gap).filter(|_| !gap.is_zero());
+            let lately = if gap.is_zero() {
+                None
+            } else {
+                share.last_writer_if_recent(gap)
+            };
             holder = share.active_holder().or(holder).or(lately);
         }
         let stage = format!("{done} of {} shares done, {running} running", shares.count);
