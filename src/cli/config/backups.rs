@@ -146,8 +146,12 @@ impl BackupTable {
         let row = |key: &str| {
             let own = self.0.get(key)?;
             let variable = variable_of(&flag_of(key));
-            let (value, origin) = match environment.get(&variable).filter(|_| key != "collections")
-            {
+            let from_variable = if key == "collections" {
+                None
+            } else {
+                environment.get(&variable)
+            };
+            let (value, origin) = match from_variable {
                 Some(value) => (value.to_owned(), Origin::Environment(variable)),
                 None => (own.join(", "), Origin::Profile(profile.to_owned())),
             };

@@ -17,9 +17,8 @@ pub(crate) const DEFAULT_PROFILE: &str = "default";
 pub fn resolve(request: Request<'_>) -> Result<Settings> {
     let chosen = choose_profile(&request)?;
     let given = given_url(&request)?;
-    if let Some(url) = given
-        .as_ref()
-        .filter(|_| request.purpose == Purpose::Destroy)
+    if request.purpose == Purpose::Destroy
+        && let Some(url) = &given
     {
         check_is_meant(&request, url, chosen.as_ref())?;
     }
@@ -55,7 +54,7 @@ fn check_is_server_of_file(environment: &Environment, settings: &Settings) -> Re
     let url = words.next();
     let grpc_url = words.next();
     let used = Address::parse(&settings.url.value)?;
-    if url.is_some_and(|it| Address::parse(it).is_ok_and(|it| it.is_same_place(&used))) {
+    if url.is_some_and(|url| Address::parse(url).is_ok_and(|named| named.is_same_place(&used))) {
         return Ok(());
     }
     let hint = match (url, grpc_url) {

@@ -117,7 +117,11 @@ impl<'a> Sources<'a> {
     }
 
     fn trusted_profile(&self) -> Option<&Chosen> {
-        self.chosen.as_ref().filter(|_| self.trusts_profile)
+        if self.trusts_profile {
+            self.chosen.as_ref()
+        } else {
+            None
+        }
     }
 
     fn path(
@@ -143,12 +147,13 @@ impl<'a> Sources<'a> {
     fn grpc_url(&self) -> Result<Sourced<String>> {
         let typed = self.request.args.grpc_url.as_deref();
         let of_flag = || {
-            typed
-                .filter(|_| self.may_use("grpc-url"))
-                .map(|value| Sourced {
-                    value,
-                    origin: self.request.flag("grpc-url"),
-                })
+            if !self.may_use("grpc-url") {
+                return None;
+            }
+            typed.map(|value| Sourced {
+                value,
+                origin: self.request.flag("grpc-url"),
+            })
         };
         let of_profile = || {
             let chosen = self.trusted_profile()?;
@@ -244,10 +249,8 @@ impl<'a> Sources<'a> {
     fn credential(&self) -> Result<Option<Sourced<Credential>>> {
         let args = self.request.args;
         let request = &self.request;
-        if let Some(path) = args
-            .api_key_file
-            .as_ref()
-            .filter(|_| self.may_use("api-key-file"))
+        if let Some(path) = &args.api_key_file
+            && self.may_use("api-key-file")
         {
             let origin = request.flag("api-key-file");
             return Ok(Some(Sourced {
@@ -255,10 +258,8 @@ impl<'a> Sources<'a> {
                 origin,
             }));
         }
-        if let Some(path) = args
-            .token_file
-            .as_ref()
-            .filter(|_| self.may_use("token-file"))
+        if let Some(path) = &args.token_file
+            && self.may_use("token-file")
         {
             let origin = request.flag("token-file");
             return Ok(Some(Sourced {
@@ -292,8 +293,12 @@ impl<'a> Sources<'a> {
 
     fn headers(&self) -> Result<Vec<Sourced<Header>>> {
         let mut headers: Vec<Sourced<Header>> = Vec::new();
-        let typed = self.request.args.headers.iter();
-        for typed in typed.filter(|_| self.may_use("header")) {
+        let usable = if self.may_use("header") {
+            self.request.args.headers.as_slice()
+        } else {
+            &[]
+        };
+        for typed in usable {
             let value = Header::parse(&typed.0)?;
             headers.retain(|header| !header.value.name.eq_ignore_ascii_case(&value.name));
             headers.push(Sourced {
@@ -348,13 +353,9 @@ impl<'a> Sources<'a> {
             ("WEAVIATE_GRPC_HOST", is_grpc_settled),
             ("WEAVIATE_GRPC_PORT", is_grpc_settled),
         ] {
-            names.extend(
-                request
-                    .environment
-                    .get(name)
-                    .filter(|_| !is_settled)
-                    .map(|_| name),
-            );
+            if !is_settled && request.environment.get(name).is_some() {
+                names.push(name);
+            }
         }
         let is_set = |name: &&str| request.environment.get(name).is_some();
         let about = env_file::ADDRESSES.into_iter().filter(is_set);

@@ -70,8 +70,11 @@ impl<'a> Draft<'a> {
 
     /// The value that is typed, or else that of the variable.
     pub fn value(&self, flag: &str) -> Option<String> {
-        let variable = self.environment.get(&variable_of(flag));
-        let variable = variable.filter(|_| !ignores_variable(&self.path, flag));
+        let variable = if ignores_variable(&self.path, flag) {
+            None
+        } else {
+            self.environment.get(&variable_of(flag))
+        };
         self.typed_values(self.arg(flag)?)
             .pop()
             .or(variable.map(str::to_owned))
@@ -90,17 +93,18 @@ impl<'a> Draft<'a> {
 
     /// Adds a flag of this command, unless it or one that excludes it is given. A switch takes `true` or `false`.
     pub fn add(&mut self, flag: &str, values: &[String]) {
-        let Some(arg) = self.arg(flag).filter(|_| !self.is_typed(flag)) else {
+        let Some(arg) = self.arg(flag) else {
             return;
         };
-        if self.is_excluded(arg) {
+        if self.is_typed(flag) || self.is_excluded(arg) {
             return;
         }
         let variable = self.value(flag);
         if arg.get_action().takes_values() {
-            let values = values.iter().filter(|_| variable.is_none());
-            self.flags
-                .extend(values.map(|it| format!("--{flag}={it}").into()));
+            if variable.is_none() {
+                self.flags
+                    .extend(values.iter().map(|it| format!("--{flag}={it}").into()));
+            }
         } else if variable
             .as_ref()
             .or(values.first())

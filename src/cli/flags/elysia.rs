@@ -18,8 +18,11 @@ pub(super) fn translate_elysia_variables(variables: &mut BTreeMap<String, String
         return;
     }
     let names_another = get("ELYSIACTL_URL").or(get("WEAVIATE_URL")).is_some();
-    let grpc_port = get("LOCAL_WEAVIATE_GRPC_PORT")
-        .filter(|_| !names_another && get("WEAVIATE_GRPC_PORT").is_none());
+    let grpc_port = if names_another || get("WEAVIATE_GRPC_PORT").is_some() {
+        None
+    } else {
+        get("LOCAL_WEAVIATE_GRPC_PORT")
+    };
     let grpc_port = grpc_port.map(|it| ("WEAVIATE_GRPC_PORT".to_owned(), it.to_owned()));
     let whole = url.or(port.map(|_| "localhost")).map(|url| {
         let (scheme, host) = url.split_once("://").unwrap_or(("http", url));

@@ -95,7 +95,9 @@ pub(crate) fn unless_from_file<'a>(environment: &'a Environment, name: &str) -> 
         .get(USED)
         .and_then(|path| environment.read(path.as_ref()).ok());
     let in_file = text.and_then(|text| parse(&text).ok()).unwrap_or_default();
-    let is_in_file = in_file.iter().any(|it| it.0 == name && it.1 == value);
+    let is_in_file = in_file
+        .iter()
+        .any(|(variable, text)| variable == name && text == value);
     (!is_in_file).then_some(value)
 }
 

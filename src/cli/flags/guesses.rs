@@ -31,7 +31,8 @@ pub(super) fn about_command(group: &str, typed: &str) -> Option<String> {
         "get" | "view" | "list" if group == "elysiactl config" => "config show",
         _ => {
             let is_typed = |words: &str| words.split(' ').any(|word| word == typed);
-            COMMANDS.iter().find(|it| is_typed(it.0))?.1
+            let &(_, command) = COMMANDS.iter().find(|(words, _)| is_typed(words))?;
+            command
         }
     };
     Some(format!("did you mean `elysiactl {meant}`?"))

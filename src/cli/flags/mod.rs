@@ -219,7 +219,11 @@ fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
     let is_opposite = typed.starts_with("--no-") != meant.starts_with("--no-");
     // The rules of retention look alike and accept each other's values, but delete different archives.
     let is_slip = strsim::osa_distance(&typed, &meant) <= 1;
-    let guessed = guesses::about_flag(&asked_command(error), &typed).filter(|_| !is_slip);
+    let guessed = if is_slip {
+        None
+    } else {
+        guesses::about_flag(&asked_command(error), &typed)
+    };
     let hint = match meant.as_str() {
         _ if guessed.is_some() => guessed,
         meant if meant.starts_with("--keep-") && !is_slip => None,
@@ -247,8 +251,11 @@ fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
     // A word that is like a command which deletes must not lead there.
     let may_list =
         suggestions::is_harmless(&typed) && error.get(ContextKind::SuggestedSubcommand).is_none();
-    let hint =
-        hint.or_else(|| list_of_commands(&command, &asked_command(error)).filter(|_| may_list));
+    let hint = if hint.is_none() && may_list {
+        list_of_commands(&command, &asked_command(error))
+    } else {
+        hint
+    };
     (format!("unknown command `{typed}`"), hint)
 }
 
@@ -288,7 +295,7 @@ fn usage_line(error: &clap::Error) -> String {
     // Such a flag takes the argument behind it for its value.
     match line
         .split_once(" [<")
-        .and_then(|it| it.0.rsplit(' ').next())
+        .and_then(|(before, _)| before.rsplit(' ').next())
     {
         Some(flag) if flag.starts_with("--") => {
             format!("usage: {line}; put {flag} after the arguments")

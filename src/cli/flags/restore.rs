@@ -198,11 +198,13 @@ impl RestoreArgs {
                 .get_or_insert_with(|| USUAL_FOLDER.to_owned());
         }
         default_to_usual_folder(&mut self.choice.from, &self.files);
-        self.files = match self.choice.is_by_collection() {
-            true => values::expand_some(&self.files, "collections")?,
+        self.files = if self.choice.is_by_collection() {
+            values::expand_some(&self.files, "collections")?
+        } else if self.files == ["-"] {
             // Standard input.
-            false if self.files == ["-"] => self.files.clone(),
-            false => expand_archives(&self.files, self.choice.from.as_deref())?,
+            self.files.clone()
+        } else {
+            expand_archives(&self.files, self.choice.from.as_deref())?
         };
         self.names = values::expand_list(&self.names)?;
         self.switch_alias = values::expand_list(&self.switch_alias)?;

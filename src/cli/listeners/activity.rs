@@ -44,7 +44,7 @@ pub(crate) fn activity(stage: &str) -> String {
     // The released names of stages call a schema a definition.
     let stage = &*stage.replace(" definition", " schema");
     let (verb, rest) = stage.split_once(' ').unwrap_or((stage, ""));
-    let Some((_, participle)) = VERBS.iter().find(|it| it.0 == verb) else {
+    let Some((_, participle)) = VERBS.iter().find(|(known, _)| *known == verb) else {
         return stage.to_owned();
     };
     match rest.strip_prefix("and ") {

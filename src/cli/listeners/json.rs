@@ -291,7 +291,8 @@ impl Progress {
 
 impl Reporter for JsonLines {
     fn notice(&self, notice: Notice<'_>) {
-        let (now, mut progress) = (self.clock.elapsed(), self.progress.lock());
+        let now = self.clock.elapsed();
+        let mut progress = self.progress.lock();
         let run = progress.runs.current_mut();
         if run.job.is_some() && run.summary.is_none() {
             run.notice(notice, now);

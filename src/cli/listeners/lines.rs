@@ -82,11 +82,11 @@ impl Lines {
     fn status_if_due(&self, state: &mut Progress, now: Duration) -> Option<String> {
         if now.saturating_sub(state.last_status) < STATUS_EVERY {
             // The next count may be far away.
-            state.unannounced = state
-                .unannounced
-                .take()
-                .filter(|_| state.run.doing.is_some())
-                .map(|it| (it.0, now));
+            if state.run.doing.is_none() {
+                state.unannounced = None;
+            } else if let Some((_, since)) = &mut state.unannounced {
+                *since = now;
+            }
             return None;
         }
         state.last_status = now;
@@ -124,7 +124,8 @@ impl Lines {
 fn announce_long(out: &Out, state: &Mutex<Slots<Progress>>, clock: &Clock) {
     let now = clock.elapsed();
     for slot in state.lock().all() {
-        let is_long = |it: &mut (String, Duration)| now.saturating_sub(it.1) >= STATUS_EVERY;
+        let is_long =
+            |(_, since): &mut (String, Duration)| now.saturating_sub(*since) >= STATUS_EVERY;
         if let Some((line, _)) = slot.unannounced.take_if(is_long) {
             out.line(&out.with_time_prefix(&line, clock));
         }
@@ -168,7 +169,8 @@ impl Reporter for Lines {
             return;
         }
         self.start_ticks();
-        let (now, mut slots) = (self.clock.elapsed(), self.state.lock());
+        let now = self.clock.elapsed();
+        let mut slots = self.state.lock();
         let state = slots.current_mut();
         state.run.notice(notice, now);
         match notice {

@@ -59,7 +59,7 @@ impl Speed {
     }
 
     pub(super) fn last_time(&self) -> Option<Duration> {
-        self.samples.back().map(|it| it.0)
+        self.samples.back().map(|(time, _)| *time)
     }
 
     /// How much slower than now the way to `total` will be on average.
@@ -354,12 +354,12 @@ impl RunState {
             .filter(|rest| *rest > 0)?;
         let seconds = rest as f64 / self.rate(now).filter(|rate| *rate > 0.0)?;
         let is_indexed = matches!(self.kind, Some(JobKind::Restore | JobKind::Copy));
-        let seconds = seconds
-            * self
-                .speed
-                .slowdown(self.total?)
-                .filter(|_| is_indexed)
-                .unwrap_or(1.0);
+        let total = self.total?;
+        let seconds = if is_indexed {
+            seconds * self.speed.slowdown(total).unwrap_or(1.0)
+        } else {
+            seconds
+        };
         (seconds < A_YEAR).then(|| Duration::from_secs(seconds.ceil() as u64))
     }
 

@@ -97,12 +97,13 @@ impl Terminal {
     fn update_bar(&self, is_work: bool) {
         let (done, total) = {
             let run = self.run.lock();
-            (
-                run.state_for_heading().done(),
-                run.state_for_heading()
-                    .total
-                    .filter(|_| !run.is_uncounted()),
-            )
+            let shown = run.state_for_heading();
+            let total = if run.is_uncounted() {
+                None
+            } else {
+                shown.total
+            };
+            (shown.done(), total)
         };
         let drawn = self.bar.lock().as_ref().map(ProgressBar::length);
         if drawn.map_or(is_work, |length| length != total) {

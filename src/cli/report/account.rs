@@ -52,7 +52,7 @@ pub fn stages(history: &History) -> Vec<[String; 2]> {
     let notable = history
         .millis_by_stage()
         .into_iter()
-        .filter(|it| it.1 >= least);
+        .filter(|(_, millis)| *millis >= least);
     notable
         .map(|(name, millis)| [activity(&clean(&name)), span(millis)])
         .collect()

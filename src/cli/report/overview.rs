@@ -26,7 +26,9 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     let history = jobs.read_history(&listed.id);
     let described = std::mem::take(&mut plan.fields);
     let keep = |plan: &mut Plan, names: &[&str]| {
-        let kept = described.iter().filter(|it| names.contains(&it.0.as_str()));
+        let kept = described
+            .iter()
+            .filter(|(name, _)| names.contains(&name.as_str()));
         plan.fields.extend(kept.cloned());
     };
     let (progress, written) =
@@ -75,13 +77,14 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
     let noun = RecordedJob::of(state).kind().noun();
     plan.words("job", format!("{id}, {noun} of `{}`", state.collection()));
     let status = commands::status(listed);
-    match state.exit_code.filter(|_| state.is_done).map(ExitCode) {
+    let exit_code = if state.is_done { state.exit_code } else { None };
+    match exit_code.map(ExitCode) {
         Some(ExitCode::DONE) => plan.words("status", format!("{status} (exit code 0)")),
         Some(code) => plan.words("status", format!("{} (exit code {code})", code.meaning())),
         None => plan.words("status", status),
     };
     let tally = &state.tally;
-    let total = state.total.filter(|_| !state.is_done);
+    let total = if state.is_done { None } else { state.total };
     let mut parts = vec![counted_of(
         tally.accepted.max(written) + history.unchanged,
         total,

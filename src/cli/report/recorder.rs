@@ -121,7 +121,7 @@ impl Attempt {
             .run
             .counted
             .replace((done, total))
-            .is_some_and(|it| it.0 < done)
+            .is_some_and(|(done_before, _)| done_before < done)
         {
             self.run.end_outage_on_progress(now);
         }
@@ -290,7 +290,11 @@ impl Recorder {
                 if told.map_or(is_lasting, |it| it.is_outdated_by(present, now)) {
                     attempt.told = Some(present);
                     // Before a job has started, the cause is often a wrong address.
-                    let hint = error.hint().filter(|_| self.started.is_empty());
+                    let hint = if self.started.is_empty() {
+                        error.hint()
+                    } else {
+                        None
+                    };
                     self.news.push(News::Outage {
                         cause: error.message().to_owned(),
                         hint: hint.map(str::to_owned),

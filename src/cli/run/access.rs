@@ -81,7 +81,10 @@ pub(super) async fn restore_of_omitted(
 pub(super) async fn restore_if_alone(run: &Run, args: &RestoreArgs) -> Result<Option<Done>> {
     let choice = &args.choice;
     let excludes_all = args.files.is_empty() && choice.exclude.iter().any(|it| it == "*");
-    let Some(id) = choice.run.as_ref().filter(|_| excludes_all) else {
+    if !excludes_all {
+        return Ok(None);
+    }
+    let Some(id) = &choice.run else {
         return Ok(None);
     };
     let Some(options) = args.access.options()? else {

@@ -96,7 +96,11 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     }
     if args.resume.resume && !args.dry_run && !done.is_step {
         let place = commands::absolute_path(&destination).ok();
-        let failed_at = place.as_deref().filter(|_| done.error.is_some());
+        let failed_at = if done.error.is_some() {
+            place.as_deref()
+        } else {
+            None
+        };
         // Jobs that cannot be read do not change the result of this one; `status` reports them.
         let _ = unfinished::name_other_backups(run, &address, failed_at);
     }
@@ -181,9 +185,11 @@ fn apply_flags(
     archive: &ArchiveFlags,
 ) -> BackupOptions {
     // The two older flags win over --activate-every.
-    let activate_every = args
-        .activate_every
-        .filter(|_| !args.activate_tenants && !args.skip_inactive);
+    let activate_every = if args.activate_tenants || args.skip_inactive {
+        None
+    } else {
+        args.activate_every
+    };
     let activates = args.activate_tenants || activate_every.is_some();
     BackupOptions {
         format: format(archive),

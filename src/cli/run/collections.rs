@@ -161,7 +161,9 @@ async fn create(run: &Run, args: &CreateArgs) -> Result<Done> {
         .as_deref()
         .map(CollectionName::parse)
         .transpose()?;
-    if let Some(name) = name.as_ref().filter(|_| args.file.is_empty()) {
+    if args.file.is_empty()
+        && let Some(name) = &name
+    {
         let wanted = definition_of(name, args)?;
         commands::create_from_schema(&session, &connection, wanted, None).await?;
         return Ok(Done::default());

@@ -76,7 +76,11 @@ impl Reconnection {
         let mut variable = None;
         if !is_moved {
             variable = self.keep_key(reached, &allowed)?;
-            let usable = headers_of_environment.filter(|_| allowed.environment);
+            let usable = if allowed.environment {
+                headers_of_environment
+            } else {
+                None
+            };
             self.keep_headers(reached, usable.unwrap_or_default())?;
             self.keep_client_certificate(reached);
         }

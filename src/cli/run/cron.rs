@@ -138,6 +138,6 @@ fn invoked_program_path(environment: &Environment) -> Result<PathBuf> {
     let mut candidates = folders
         .iter()
         .flat_map(|it| std::path::absolute(it.join(&typed)));
-    let found = candidates.find(|it| it.canonicalize().is_ok_and(|it| it == real));
+    let found = candidates.find(|path| path.canonicalize().is_ok_and(|target| target == real));
     Ok(found.unwrap_or(real))
 }

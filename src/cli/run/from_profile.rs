@@ -126,9 +126,9 @@ impl FromProfile {
             normalised_destination(&it) == table.text("output").and_then(normalised_destination)
         });
         self.table = is_own.then(|| table.clone());
-        let url = profile.url.as_deref().filter(|_| is_own);
-        self.server = url.and_then(|it| {
-            Connection::to(Address::parse(it).ok()?.to_string())
+        let url = if is_own { profile.url.as_deref() } else { None };
+        self.server = url.and_then(|url| {
+            Connection::to(Address::parse(url).ok()?.to_string())
                 .address()
                 .ok()
         });
@@ -223,9 +223,11 @@ impl Run {
         let profile = self.profile().ok()?;
         let used = Address::parse(&connection.address().ok()?).ok()?;
         let is_own = |url: &str| Address::parse(url).is_ok_and(|it| it.is_same_server(&used));
-        profile
-            .backup
-            .filter(|_| profile.url.as_deref().is_none_or(is_own))
+        if profile.url.as_deref().is_none_or(is_own) {
+            profile.backup
+        } else {
+            None
+        }
     }
 }
 

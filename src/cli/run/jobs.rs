@@ -204,7 +204,9 @@ fn reconnect(
     purpose: Purpose,
     source: Option<(&Endpoint, Purpose)>,
 ) -> Result<Connections> {
-    if let Some(flag) = connect::typed_server_flag(&run.line.globals).filter(|_| source.is_some()) {
+    if source.is_some()
+        && let Some(flag) = connect::typed_server_flag(&run.line.globals)
+    {
         let message = format!(
             "--{flag} is ambiguous: job {} is a copy and has two servers",
             main.id
@@ -413,11 +415,13 @@ async fn connect_to_cancel(
     let source = Endpoint::of_copy_source(job)?;
     let source = source.as_ref().map(|source| (source, Purpose::Read));
     let ends = reconnect(run, &Endpoint::from_job_state(job), purpose, source)?;
-    for target in job.spec.identity.targets().filter(|_| args.remove_target) {
-        let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
-        plan.field("server", &ends.main.connection.url);
-        let asker = run.asker(session, args.force, &ends.main.protect);
-        asker.destroy(&plan, target).await?;
+    if args.remove_target {
+        for target in job.spec.identity.targets() {
+            let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
+            plan.field("server", &ends.main.connection.url);
+            let asker = run.asker(session, args.force, &ends.main.protect);
+            asker.destroy(&plan, target).await?;
+        }
     }
     Ok(ends.servers())
 }
@@ -426,7 +430,9 @@ fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
     // Without the check for free space: this command frees it.
     let state = run.jobs()?;
     let pruned = commands::prune_jobs(&state, args.older_than, args.dry_run)?;
-    if let Some(checkpoint) = state.checkpoint().filter(|_| !args.dry_run) {
+    if !args.dry_run
+        && let Some(checkpoint) = state.checkpoint()
+    {
         commands::delete_jobless_logs(checkpoint)?;
     }
     let word = if args.dry_run {

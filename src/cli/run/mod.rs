@@ -166,10 +166,10 @@ fn run_line(
     // The command reports a mistake in the profile when it needs the profile.
     let profile = read_profile(&line, &environment, &resumed).ok();
     // A hook that itself runs elysiactl does not run the hooks of the profile again.
-    let hooks = profile
-        .as_ref()
-        .filter(|_| environment.get("ELYSIACTL_HOOK").is_none());
-    let hooks = hooks.map(|it| it.hooks.clone()).unwrap_or_default();
+    let hooks = match &profile {
+        Some(profile) if environment.get("ELYSIACTL_HOOK").is_none() => profile.hooks.clone(),
+        _ => Default::default(),
+    };
     let monitor = match Monitor::start(&line.command, hooks, &resumed, state_dir, &mut screen) {
         Ok(monitor) => monitor,
         Err(error) => return screen.end(&Ending::of(&error)),
@@ -303,8 +303,11 @@ impl Run {
                 command,
                 Command::Jobs(JobsCommand::Cancel(_)) | Command::Col(ColCommand::Rm(_))
             );
+        if !has_jobs {
+            return None;
+        }
         Some(Leftovers {
-            state_dir: self.state_dir().ok().filter(|_| has_jobs)?,
+            state_dir: self.state_dir().ok()?,
             is_shared: self.place.0.is_some(),
         })
     }

@@ -91,7 +91,10 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
     let (ends, session) = connected.map_or_else(connect, Ok)?;
     // A job must not be given an archive that this command is going to refuse.
     let is_refused = args.replace && !chosen.older_copies.is_empty();
-    if let Some(earlier) = earlier.filter(|_| args.resume.restart && !is_refused) {
+    if args.resume.restart
+        && !is_refused
+        && let Some(earlier) = earlier
+    {
         commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
     let mut opened = requests_for(run, &session, &ends, args, options, &chosen)?;
@@ -134,11 +137,15 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
 
 /// The hint for a missing target of references, if the file of `--schema` defines one for which the command has no objects.
 fn hint_to_create_first(args: &RestoreArgs, requests: &[RestoreOptions]) -> Option<String> {
-    let file = args.schema.as_ref().filter(|_| !args.changes_existing())?;
+    if args.changes_existing() {
+        return None;
+    }
+    let file = args.schema.as_ref()?;
     let defined = &requests.first()?.reading.definitions;
     let restored = Vec::from_iter(requests.iter().filter_map(|it| it.reshape.schema.as_ref()));
     let has = |all: &[&Definition], name: &CollectionName| {
-        all.iter().any(|it| it.name().is_ok_and(|it| it == *name))
+        all.iter()
+            .any(|schema| schema.name().is_ok_and(|own| own == *name))
     };
     let mut referred = restored
         .iter()
@@ -239,13 +246,13 @@ pub(super) fn requests_for(
 fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
     // The variable protects what is deleted, and other restores delete nothing.
     let applies = args.replace || !run.line.globals.variables.contains_key("backup-to");
-    let folder = args
-        .backup_to
-        .as_deref()
-        .filter(|_| applies)
-        .map(destination)
-        .transpose()?;
-    if let (Some(folder), Some(from), true) = (&folder, &args.choice.from, args.replace)
+    let folder = match args.backup_to.as_deref() {
+        Some(typed) if applies => Some(destination(typed)?),
+        _ => None,
+    };
+    if args.replace
+        && let Some(folder) = &folder
+        && let Some(from) = &args.choice.from
         && commands::absolute_path(folder)? == commands::absolute_path(&destination(from)?)?
     {
         let message = "the archive of --backup-to would become the latest one at --from";
@@ -270,8 +277,8 @@ async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives>
     let found = run.find_archives(words, from).await?;
     let mut paths: Vec<PathBuf> = found.into_iter().map(PathBuf::from).collect();
     let latest = words.iter().zip(&paths);
-    let latest = latest.filter(|it| is_latest(it.0) && from.is_some());
-    let mut points = BTreeSet::from_iter(latest.map(|it| it.1.clone()));
+    let latest = latest.filter(|(word, _)| is_latest(word) && from.is_some());
+    let mut points = BTreeSet::from_iter(latest.map(|(_, path)| path.clone()));
     let replacements = run
         .replacement_archive_paths(&flags.use_archive, from)
         .await?;
@@ -294,7 +301,10 @@ async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives>
         points,
         ..ChosenArchives::default()
     };
-    let Some(from) = from.filter(|_| args.replace && !latest.is_empty()) else {
+    if !args.replace || latest.is_empty() {
+        return Ok(chosen);
+    }
+    let Some(from) = from else {
         return Ok(chosen);
     };
     let session = run.choosing_session()?;

@@ -133,8 +133,8 @@ async fn archives_of_unfinished_job(
         let named = now.collections.iter().zip(now.paths);
         replacements.extend(
             named
-                .filter(|it| damaged.contains(it.0.as_str()))
-                .map(|it| it.1),
+                .filter(|(name, _)| damaged.contains(name.as_str()))
+                .map(|(_, path)| path),
         );
     }
     replacements.extend(
@@ -198,7 +198,9 @@ async fn triage(
                 run.add_restored(&request, id, verdict);
                 run.screen
                     .note(&format!("job {id} has already restored `{name}`"));
-                without_access.extend(request.opened.filter(|_| !earlier.has_access));
+                if !earlier.has_access {
+                    without_access.extend(request.opened);
+                }
             }
             Triage::Held(error) if error.kind() == Kind::Declined => {
                 waiting.push(LeftOut::from_error(&name, &error))

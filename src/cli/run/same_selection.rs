@@ -130,7 +130,10 @@ async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) 
 /// The unfinished job that has the selection and the server of this command, if the command says what to do with it.
 pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore>> {
     let is_decided = args.resume.resume || args.resume.restart;
-    let Some(selection) = selection_hash(&run.line).filter(|_| is_decided) else {
+    if !is_decided {
+        return Ok(None);
+    }
+    let Some(selection) = selection_hash(&run.line) else {
         return Ok(None);
     };
     let jobs = run.jobs()?;
@@ -160,7 +163,7 @@ async fn choose_silently(
         run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice)).await?;
     let all = chosen.collections.iter().zip(chosen.paths);
     Ok(all
-        .filter(|it| earlier.job.spec.identity.collections.contains(it.0))
-        .map(|it| it.1)
+        .filter(|&(name, _)| earlier.job.spec.identity.collections.contains(name))
+        .map(|(_, path)| path)
         .collect())
 }

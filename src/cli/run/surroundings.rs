@@ -183,10 +183,12 @@ pub(super) fn apply_recorded_surroundings(
         ]
         .concat()
     };
-    match found
-        .env_file
-        .filter(|_| environment.get(env_file::USED).is_none())
-    {
+    let unread_file = if environment.get(env_file::USED).is_none() {
+        found.env_file
+    } else {
+        None
+    };
+    match unread_file {
         Some(path) if path.exists() => {
             let words = with_flags(words, vec![format!("--env-file={}", path.display())]);
             let bare = line.command.bare_resume().to_variable();
@@ -224,7 +226,11 @@ pub(super) fn apply_recorded_surroundings(
             value => format!("--{}={value}", flag(id)),
         }));
     }
-    resumed.directory = found.directory.filter(|_| !HOOKS.into_iter().any(is_typed));
+    resumed.directory = if HOOKS.into_iter().any(is_typed) {
+        None
+    } else {
+        found.directory
+    };
     resumed.has_ping = found.has_ping;
     if is_resume && found.has_ping && line.given(PING).is_none() {
         resumed.warnings.push(format!(

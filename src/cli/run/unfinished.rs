@@ -73,7 +73,9 @@ pub(super) fn complete(
         return (words.to_vec(), line);
     };
     // This comes before the screen, because the program may start itself again with the job's environment.
-    if let Some(job) = resumed.filter(|_| !line.output.quiet) {
+    if !line.output.quiet
+        && let Some(job) = resumed
+    {
         Out::stderr(Paint::OFF).line(&clean(&format!("note: continuing {}", describe(&job))));
     }
     (words, completed)

@@ -31,7 +31,11 @@ fn will_ask(line: &CommandLine) -> bool {
 /// The limits of the command's job, if they apply from its first request on.
 pub(super) fn limits_from_start(line: &CommandLine) -> Option<&TuningArgs> {
     let is_watched = line.command.is_dry_run() || will_ask(line);
-    line.command.tuning().filter(|_| !is_watched)
+    if is_watched {
+        None
+    } else {
+        line.command.tuning()
+    }
 }
 
 impl Run {

@@ -32,7 +32,8 @@ impl Failures {
     pub fn end_without_job(&mut self, error: Option<&Error>) -> Option<String> {
         let refusal = error.filter(|it| it.kind() == Kind::Usage);
         let is_said = self.is_repeated_by(refusal);
-        self.end(error).filter(|_| !is_said)
+        let warning = self.end(error);
+        if is_said { None } else { warning }
     }
 
     fn is_repeated_by(&self, error: Option<&Error>) -> bool {

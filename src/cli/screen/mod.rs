@@ -190,7 +190,8 @@ impl Screen {
         };
         let started = self.recorder.lock().started.clone();
         // Of parallel jobs, any may have caused the error.
-        let last = started.last().filter(|_| self.job.lock().all().len() == 1);
+        let is_sequential = self.job.lock().all().len() == 1;
+        let last = if is_sequential { started.last() } else { None };
         let mut paths = Vec::new();
         let mut seen = BTreeSet::new();
         // A job that the server has refused at once is deleted, and has no report.
@@ -199,9 +200,11 @@ impl Screen {
             .filter(|it| seen.insert(*it))
             .filter_map(|it| jobs.job(it))
         {
-            let hint = error
-                .filter(|_| last == Some(&job.id))
-                .and_then(Error::hint);
+            let hint = if last == Some(&job.id) {
+                error.and_then(Error::hint)
+            } else {
+                None
+            };
             let outcome = job.state.and_then(|state| write_page(jobs, &state, hint));
             match outcome {
                 Ok(path) => paths.push(path),

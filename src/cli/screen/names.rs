@@ -58,7 +58,8 @@ impl Names {
 
     /// `text` with the names, and with the hints for the server whose address is in `message`, or else for the first one.
     fn in_text_about<'a>(&self, text: &'a str, message: &str) -> Cow<'a, str> {
-        let (servers, paths) = (self.servers.lock(), self.paths.lock());
+        let servers = self.servers.lock();
+        let paths = self.paths.lock();
         // Two servers may have been given the same gRPC address, so that counts last.
         let by_rest = servers
             .iter()

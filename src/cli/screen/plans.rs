@@ -73,8 +73,8 @@ fn usual_fields(plans: &[Plan]) -> Vec<Field> {
 }
 
 fn value<'a>(plan: &'a Plan, name: &str) -> Option<&'a str> {
-    let field = plan.fields.iter().find(|it| it.0 == name);
-    field.map(|it| it.1.as_str())
+    let (_, value) = plan.fields.iter().find(|(field, _)| field == name)?;
+    Some(value.as_str())
 }
 
 fn shortened(plan: &Plan, usual: &[Field]) -> Plan {

@@ -28,23 +28,23 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         .collections
         .iter()
         .find(|it| std::path::Path::new(it).is_dir());
-    let hint = folder.map(|it| {
-        let list = printed::backups_ls().with([Flag::From(it.clone())]);
-        format!("`{it}` is taken for a collection; for that folder, run `{list}`")
+    let hint = folder.map(|folder| {
+        let list = printed::backups_ls().with([Flag::From(folder.clone())]);
+        format!("`{folder}` is taken for a collection; for that folder, run `{list}`")
     });
     let listing = listing.map_err(|error| hint.iter().fold(error, Error::with_hint))?;
-    if let Some(hint) = hint.filter(|_| listing.archives.is_empty()) {
+    if listing.archives.is_empty()
+        && let Some(hint) = hint
+    {
         run.screen.note(&hint);
     }
     let mut archives = listing.archives.clone();
     let drills = Drills(listing.drills.clone());
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
     archives.retain(|archived| args.tags.is_empty() || is_tagged(archived));
-    archives.retain(|it| {
-        args.note
-            .as_ref()
-            .is_none_or(|text| it.entry.note.contains(text))
-    });
+    if let Some(text) = &args.note {
+        archives.retain(|archived| archived.entry.note.contains(text));
+    }
     if run.line.output.json {
         for archived in &archives {
             let mut members = with_outline(
@@ -76,23 +76,21 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         &["tags", "note"][..columns],
     ]
     .concat();
-    let rows = archives.iter().map(|it| {
-        let status = match drills
-            .of_archive(it)
-            .filter(|_| is_narrow && it.status().is_good())
-        {
-            Some(drill) if drill.is_passed() => "drilled",
-            Some(_) => "drill failed",
-            None => it.status().name(),
+    let rows = archives.iter().map(|archived| {
+        let shows_drill = is_narrow && archived.status().is_good();
+        let status = match drills.of_archive(archived) {
+            Some(drill) if shows_drill && drill.is_passed() => "drilled",
+            Some(_) if shows_drill => "drill failed",
+            _ => archived.status().name(),
         };
-        let mut cells = archive_row_cells(it, status);
-        cells[3] = contents_with_features(it, &listing.outline_of_archive(it));
-        cells[4] = match listing.objects_in_restore_point(it) {
+        let mut cells = archive_row_cells(archived, status);
+        cells[3] = contents_with_features(archived, &listing.outline_of_archive(archived));
+        cells[4] = match listing.objects_in_restore_point(archived) {
             Some(objects) => grouped(objects),
             None => format!("{} + unknown", cells[4]),
         };
-        let drill = [drill::cell(drills.of_archive(it))];
-        [&cells, &drill[..drilled], &labels(it)[..columns]].concat()
+        let drill = [drill::cell(drills.of_archive(archived))];
+        [&cells, &drill[..drilled], &labels(archived)[..columns]].concat()
     });
     run.screen.table(&render_table(
         &run.screen.with_zone(&heading),

@@ -36,10 +36,12 @@ pub(super) fn archive_row_cells(archived: &Archived, last: &str) -> Vec<String> 
 }
 
 pub(super) fn contents_label(archived: &Archived) -> &str {
-    match archived.entry.selection.is_empty() {
-        true if is_differential_archive_name(&archived.entry.file) => "differential",
-        true => &archived.entry.contents,
-        false => "a selection",
+    if !archived.entry.selection.is_empty() {
+        "a selection"
+    } else if is_differential_archive_name(&archived.entry.file) {
+        "differential"
+    } else {
+        &archived.entry.contents
     }
 }
 

@@ -34,7 +34,11 @@ pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done
         let lacks_folder = is_id && args.from.is_none() && !Path::new(word).exists();
         let hint =
             "the id of an archive needs --from with the folder or the address of the archives";
-        let for_latest = hint_for_latest(word, args.from.as_deref()).filter(|_| word == "latest");
+        let for_latest = if word == "latest" {
+            hint_for_latest(word, args.from.as_deref())
+        } else {
+            None
+        };
         for_latest.or(lacks_folder.then_some(hint))
     };
     let hint = hint_for(&args.one).or(hint_for(&args.two));
@@ -167,7 +171,9 @@ async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<Ty
     let is_latest = word.starts_with("latest:")
         && matches!(named_profile(Some("latest"), &run.environment), Ok(None));
     let from = args.from.as_deref().or(is_latest.then_some(USUAL_FOLDER));
-    if let Some(from) = from.filter(|_| !is_path(word)) {
+    if let Some(from) = from
+        && !is_path(word)
+    {
         let session = run.looking_session()?;
         let from = destination(from)?;
         let exactly = word.to_owned();
