@@ -92,7 +92,7 @@ impl Paint {
 pub struct Out {
     writer: Arc<Mutex<dyn Write + Send>>,
     paint: Paint,
-    /// The columns of its terminal, if it is one.
+    /// The width of the terminal, if the stream is one.
     width: Option<usize>,
     spool: Option<&'static Spool>,
 }
@@ -108,7 +108,7 @@ impl Out {
         }
     }
 
-    /// For a writer that adds the time to each line itself, and has no limit for its length.
+    /// Creates a stream for a writer that adds the time to each line itself, and has no limit for the length of a line.
     pub(super) fn undated(writer: Arc<Mutex<dyn Write + Send>>) -> Self {
         Out {
             width: Some(usize::MAX),
@@ -151,7 +151,7 @@ impl Out {
             .map_or_else(|| text.to_owned(), |it| wrapped(text, it))
     }
 
-    /// The columns of its terminal, if it is one and knows them.
+    /// The width of the terminal in columns; `None` if the stream is no terminal or the width is unknown.
     pub(super) fn width(&self) -> Option<usize> {
         self.width.filter(|it| *it > 0)
     }

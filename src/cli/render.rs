@@ -73,7 +73,7 @@ pub fn causes(error: &Error) -> Vec<String> {
     causes
 }
 
-/// False for characters that move the cursor, start a line or change the text direction.
+/// True if a character is safe to print: it does not move the cursor, start a line or change the text direction.
 pub fn is_harmless(letter: char) -> bool {
     let turns = matches!(letter, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     !letter.is_control() && !turns && !matches!(letter, '\u{2028}' | '\u{2029}')
@@ -188,7 +188,7 @@ pub(crate) fn size_of_result(kind: JobKind, bytes: u64) -> Option<String> {
     (kind == JobKind::Backup && bytes > 0).then(|| numbers::bytes(bytes))
 }
 
-/// The objects of a finished job, of which earlier attempts have `kept` some.
+/// The text with the number of objects of a finished job, of which earlier attempts have `kept` some.
 pub(crate) fn objects_of_result(objects: u64, kept: &Tally) -> String {
     let all = counted(objects, "object");
     match kept.accepted {

@@ -2,7 +2,7 @@
 
 mod commands;
 
-/// A narrower terminal is left to break lines by itself.
+/// The minimum terminal width at which lines are wrapped. A narrower terminal is left to break lines by itself.
 pub(super) const MIN_WRAP_COLUMNS: usize = 40;
 
 /// `text` in lines of at most `width` columns. A longer word stays whole.
@@ -120,7 +120,8 @@ fn split_outside_backticks(text: &str) -> Vec<&str> {
     text.split(is_gap).collect()
 }
 
-/// The column of the last value in the left half of a line with columns, and otherwise a little more than the line's own indentation.
+/// The indentation for the continuation of a wrapped line: the column of the last value in the left half of a line with
+/// columns, and otherwise a little more than the line's own indentation.
 fn continuation_indent(line: &str, width: usize) -> usize {
     let text = line.trim_start_matches(' ');
     let values = text

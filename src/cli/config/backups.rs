@@ -9,7 +9,7 @@ use super::Origin;
 use crate::cli::flags::backup::Format;
 use crate::cli::flags::{Environment, values, variable_of};
 
-/// What a value looks like.
+/// The type of value that a key of the backup table accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Shape {
     Place,
@@ -50,12 +50,12 @@ pub(super) const KEYS: [(&str, Shape); 26] = [
     ("keep_jobs", Shape::Time),
 ];
 
-/// The rules of retention, of which each one alone lets archives go.
+/// The keys that are retention rules. Any one of them is enough to let archives be deleted.
 pub(crate) const RULES: &str =
     "keep_last keep_daily keep_weekly keep_monthly keep_yearly keep_within";
 
 impl Shape {
-    /// The value as the words of a flag; `None` if it has another shape.
+    /// Converts a TOML value into the values of a flag; `None` if it does not have this shape.
     pub fn words(self, value: &Value) -> Option<Vec<String>> {
         let word = match (self, value) {
             (Shape::List, Value::Array(all)) => {
@@ -98,7 +98,7 @@ pub(crate) fn flag_of(key: &str) -> String {
     }
 }
 
-/// The words of each key that is set. Paths are absolute.
+/// A profile's backup table: each key that is set, with its values as a flag would take them. Paths are absolute.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BackupTable(pub(super) BTreeMap<&'static str, Vec<String>>);
 

@@ -20,7 +20,7 @@ pub(crate) struct ProfileEdit {
 }
 
 impl ProfileEdit {
-    /// Adds the profile if it is missing.
+    /// Opens config.toml to edit the profile `name`, and adds that profile if it is missing.
     pub fn open(name: &str, environment: &Environment) -> Result<Self> {
         let path = places::config_file(environment).ok_or_else(|| {
             Error::new(Kind::Usage, "there is no folder for config.toml")
@@ -75,14 +75,14 @@ impl ProfileEdit {
         }
     }
 
-    /// An environment in which the file has the changes.
+    /// A copy of `environment` that reads config.toml with the unsaved changes.
     pub fn applied_to(&self, environment: &Environment) -> Environment {
         environment
             .clone()
             .with_files([(self.path.clone(), self.document.to_string())])
     }
 
-    /// Replaces the file at once; durable on return. A link to it, its owner and its mode stay.
+    /// Replaces config.toml atomically; durable on return. A link to the file, its owner and its mode stay.
     pub fn save(&self) -> Result<()> {
         let path = self
             .path
@@ -107,7 +107,7 @@ impl ProfileEdit {
     }
 }
 
-/// Creates the tables that are missing.
+/// Returns a nested TOML table, and creates the tables on its path that are missing.
 fn get_or_create_table<'a>(
     document: &'a mut DocumentMut,
     path: &[&str],

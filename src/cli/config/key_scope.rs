@@ -34,7 +34,7 @@ impl KeyScope {
         KeyScope::of_address(request.environment, &url.value, is_free)
     }
 
-    /// For a server that is not taken from a profile.
+    /// Decides which keys of the environment may be sent to `url`, an address that is not taken from a profile.
     pub fn at(environment: &Environment, url: &str) -> Result<Self> {
         KeyScope::of_address(environment, &Address::parse(url)?, true)
     }

@@ -41,7 +41,7 @@ use crate::error::Result;
 use crate::journal::{HeaderFrom, KeyFrom, Reached};
 use crate::weaviate::{self, Connection};
 
-/// The vectorizer Weaviate Embeddings needs this header, and the official clients send it.
+/// The header with the cluster's URL. The vectorizer Weaviate Embeddings needs it, and the official clients send it.
 const CLUSTER_HEADER: &str = "X-Weaviate-Cluster-Url";
 use profile::Access;
 pub use profile::HookSettings;
@@ -85,18 +85,18 @@ impl fmt::Display for Origin {
 pub struct Sourced<T> {
     /// The value.
     pub value: T,
-    /// Its origin.
+    /// Where the value was set.
     pub origin: Origin,
 }
 
 /// What a command does to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// It changes nothing.
+    /// The command changes nothing.
     Read,
-    /// It adds something.
+    /// The command adds something.
     Write,
-    /// It may delete or overwrite something: clear, rm, restore --merge.
+    /// The command may delete or overwrite something: clear, rm, restore --merge.
     Destroy,
 }
 
@@ -115,7 +115,7 @@ pub struct Settings {
     pub ca_cert: Option<Sourced<PathBuf>>,
     /// The client certificate.
     pub client_cert: Option<Sourced<PathBuf>>,
-    /// Its private key.
+    /// The private key of the client certificate.
     pub client_key: Option<Sourced<PathBuf>>,
     /// True if the server's certificate is not verified.
     pub insecure: Sourced<bool>,
@@ -208,7 +208,8 @@ impl Settings {
         reached
     }
 
-    /// Reads the secrets. May run the profile's `api_key_command`, which may ask for a passphrase.
+    /// Builds the connection and reads its secrets. May run the profile's `api_key_command`, which may ask for a
+    /// passphrase.
     pub fn connect(&self) -> Result<Connection> {
         let credential = self.credential.as_ref().map(|credential| &credential.value);
         let headers = self

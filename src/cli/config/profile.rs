@@ -41,23 +41,23 @@ const HOOK_KEYS: [&str; 4] = ["on_success", "on_failure", "timeout", "ping_url"]
 /// What a profile allows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Access {
-    /// Everything.
+    /// All commands are allowed.
     #[default]
     Write,
     /// Only commands that change nothing on the server.
     Read,
 }
 
-/// What happens at the end of a job.
+/// The hooks and the ping that report the result of a job.
 #[derive(Clone, Default)]
 pub struct HookSettings {
-    /// `on_success`
+    /// The command to run after a success.
     pub on_success: Option<String>,
-    /// `on_failure`
+    /// The command to run after a failure.
     pub on_failure: Option<String>,
-    /// `timeout`
+    /// The time limit of a hook.
     pub timeout: Option<Duration>,
-    /// `ping_url`
+    /// The address of the monitoring service that is called at the start and the end of a run.
     pub ping_url: Option<SecretString>,
 }
 
@@ -76,7 +76,7 @@ pub(crate) struct ProfileSettings {
     pub client_cert: Option<PathBuf>,
     pub client_key: Option<PathBuf>,
     pub access: Access,
-    /// `protect`: globs
+    /// Patterns for the collections that no destructive command may change.
     pub protect: Vec<String>,
     pub hooks: HookSettings,
     pub keys: KeySettings,
@@ -263,13 +263,13 @@ impl File<'_> {
             .unwrap_or_default()
     }
 
-    /// Counts bytes, because a span may start inside a letter.
+    /// The number of the line that contains this byte offset. Counts bytes, because a span may start inside a letter.
     fn line_at(&self, byte: usize) -> usize {
         let before = &self.text.as_bytes()[..byte.min(self.text.len())];
         memchr::memchr_iter(b'\n', before).count() + 1
     }
 
-    /// A string or a list of them.
+    /// Reads the value of `key`, which may be one string or a list of strings.
     fn string_or_list(&self, table: &Table, key: &str) -> Result<std::vec::IntoIter<String>> {
         let values = match table.get(key) {
             None => &[],

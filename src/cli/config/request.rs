@@ -26,13 +26,13 @@ pub struct Request<'a> {
 /// What a resumed or cancelled job has recorded.
 #[derive(Clone, Debug)]
 pub struct OfJob {
-    /// Its id.
+    /// The id of the job.
     pub id: String,
     /// The names of the flags whose values come from the job.
     pub flags: BTreeSet<&'static str>,
-    /// False for a job of an earlier version, which recorded only its address.
+    /// True if the job has recorded its connection settings. A job of an earlier version recorded only its address.
     pub is_kept: bool,
-    /// True if its key is in the settings of weaviate-cli.
+    /// True if the job's API key is in the settings of weaviate-cli.
     pub uses_weaviate_cli: bool,
 }
 

@@ -45,14 +45,14 @@ impl Credential {
 /// A header for every request.
 #[derive(Clone, Debug)]
 pub struct Header {
-    /// Its name.
+    /// The name of the header.
     pub name: String,
-    /// Its value, or `@` and the file with the value.
+    /// The value of the header, or `@` and the file with the value.
     pub value: SecretString,
 }
 
 impl Header {
-    /// Checks the name and, if it is known, the value. Errors never contain the value.
+    /// Creates a header after checking its name and, if it is known, its value. Errors never contain the value.
     pub fn new(name: &str, value: &str) -> Result<Self> {
         let is_token =
             |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);

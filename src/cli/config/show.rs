@@ -62,7 +62,7 @@ pub fn settings_rows(
     rows
 }
 
-/// The rows as a table.
+/// Formats the settings with their values and origins as a table.
 pub fn show(settings: &Settings, state_dir: &Sourced<PathBuf>) -> String {
     let rows = settings_rows(settings, Some(state_dir))
         .into_iter()

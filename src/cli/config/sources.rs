@@ -331,7 +331,8 @@ impl<'a> Sources<'a> {
         Ok(headers)
     }
 
-    /// False if the flag was set by a variable and the environment belongs to another server.
+    /// True if `flag` applies to this server. It does not if a variable set it and the environment belongs to another
+    /// server.
     fn may_use(&self, flag: &'static str) -> bool {
         self.key_scope.environment || !self.request.variables.contains_key(flag)
     }

@@ -267,7 +267,7 @@ pub fn destination(from: &str) -> Result<PathBuf> {
 }
 
 impl BackupsPruneArgs {
-    /// What is kept.
+    /// The retention policy that the flags describe.
     pub fn policy(&self) -> Policy {
         let policy = Policy {
             last: self.keep_last.map_or(0, NonZeroU32::get),

@@ -117,7 +117,7 @@ pub struct RmArgs {
     pub dry_run: bool,
 }
 
-/// Refuses an empty list, for example from an empty file.
+/// Expands commas and `@FILE` in a list of collections. Refuses an empty list, for example from an empty file.
 fn expand_names(names: &mut Vec<String>) -> Result<()> {
     *names = values::expand_list(names)?;
     if names.is_empty() {

@@ -11,7 +11,7 @@ use super::servers::{ReplicaFlags, TargetArgs};
 use super::values;
 use crate::error::{Error, Kind, Result};
 
-/// More differences would need too much memory.
+/// The largest number of differences that a user can ask to see. More would need too much memory.
 pub(crate) const MOST_SHOWN: i64 = 10_000;
 
 /// Compare collections or archives with each other

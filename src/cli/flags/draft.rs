@@ -8,7 +8,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use super::Environment;
 use super::environment::{conflict, ignores_variable, innermost_subcommand, is_true, variable_of};
 
-/// Flags are named without their hyphens.
+/// A command line that a profile can still complete. Its methods name flags without their hyphens.
 pub(crate) struct Draft<'a> {
     /// The command, such as `col backup`.
     pub path: String,
@@ -21,7 +21,7 @@ pub(crate) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    /// `None` if the words ask for help.
+    /// Parses a command line that may be incomplete; `None` if it asks for help.
     pub fn of(words: &[OsString], environment: &'a Environment) -> Option<Self> {
         let mut program = super::command().ignore_errors(true);
         program.build();
@@ -55,7 +55,7 @@ impl<'a> Draft<'a> {
         values.map(|it| it.to_string_lossy().into_owned()).collect()
     }
 
-    /// The typed words that are no flags.
+    /// The positional arguments that the user typed.
     pub fn names(&self) -> Vec<String> {
         self.clap_definition
             .get_positionals()
@@ -68,7 +68,7 @@ impl<'a> Draft<'a> {
             .is_some_and(|it| !self.typed_values(it).is_empty())
     }
 
-    /// The value that is typed, or else that of the variable.
+    /// The value of `flag` on the command line, or else that of its environment variable.
     pub fn value(&self, flag: &str) -> Option<String> {
         let variable = if ignores_variable(&self.path, flag) {
             None

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 const URL: &str = "WCD_URL";
 
-/// With `WEAVIATE_IS_LOCAL`, `WCD_URL` may be a bare host or empty, and the ports have variables of their own.
+/// Translates Elysia's variables for a local server into those that this program reads. With `WEAVIATE_IS_LOCAL`,
+/// `WCD_URL` may be a bare host or empty, and the ports have variables of their own.
 pub(super) fn translate_elysia_variables(variables: &mut BTreeMap<String, String>) {
     let get = |name: &str| {
         variables

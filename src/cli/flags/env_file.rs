@@ -18,16 +18,17 @@ const VARIABLE: &str = "ELYSIACTL_ENV_FILE";
 const ELYSIA_IS_CUSTOM: &str = "WEAVIATE_IS_CUSTOM";
 const DIFY_ADDRESS: &str = "WEAVIATE_ENDPOINT";
 
-/// Set for the new program, to the path of the file, if its server is not the one in the environment.
+/// The variable that gives the restarted program the path of the env file, if the environment overrides the file's
+/// server.
 pub const OVERRIDDEN: &str = "ELYSIACTL_ENV_FILE_OVERRIDDEN";
-/// Set for the new program, to the absolute path of the file, which a job records.
+/// The variable that gives the restarted program the absolute path of the env file, which a job records.
 pub(crate) const USED: &str = "ELYSIACTL_ENV_FILE_USED";
-/// Set for the new program if the file names a server in variables that are not followed: the name of that variable,
-/// then the addresses of REST and gRPC as far as they are valid, with blanks between them.
+/// The variable that tells the restarted program that the env file names a server in a variable that elysiactl does not
+/// use. Its value is that variable's name, then the valid REST and gRPC addresses, separated by spaces.
 pub(crate) const UNFOLLOWED: &str = "ELYSIACTL_ENV_FILE_UNFOLLOWED";
 /// The variables with a server's address, in order of precedence.
 pub const ADDRESSES: [&str; 3] = ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"];
-/// How the names of variables start that belong to one server.
+/// The prefixes of the variables that belong to one server.
 const OF_SERVER: [&str; 8] = [
     "WEAVIATE_",
     "WCD_",
@@ -154,7 +155,8 @@ fn unfollowed_server(variables: &[(String, String)]) -> Option<String> {
     Some(valid.fold(name.to_owned(), |all, it| format!("{all} {it}")))
 }
 
-/// The path after the flag, and the words without both. After `--` everything is a name.
+/// Takes `--env-file` out of the arguments, and returns its path and the other arguments. After `--` everything is a
+/// name.
 fn split(words: &[OsString]) -> (Option<PathBuf>, Vec<OsString>) {
     let mut path = None;
     let mut rest = Vec::new();

@@ -87,7 +87,7 @@ pub struct Environment {
     variables: BTreeMap<String, String>,
     /// The names of variables that this program reads and whose values are not UTF-8.
     unreadable: Vec<String>,
-    /// The files that were read, if each is to be read once. Clones share them.
+    /// A cache of the settings files, if each is to be read only once. Clones share it.
     files: Option<Arc<Mutex<BTreeMap<PathBuf, String>>>>,
 }
 
@@ -155,27 +155,28 @@ impl Environment {
         }
     }
 
-    /// The same without the variables for a server and its key: they are about one server, and a comparison has two.
+    /// This environment without the variables for a server and its key: they are about one server, and a comparison has
+    /// two.
     pub fn without_server(&self) -> Self {
         let is_about_server =
             |name: &str| name.starts_with("WEAVIATE_") || name.starts_with("WCD_");
         self.without(is_about_server)
     }
 
-    /// The same without the variables for which `is_to_go` returns true.
+    /// This environment without the variables for which `is_to_go` returns true.
     pub fn without(&self, is_to_go: impl Fn(&str) -> bool) -> Self {
         let mut environment = self.clone();
         environment.variables.retain(|name, _| !is_to_go(name));
         environment
     }
 
-    /// The same with this variable.
+    /// This environment with the variable `name` set to `value`.
     pub(crate) fn with(mut self, name: &str, value: &str) -> Self {
         self.variables.insert(name.to_owned(), value.to_owned());
         self
     }
 
-    /// The same, in which these files have these texts, and any other one is read once.
+    /// This environment with a file cache: the `known` files have the given texts, and any other file is read once.
     pub(crate) fn with_files(mut self, known: impl IntoIterator<Item = (PathBuf, String)>) -> Self {
         self.files = Some(Arc::new(Mutex::new(known.into_iter().collect())));
         self
@@ -317,7 +318,8 @@ fn with_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> 
 /// The words that the variables add, by the name of their flag.
 type Additions = BTreeMap<String, Vec<OsString>>;
 
-/// `command` must have parsed `typed`, because only then does the chosen command have the global flags.
+/// The arguments that environment variables add for the flags that were not typed. `command` must have parsed `typed`,
+/// because only then does the chosen command have the global flags.
 fn flags_from_variables(
     command: &Command,
     typed: &ArgMatches,

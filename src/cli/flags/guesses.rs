@@ -16,7 +16,8 @@ const COMMANDS: [(&str, &str); 8] = [
     ("forget", "backups prune --dry-run"),
 ];
 
-/// A flag that more commands have is too general to tell which one was meant.
+/// The maximum number of commands that a hint names for a misplaced flag. A flag that more commands have is too general
+/// to tell which one was meant.
 const MOST_PLACES: usize = 3;
 
 /// The hint for a word that is no command of `group`, such as `elysiactl col`.

@@ -2,17 +2,17 @@
 
 use clap::{Arg, Command};
 
-/// What follows the description and the examples.
+/// The part of the help template that follows the description and the examples.
 const USAGE_AND_FLAGS_TEMPLATE: &str = "{before-help}{usage-heading} {usage}\n\n{all-args}";
 
 /// The commands with too many flags for `-h`.
 const COMMANDS_WITH_MANY_FLAGS: [&str; 4] = ["backup", "restore", "copy", "clear"];
 
-/// The flags that their `-h` shows.
+/// The flags that `-h` shows for the [`COMMANDS_WITH_MANY_FLAGS`].
 const SHORT_HELP_FLAGS: &str = "dry-run force verify resume from latest run at all tenant output format keep-last to name merge backup-to \
     replace delete-schema activate-tenants target-url schema-only compress skip-data batch-size retry-for";
 
-/// What their `-h` says of flags whose whole description would take several lines.
+/// Short texts for `-h`, for flags whose whole description would take several lines.
 const SUMMARIES: [(&str, &str); 13] = [
     (
         "files",

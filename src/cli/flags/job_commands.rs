@@ -71,17 +71,17 @@ pub(crate) struct JobArgs {
     pub place: CheckpointFlags,
 }
 
-/// What a `jobs resume` must know if it stands for a backup or a restore with only `--resume`. No word can say that.
+/// Records that a `jobs resume` stands for a backup or a restore with only `--resume`. No argument can express that.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BareResume {
     /// True if the user has typed such a command, and so has named no job.
     pub is_typed: bool,
-    /// True if that command had `--verify`.
+    /// True if the typed backup or restore had `--verify`.
     pub adds_verify: bool,
 }
 
 impl BareResume {
-    /// Carries this to the program that starts again with the job's `--env-file`.
+    /// The variable that passes a [`BareResume`] to the program that starts again with the job's `--env-file`.
     pub const VARIABLE: &str = "ELYSIACTL_ENV_FILE_BARE_RESUME";
 
     pub fn to_variable(self) -> Option<(&'static str, &'static str)> {

@@ -7,7 +7,7 @@ use clap::Args;
 use crate::commands::request::{Partition, Task};
 use crate::error::Result;
 
-/// More shares than a scheduler starts for one job.
+/// The maximum number of partitions of a job, which is more than a scheduler starts for one job.
 const MOST_SHARES: u32 = 10_000;
 
 /// Where a job is kept.
@@ -60,7 +60,7 @@ fn parse_partition(text: &str) -> Result<(u32, u32), String> {
     }
 }
 
-/// It is the name of a folder, and stands in printed commands.
+/// Parses a run id. Only plain characters are allowed, because the id names a folder and appears in printed commands.
 pub(super) fn run_id(text: &str) -> Result<String, String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     let is_name = text.len() <= 128

@@ -67,7 +67,7 @@ pub enum Refusal {
     Usage(Error),
 }
 
-/// The complete command.
+/// The clap definition of the program with all its commands.
 pub fn command() -> clap::Command {
     help::apply_help_layout(globals::shorten_global_options(Cli::command()))
 }
@@ -181,7 +181,8 @@ fn message_and_hint(error: &clap::Error) -> (String, Option<String>) {
     (first, hint)
 }
 
-/// The line of usage is the hint, unless it hides why the argument is needed or what can take its place.
+/// The message and the hint for a missing argument. The hint is the usage line, unless that hides why the argument is
+/// needed or what can take its place.
 fn missing_argument(error: &clap::Error) -> (String, Option<String>) {
     let missing = context(error, ContextKind::InvalidArg);
     let hint = advice_for_missing(error).map_or_else(|| usage_line(error), str::to_owned);
@@ -233,7 +234,7 @@ fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
     (format!("unknown {what} `{typed}`"), hint)
 }
 
-/// Suggests `elysiactl col backup` for `elysiactl backup`.
+/// The message and the hint for an unknown command. Suggests `elysiactl col backup` for `elysiactl backup`.
 fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
     let typed = context(error, ContextKind::InvalidSubcommand);
     let command = command();
@@ -285,7 +286,7 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
     }
 }
 
-/// Such as `usage: elysiactl col show [OPTIONS] <NAME>...`.
+/// The usage line for a hint, such as `usage: elysiactl col show [OPTIONS] <NAME>...`.
 fn usage_line(error: &clap::Error) -> String {
     let usage = context(error, ContextKind::Usage);
     // clap adds the flag that it would suggest.

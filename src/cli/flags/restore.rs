@@ -20,14 +20,14 @@ use crate::model::CollectionName;
 use crate::printed;
 use crate::storage::Destination;
 
-/// The job whose rejects are sent again has these settings.
+/// The arguments that conflict with `--retry-rejects`, because the earlier job has these settings.
 const NOT_WITH_RETRIES: &str = "files names name_suffix skip_data merge on_conflict force schema schema_patch vectorizer \
     replication_factor shards tenants filter ids properties skip_vectors revectorize skip_references \
     verify from all latest flat derive_ids tenant_for_all coerce_dates id_column vector_column run at \
     exclude cluster_label use_archive with_access partition column properties_from vector_type \
     replace backup_to switch_alias";
 
-/// Where a backup goes if nothing else is said.
+/// The default folder for archives.
 pub(crate) const USUAL_FOLDER: &str = "./backups";
 
 /// Restore collections from archives
@@ -217,12 +217,12 @@ impl RestoreArgs {
         }
     }
 
-    /// True if collections go back together or not at all.
+    /// True if the collections must be restored together or not at all, as with `--replace` and `--switch-alias`.
     fn is_all_or_nothing(&self) -> bool {
         self.replace || !self.switch_alias.is_empty()
     }
 
-    /// True if it may change what applications see of an existing collection.
+    /// True if the restore may change what applications see of an existing collection.
     pub fn changes_existing(&self) -> bool {
         self.write.merge || self.is_all_or_nothing()
     }

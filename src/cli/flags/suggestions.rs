@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 use super::Environment;
 use super::environment::{COMMAND_LINE_ONLY, variable_of};
 
-/// Commands, their aliases, and flags.
+/// The commands, aliases and flags that are never suggested, because they can delete something.
 const DESTRUCTIVE_WORDS: &str =
     "rm remove delete clear prune cancel force retire replace restart remove-target delete-schema";
 
@@ -24,7 +24,7 @@ pub(super) fn is_harmless(word: &str) -> bool {
     !DESTRUCTIVE_WORDS.split(' ').any(|it| it == name)
 }
 
-/// The known name of a setting of which `typed` is a misspelling, or the first words.
+/// The known setting that `typed` probably means, as a misspelling or as the first words of its name.
 pub(crate) fn nearest<'a>(
     typed: &str,
     known: impl IntoIterator<Item = &'a str>,

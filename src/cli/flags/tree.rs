@@ -176,7 +176,7 @@ impl Command {
         }
     }
 
-    /// Who learns about the job; `None` if the command runs none.
+    /// The flags for metrics, hooks and pings; `None` if the command runs no job.
     pub fn monitoring(&self) -> Option<MonitoringArgs> {
         match self {
             _ if self.is_dry_run() || self.lacks_job() => None,

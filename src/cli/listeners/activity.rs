@@ -1,4 +1,5 @@
-//! Words a stage as an activity. Events name it in the imperative, which programs read and which must not change.
+//! Turns the name of a stage into its "-ing" form. Events name a stage in the imperative, which programs read and which
+//! must not change.
 
 /// The verbs that stages start with, and their participles.
 const VERBS: &[(&str, &str)] = &[

@@ -90,7 +90,7 @@ const RELEASED_NAMES: [ReleasedNames; 6] = [
     },
 ];
 
-/// The earlier names in one type of line.
+/// The member names that an earlier release used in one type of JSON line.
 struct ReleasedNames {
     kind: &'static str,
     /// The list whose items have the names; `None` for the line itself.
@@ -98,7 +98,7 @@ struct ReleasedNames {
     names: &'static [(&'static str, ReleasedValue)],
 }
 
-/// The value of an earlier name, in terms of current members.
+/// How the value of a member from an earlier release is computed from the current members.
 enum ReleasedValue {
     Same(&'static str),
     Minus(&'static str, &'static str),

@@ -41,7 +41,7 @@ pub struct Log {
     dispatch: Dispatch,
     clock: Clock,
     run: Mutex<Slots<RunState>>,
-    /// Words progress, outages and results as standard error does.
+    /// Formats progress, outages and results for the log as standard error shows them.
     story: Lines,
 }
 
@@ -71,7 +71,7 @@ impl Log {
         Ok(Log::new(file, format, verbosity, clock))
     }
 
-    /// Writes to `writer`.
+    /// Creates a log that writes to `writer`.
     pub fn new(
         writer: impl Write + Send + 'static,
         format: LogFormat,

@@ -81,11 +81,11 @@ pub trait Listener: Reporter {
     /// Clears the progress bar, so that other text can be printed.
     fn clear(&self) {}
 
-    /// Hears what the history of the job has to say.
+    /// Receives news from the job's history, such as the start or the end of an outage.
     #[doc(hidden)]
     fn news(&self, _: &News) {}
 
-    /// Hears what has become of the collections of the command, and the id of its run.
+    /// Receives the result of each collection of the command, and the id of its run.
     #[doc(hidden)]
     fn results(&self, _: Option<&JobId>, _: &[CollectionResult]) {}
 

@@ -31,8 +31,8 @@ struct Progress {
 }
 
 impl ProgressFile {
-    /// For the jobs in this directory. A thread writes, so that a slow disk does not delay the job, and the file is
-    /// current while the job waits for the server.
+    /// Starts writing the progress of the jobs in this state directory. A thread writes, so that a slow disk does not
+    /// delay the job, and the file is current while the job waits for the server.
     pub fn start(jobs: StateDir, clock: Clock) -> Self {
         let progress = Arc::new(Progress {
             jobs,
@@ -58,7 +58,7 @@ impl ProgressFile {
 }
 
 impl Progress {
-    /// Writes the file while a job runs. Its state has the result.
+    /// Writes the progress file of each running job. A finished job has its result in its state instead.
     fn write(&self) {
         let runs = self.run.lock().all().to_vec();
         for run in runs.iter().filter(|run| run.summary.is_none()) {

@@ -40,7 +40,7 @@ impl Held {
 }
 
 impl Quiet {
-    /// Writes to `out` at the end.
+    /// Creates a listener that holds its lines back, and writes them to `out` if the run fails.
     pub fn new(out: Out, clock: Clock) -> Self {
         let detail = Detail {
             verbosity: 0,

@@ -17,13 +17,13 @@ pub const SHOWN_REJECTS: u64 = 10;
 /// The time that the speed is averaged over: long enough to be stable, short enough to follow a server that gets
 /// slower.
 const SPEED_WINDOW: Duration = Duration::from_secs(30);
-/// At first the speed changes quickly, so the window is a third of the time so far, but at least this.
+/// The shortest averaging window. At first the speed changes quickly, so the window is a third of the time so far.
 const FIRST_WINDOW: Duration = Duration::from_secs(10);
-/// The most that the rest of a write is expected to be slower than its present.
+/// The largest factor by which the estimate of the remaining time expects a write to slow down.
 const MOST_SLOWDOWN: f64 = 1.4;
 /// No speed is shown before this time.
 const MIN_SPEED_WINDOW: Duration = Duration::from_millis(500);
-/// Samples with a smaller distance replace each other.
+/// The minimum time between two speed samples. Closer samples replace each other.
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The speed of a counter over the last half minute.
@@ -103,7 +103,7 @@ pub struct RunState {
     pub kept: Tally,
     /// The committed objects, including earlier runs.
     pub tally: Tally,
-    /// True if an earlier run did part of it.
+    /// True if an earlier run did part of the job.
     pub is_resumed: bool,
     /// The current stage, if no objects are being moved.
     pub doing: Option<String>,
@@ -115,7 +115,7 @@ pub struct RunState {
     pub retries: u64,
     /// The reason for the last retry.
     pub last_error: Option<String>,
-    /// What the run uses, once objects are moved.
+    /// The workers, batch size and memory that the run uses, once objects are moved.
     pub load: Option<Load>,
     /// The result of the job.
     pub summary: Option<Summary>,
@@ -129,9 +129,9 @@ pub struct RunState {
     pub(super) unchanged: u64,
     /// The number of collections, if the subject does not name them all.
     group_size: Option<u64>,
-    /// The same for the job that is about to start.
+    /// The `group_size` of the job that is about to start.
     next_group_size: Option<u64>,
-    /// Set by the plan of a drill or a repair.
+    /// The word for the job in messages, if its plan is that of a drill or a repair.
     own_noun: Option<&'static str>,
     /// The rejected objects that were printed, in the words of the summary.
     shown_rejects: Vec<String>,

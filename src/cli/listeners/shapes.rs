@@ -80,7 +80,7 @@ pub(super) struct ErrorBody<'a> {
     kept: Option<&'a str>,
     hint: Option<&'a str>,
     causes: Vec<String>,
-    /// Only for a resume whose settings differ from the job's.
+    /// The settings in which a resume differs from its job; empty for other errors.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     differences: &'a [Difference],
 }

@@ -16,14 +16,14 @@ impl<T: Default> Default for Slots<T> {
 }
 
 impl<T: Default> Slots<T> {
-    /// The value that this event is about.
+    /// The value of the slot that `event` belongs to.
     pub fn of(&mut self, event: &Event<'_>) -> &mut T {
         self.of_or_else(event, T::default)
     }
 }
 
 impl<T> Slots<T> {
-    /// With the value of slot 0.
+    /// Creates the slots with `first` as the value of slot 0.
     pub fn starting_with(first: T) -> Self {
         Slots {
             values: vec![first],
@@ -41,12 +41,12 @@ impl<T> Slots<T> {
         &mut self.values[self.current]
     }
 
-    /// The value that the last event was about.
+    /// The value of the slot that the last event belonged to.
     pub fn current(&self) -> &T {
         &self.values[self.current]
     }
 
-    /// The value that a notice is about.
+    /// The value of the current slot, which notices update.
     pub(crate) fn current_mut(&mut self) -> &mut T {
         &mut self.values[self.current]
     }

@@ -93,7 +93,7 @@ impl Terminal {
         *drawn = Some(bar);
     }
 
-    /// Makes the bar show the state. With `is_work`, it is drawn even if there is none, as before a job.
+    /// Updates the progress bar. With `is_work`, it creates the bar if there is none yet, as before a job.
     fn update_bar(&self, is_work: bool) {
         let (done, total) = {
             let run = self.run.lock();

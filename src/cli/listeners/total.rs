@@ -16,7 +16,8 @@ pub(super) struct Total {
     not_done: u64,
     objects: u64,
     bytes: u64,
-    /// Objects are added up only over jobs of one kind. A clear and its backup count the same ones.
+    /// The kinds of the finished jobs. Objects are added up only over jobs of one kind. A clear and its backup count
+    /// the same ones.
     kinds: Vec<JobKind>,
 }
 
@@ -38,7 +39,7 @@ impl Total {
         }
     }
 
-    /// `None` for a single job, whose own line says the same.
+    /// The line with the total of all jobs; `None` for a single job, whose own line says the same.
     pub fn line(&self, took: Duration) -> Option<String> {
         let mut parts = vec![format!("{} done", counted(self.done, "job"))];
         if self.not_done > 0 {

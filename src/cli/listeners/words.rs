@@ -104,7 +104,7 @@ impl Detail {
         }
     }
 
-    /// The progress in at most `room` columns, as far as it can do without the load, the rate and the counts.
+    /// The progress text, shortened to `room` columns as far as dropping the load, the rate and the counts allows.
     pub(super) fn progress_within(self, room: usize, run: &RunState, now: Duration) -> String {
         let shorter: [&[Figure]; 4] = [&Figure::ALL, &[Figure::Counts], &[Figure::Rate], &[]];
         let mut text = self.progress(run, now);

@@ -1,4 +1,4 @@
-//! The history of a job in words. All views use these, so that they say the same.
+//! Describes the history of a job in words. All views use this module, so that they say the same.
 
 use std::time::Duration;
 

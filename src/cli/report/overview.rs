@@ -15,7 +15,7 @@ use crate::journal::history::History;
 use crate::journal::{Listed, Obligation, State, StateDir};
 use crate::printed;
 
-/// The report has all notes of a job.
+/// The maximum number of notes that `jobs show` prints. The report has all notes of a job.
 const MOST_NOTES: usize = 10;
 
 /// Replaces the lines in the description of a job, and adds the members of its history.

@@ -1,4 +1,4 @@
-//! The page itself: what was asked, how it ended, and what happened meanwhile.
+//! The HTML report of a job: what was asked, how it ended, and what happened meanwhile.
 
 use std::path::Path;
 
@@ -18,18 +18,19 @@ use crate::journal::history::History;
 use crate::journal::{State, StateDir};
 use crate::printed;
 
-/// No script and no other file: whatever a name in the page may contain, a browser loads and runs nothing.
+/// The policy that forbids scripts and other files: whatever a name in the page may contain, a browser loads and runs
+/// nothing.
 const CONTENT_SECURITY_POLICY: &str = concat!("default-src 'none';", "style-src 'unsafe-inline'");
 
 const STYLE: &str = include_str!("page.css");
 
-/// What a page is made of.
+/// The data from which the HTML report of a job is rendered.
 pub struct Facts<'a> {
     /// The job.
     pub state: &'a State,
     /// `report.json`; null if the job is not finished.
     pub report: &'a Value,
-    /// Its runs.
+    /// The attempts of the job.
     pub history: &'a History,
     /// The folder of the job.
     pub folder: &'a Path,
@@ -197,7 +198,7 @@ fn notes(title: &str, notes: Option<&Vec<Value>>) -> Markup {
     list(title, notes.map(clean).collect())
 }
 
-/// The most sentences of a list. A group of collections may have many.
+/// The maximum number of sentences in a list of the report. A group of collections may have many.
 const MAX_SENTENCES: usize = 50;
 
 fn list(title: &str, sentences: Vec<String>) -> Markup {

@@ -21,14 +21,14 @@ const RIGHT_MARGIN: f64 = 8.0;
 const GAP_BETWEEN_RUNS: f64 = 10.0;
 /// The least width of a run.
 const MIN_RUN_WIDTH: f64 = 3.0;
-/// The width of one value.
+/// The width of one bin, which shows one value of the plot.
 const BIN_WIDTH: f64 = 4.0;
 /// The room for a time of day below the axis.
 const TIME_LABEL_WIDTH: f64 = 66.0;
 /// The width of a letter of a stage.
 const LETTER_WIDTH: f64 = 6.4;
 
-/// Top and height of each part.
+/// The top and the height of the panel with the objects per second.
 const RATE_PANEL: (f64, f64) = (12.0, 170.0);
 const MEMORY_PANEL: (f64, f64) = (202.0, 64.0);
 const STAGES_PANEL: (f64, f64) = (278.0, 20.0);
@@ -49,18 +49,18 @@ struct Span<'a> {
 }
 
 impl Span<'_> {
-    /// The place of a time, which is in the run.
+    /// The x coordinate of a time within this run.
     fn x(&self, millis: i64) -> f64 {
         let share = (millis - self.run.started) as f64 / self.run.duration_millis() as f64;
         self.left + self.width * share.clamp(0.0, 1.0)
     }
 
-    /// The number of values that fit.
+    /// The number of bins that fit into the width of this run.
     fn bin_count(&self) -> usize {
         (self.width / BIN_WIDTH).max(1.0) as usize
     }
 
-    /// Start and end of a value, in milliseconds since the start of the run.
+    /// The start and the end of a bin, in milliseconds since the start of the run.
     fn bin_time_range(&self, at: usize) -> Range<f64> {
         let length = self.run.duration_millis() as f64 / self.bin_count() as f64;
         length * at as f64..length * (at + 1) as f64
@@ -135,13 +135,13 @@ fn spans(runs: &[AttemptRecord]) -> Vec<Span<'_>> {
     runs.iter().zip(widths).map(&mut place).collect()
 }
 
-/// The next number with one digit and zeros.
+/// Rounds up to one significant digit.
 fn round_up(value: f64) -> f64 {
     let ten = 10f64.powf(value.max(1.0).log10().floor());
     (value.max(1.0) / ten).ceil() * ten
 }
 
-/// An area below steps, one step for each value.
+/// The SVG path of the area below a step chart, with one step for each value.
 fn step_area_path(span: &Span<'_>, values: &[f64], top: f64, y: f64, height: f64) -> String {
     let width = span.width / values.len().max(1) as f64;
     let bottom = y + height;

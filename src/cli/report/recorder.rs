@@ -14,16 +14,16 @@ use crate::journal::StateDir;
 use crate::journal::history::{AttemptEnd, AttemptRecord, CLOSE, History, MOVING, ShownPlan};
 use crate::retry::silence_before_failure;
 
-/// Each record of a checkpoint carries the history, so an attempt has only this many samples there.
+/// The maximum number of samples of an attempt at a checkpoint, where each record carries the whole history.
 const SAMPLES_AT_CHECKPOINT: usize = 60;
 
 /// A first retry within this time is not announced: one lost connection is routine, and the result counts it.
 const SILENT_RETRY_WINDOW: Duration = Duration::from_secs(1);
 
-/// The cleanup after a job has given up retries for at most this many milliseconds, which is no news.
+/// How many milliseconds the cleanup retries after a job has given up. So short a wait is not announced.
 const CLEANUP: i64 = 30_000;
 
-/// What the history has to say while the process runs. Times are in milliseconds.
+/// An event in a job's history that the user is told at once. Times are in milliseconds.
 #[derive(Debug, PartialEq, Eq)]
 pub enum News {
     /// Requests have begun to fail.
@@ -32,7 +32,7 @@ pub enum News {
         hint: Option<String>,
         gives_up: Option<i64>,
     },
-    /// They succeed again.
+    /// Requests succeed again after an outage.
     Recovery { millis: i64, retries: u64 },
     /// The job that starts next has this many collections, which are too many for its subject to name.
     LargeGroup { collections: u64 },
@@ -42,7 +42,7 @@ pub enum News {
 
 /// Records the history of each job.
 pub struct Recorder {
-    /// Without it, nothing is written, and outages are still told.
+    /// Where histories are stored. If `None`, nothing is written, but outages are still announced.
     pub jobs: Option<StateDir>,
     /// The jobs that have started, in order.
     pub started: Vec<JobId>,
@@ -56,7 +56,8 @@ pub struct Recorder {
 /// The attempts of jobs that follow each other.
 #[derive(Default)]
 struct Slot {
-    /// Events belong to the last one. One before it waits for that, as a clear does for its backup.
+    /// The attempts that have not ended. Events belong to the last one; an earlier one waits for it, as a clear does
+    /// for its backup.
     open: Vec<Attempt>,
     /// The plans of the next job. During a job there are others, such as that of a comparison.
     plans: Vec<ShownPlan>,
@@ -64,19 +65,19 @@ struct Slot {
 
 #[derive(Default)]
 struct Attempt {
-    /// `None` until the job is created or found.
+    /// The id of the job; `None` until the job is created or found.
     job: Option<JobId>,
-    /// `None` until the job has started.
+    /// The kind of the job; `None` until the job has started.
     kind: Option<JobKind>,
     run: AttemptRecord,
     /// The history of the job without this attempt.
     earlier: History,
     gives_up: Option<i64>,
-    /// Set from the news of an outage to that of its end.
+    /// What was announced about the current outage, until its end is announced.
     told: Option<ToldOutage>,
 }
 
-/// What people have heard about an outage.
+/// What the user was last told about an outage.
 #[derive(Clone, Copy)]
 struct ToldOutage {
     gives_up: Option<i64>,

@@ -57,7 +57,7 @@ impl Table<'_> {
     }
 }
 
-/// Names and values.
+/// Renders pairs of names and values as HTML.
 pub fn fields(fields: &[(String, String)]) -> Markup {
     html! {
         dl.fields {
@@ -74,7 +74,7 @@ fn short(text: &str) -> String {
     }
 }
 
-/// The text of a member, or nothing.
+/// The text of a member of a JSON object; empty if it is missing.
 fn member_text(value: &Value, member: &str) -> String {
     value[member].as_str().map(short).unwrap_or_default()
 }
@@ -96,7 +96,7 @@ fn format_time(millis: i64) -> String {
     Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), time)
 }
 
-/// The runs of a job that needed several.
+/// The table of a job's attempts, if it needed several.
 pub fn runs(history: &History) -> Markup {
     let runs = &history.runs;
     let earlier = history.dropped_runs + runs.len().saturating_sub(MAX_ROWS) as u64;

@@ -28,8 +28,8 @@ pub(super) fn hint_for_latest(word: &str, from: Option<&str>) -> Option<&'static
         .then_some("`latest` needs --from with the folder or the address of the archives")
 }
 
-/// True if a word among archives is none, and may be meant for `--name`, even if it is no valid name. With `from`,
-/// invalid names and hexadecimal digits count as ids, which are looked up before any write.
+/// True if a word in the list of archives is no archive and may be meant for `--name`, even if it is no valid name.
+/// With `from`, invalid names and hexadecimal digits count as ids, which are looked up before any write.
 fn may_be_collection(word: &str, from: Option<&str>) -> bool {
     let is_hexadecimal = word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
     let is_id = from.is_some() && (is_hexadecimal || CollectionName::parse(word).is_err());
@@ -54,7 +54,7 @@ impl Run {
             .await
     }
 
-    /// The same in this `session`, which is begun only if a word is an id.
+    /// Like [`Self::find_archives`], in a `session` that is begun only if a word is an id.
     pub(super) async fn find_archives_in(
         &self,
         session: impl FnOnce() -> Result<Session>,
@@ -169,7 +169,7 @@ impl Run {
         error.with_hint(advice)
     }
 
-    /// What the flags ask for at `from`.
+    /// Turns the collection names and the flags into a description of the archives to choose at `from`.
     pub(super) async fn choice(
         &self,
         names: &[String],

@@ -235,7 +235,8 @@ fn drop_lone_tags(run: &Run, archive: &mut ArchiveFlags) {
     }
 }
 
-/// A job that cannot be removed stays without a word; `status` and `jobs prune` report it.
+/// Deletes the records of old jobs. A job that cannot be removed stays without a warning; `status` and `jobs prune`
+/// report it.
 fn prune_jobs(run: &Run, older_than: Duration) -> Result<()> {
     let state = run.jobs()?;
     commands::prune_jobs(&state, older_than, false)?;
@@ -263,7 +264,7 @@ fn refuse_document(archive: &ArchiveFlags, what: &str) -> Result<()> {
     Err(refused(format!("{what} is a folder, not a document")).with_hint(hint))
 }
 
-/// What `--activate-tenants` and `--skip-inactive` say.
+/// How inactive tenants are treated, according to `--activate-tenants` and `--skip-inactive`.
 pub(super) fn inactive(activate_tenants: bool, skip_inactive: bool) -> Inactive {
     match (activate_tenants, skip_inactive) {
         (true, _) => Inactive::Activate,

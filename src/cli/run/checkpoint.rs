@@ -26,7 +26,7 @@ pub(super) struct JobPlace(
 );
 
 impl JobPlace {
-    /// Sends no request.
+    /// Opens the checkpoint that the command line names, if any. Sends no request.
     pub fn open(line: &CommandLine, environment: &Environment) -> Result<Self> {
         let home = connect::state_dir(&line.globals, environment);
         let home = home.inspect(|it| StateDir::inherit_directory_owner(it));
@@ -83,7 +83,8 @@ impl JobPlace {
         })
     }
 
-    /// Fetches the jobs that the command may need. Returns why some cannot be read, unless it names one that is among these.
+    /// Fetches the jobs that the command may need from the checkpoint. Returns the errors of unreadable jobs, unless
+    /// the command names one of those jobs.
     fn fetch(&self, line: &CommandLine, screen: &Arc<Screen>) -> Result<Vec<Error>> {
         let Some(checkpoint) = &self.0 else {
             return Ok(Vec::new());
@@ -129,7 +130,7 @@ impl JobPlace {
 }
 
 impl Run {
-    /// The jobs, for reading.
+    /// Opens the state directory for reading jobs.
     pub(super) fn jobs(&self) -> Result<StateDir> {
         Ok(StateDir::look(&self.state_dir()?).with_checkpoint(self.place.0.clone()))
     }
@@ -149,7 +150,7 @@ impl Run {
         Ok(())
     }
 
-    /// Refuses an archive that only this process has.
+    /// Refuses a piped archive together with a checkpoint, because only this process has that archive.
     pub(super) fn refuse_pipe_with_checkpoint(&self) -> Result<()> {
         if self.place.0.is_none() {
             return Ok(());

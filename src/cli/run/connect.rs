@@ -54,7 +54,8 @@ impl Connected {
             .extend(hints.map(|(usual, own)| (usual, own.to_owned())));
     }
 
-    /// For an end of a copy that is resumed by its id. The commands of `jobs` take no address for a job with two servers.
+    /// Lets hints say where to set the gRPC address for one server of a copy that is resumed by its id. The commands of
+    /// `jobs` take no address for a job with two servers.
     pub fn advise_repeated_copy(&mut self, recorded: Option<&Reached>, flag: &str) {
         let is_of_profile = |it: &&Reached| {
             it.profile
@@ -209,7 +210,7 @@ const SERVER_FLAGS: [&str; 8] = [
     "client-key",
 ];
 
-/// A key must not be sent to a server that it does not belong to.
+/// Clears the flags that are about one server, because a key must not be sent to a server that it does not belong to.
 fn forget_server(globals: &mut Globals) {
     for flag in SERVER_FLAGS {
         globals.variables.remove(flag);

@@ -140,7 +140,8 @@ impl Reconnection {
         Ok(())
     }
 
-    /// True if the user typed another address.
+    /// Uses the job's recorded addresses unless others are typed. Returns true if the user typed the address of another
+    /// server.
     fn keep_address(&mut self, reached: &Reached) -> Result<bool> {
         let args = &mut self.globals.connection;
         let is_moved = match &args.url {
@@ -158,7 +159,8 @@ impl Reconnection {
         Ok(is_moved)
     }
 
-    /// Returns the variable with the key, if the key comes from the environment.
+    /// Uses the job's recorded source of the API key, unless a key or token file is typed. Returns the variable with
+    /// the key, if the key comes from the environment.
     fn keep_key(&mut self, reached: &Reached, allowed: &KeyScope) -> Result<Option<String>> {
         let args = &mut self.globals.connection;
         if args.api_key_file.is_some() || args.token_file.is_some() {
@@ -246,7 +248,7 @@ impl Reconnection {
         }
     }
 
-    /// For a job of an earlier version, which recorded only its address.
+    /// Chooses the server for a job of an earlier version, which recorded only its address.
     fn reach_address(&mut self, address: &str) -> Result<()> {
         let args = &mut self.globals.connection;
         let variable = self.globals.variables.get("url").map(String::as_str);

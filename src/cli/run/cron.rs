@@ -13,16 +13,17 @@ use crate::error::{IoContext as _, Result};
 
 const DIRECTORY_VARIABLES: [&str; 2] = ["XDG_CONFIG_HOME", "XDG_STATE_HOME"];
 
-/// A relative path in them counts, and the second one is a list.
+/// The variables with the paths of trusted certificates. The paths may be relative, and `SSL_CERT_DIR` is a list.
 const CERTIFICATE_VARIABLES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
 
 const PROXY_VARIABLES: &str =
     "HTTP_PROXY http_proxy HTTPS_PROXY https_proxy ALL_PROXY all_proxy NO_PROXY no_proxy";
 
-/// Vixie cron and its descendants refuse or cut a longer command.
+/// The maximum length of a command in a crontab. Vixie cron and its descendants refuse or cut a longer command.
 const LONGEST_COMMAND: usize = 998;
 
-/// Both commands are silent when all is well, so cron sends mail only about problems.
+/// The crontab lines for the status check and the backup. Both commands are silent when all is well, so cron sends mail
+/// only about problems.
 pub(super) struct Lines {
     pub status: String,
     pub backup: String,
@@ -64,7 +65,7 @@ pub(super) fn warn_of_need(run: &Run, needed: &str) {
     ));
 }
 
-/// Assignments, each with a blank after it.
+/// The `NAME=VALUE` assignments that a crontab line needs, each followed by a space.
 fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
     let environment = &run.environment;
     let of_shell = |name| Some((name, env_file::unless_from_file(environment, name)?));

@@ -98,7 +98,8 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
     run.carry_out(&session, &ends, request).await
 }
 
-/// A passed drill vouches for the recovery of a collection, so it takes only the archive that a recovery would take.
+/// The error for a drill of another archive than the last complete one. A passed drill vouches for the recovery of a
+/// collection, so it takes only the archive that a recovery would take.
 fn older_archive_error(path: &Path) -> Error {
     let path = path.display();
     let restore =

@@ -27,10 +27,10 @@ use crate::weaviate::Connection;
 const BACKUP: &str = "col backup";
 const STATUS: &str = "status";
 
-/// The flags of a backup that is not the whole of its collections.
+/// The flags that limit a backup to a part of its collections.
 const OF_A_PART: &str = "tenant where ids property skip-vectors schema-only partition";
 
-/// What the table adds besides flags.
+/// What the profile's backup table adds to a command besides flags.
 #[derive(Default)]
 pub(super) struct FromProfile {
     /// The table, if the command uses its destination.
@@ -70,7 +70,7 @@ pub(super) fn parse(
     }
 }
 
-/// True also for a table in a file that cannot be parsed.
+/// True if the text of config.toml seems to have a backup table, even if the text cannot be parsed.
 fn mentions_table(text: &str) -> bool {
     let names_it = |line: &str| {
         let (key, value) = line.split_once('=').unwrap_or((line, ""));
@@ -291,13 +291,13 @@ fn names_ids(draft: &Draft<'_>) -> bool {
     !names.is_empty() && !names.iter().any(is_file)
 }
 
-/// The same for every spelling of a destination.
+/// A form of a destination that is the same for all its spellings, for comparisons.
 fn normalised_destination(typed: &str) -> Option<String> {
     let absolute = commands::absolute_path(&destination(typed).ok()?).ok()?;
     Some(absolute.trim_end_matches('/').to_owned())
 }
 
-/// Says so if a flag or a variable names another server than the profile.
+/// The message that a flag or a variable names another server than the profile; `None` if none does.
 fn other_server(
     draft: &Draft<'_>,
     profile: &ProfileSettings,
@@ -316,7 +316,8 @@ fn other_server(
         .then(|| format!("the backups of the profile are for {own}, but the command uses {used}")))
 }
 
-/// The night keeps what `backups prune` would keep.
+/// The retention periods from the backup table and its variables, so that a scheduled backup keeps what `backups prune`
+/// would keep.
 fn periods_to_keep(table: &BackupTable, environment: &Environment) -> Result<KeptPeriods> {
     let count =
         |key| setting(table, key, environment, str::parse::<u32>).map(Option::unwrap_or_default);
@@ -329,7 +330,7 @@ fn periods_to_keep(table: &BackupTable, environment: &Environment) -> Result<Kep
     })
 }
 
-/// A variable may turn the table's `keep_within` off with 0.
+/// Parses `keep_within` and also accepts 0, with which a variable turns the table's rule off.
 fn retention_or_none(text: &str) -> Result<Duration, String> {
     match values::duration(text)? {
         Duration::ZERO => Ok(Duration::ZERO),
@@ -337,7 +338,7 @@ fn retention_or_none(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// The text of a key's variable, or else that of the key.
+/// The value of a setting from its environment variable, or else from the backup table.
 fn setting_text<'a>(
     table: &'a BackupTable,
     key: &str,
@@ -348,7 +349,7 @@ fn setting_text<'a>(
         .or(table.text(key))
 }
 
-/// The value of a key for which a backup has no flag. Its variable wins all the same.
+/// Parses a setting of the backup table for which a backup has no flag. Its variable still takes precedence.
 fn setting<T, E>(
     table: &BackupTable,
     key: &str,

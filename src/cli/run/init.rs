@@ -1,4 +1,4 @@
-//! `config init`: drafts a profile, tries it as the night will use it, and only then saves it.
+//! `config init`: drafts a profile, tries it as a scheduled backup will use it, and only then saves it.
 
 use std::io::IsTerminal as _;
 use std::path::Path;
@@ -233,7 +233,7 @@ fn ask(run: &Run, input: &Input, flag: &str, question: &str, usual: &str) -> Res
     })
 }
 
-/// Links stay: a mounted secret gets another target when it is renewed.
+/// Makes a path absolute without resolving links: a mounted secret gets another target when it is renewed.
 fn absolute(path: &Path) -> Result<String> {
     if storage::is_remote(path) {
         return Ok(path.display().to_string());
@@ -328,7 +328,8 @@ fn set_safe_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
     edit.set(BACKUP, "keep_jobs", "30d")
 }
 
-/// Refuses a secret that later commands would lack, because the profile cannot name it.
+/// The connection with which a new profile is tried. Refuses a secret that later commands would lack, because the
+/// profile cannot name it.
 fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> {
     for warning in &settings.warnings {
         run.screen.warn(warning);

@@ -19,7 +19,8 @@ use crate::disk;
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 
-/// A flag replaces the profile's setting. A typed passphrase replaces its recipients, too.
+/// Completes the typed encryption settings with those of the profile. A flag replaces the profile's setting. A typed
+/// passphrase replaces its recipients, too.
 fn with_profile_defaults(mut typed: KeySettings, profile: KeySettings) -> KeySettings {
     if typed.encrypt_to.is_empty() && typed.passphrase_file.is_none() {
         typed.encrypt_to = profile.encrypt_to;

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::journal::StateDir;
 use crate::printed;
 
-/// The jobs whose leftovers a command reports.
+/// The jobs whose blocked writes and activated tenants a command reports when it exits.
 #[derive(Clone)]
 pub(super) struct Leftovers {
     pub state_dir: PathBuf,

@@ -287,7 +287,8 @@ pub(super) struct Run {
 const GRACE: Duration = Duration::from_secs(20);
 
 impl Run {
-    /// Requests that take too long after a signal are dropped. This is like a crash, which every job survives.
+    /// Runs the command until it ends, or until the grace period after a signal is over. Requests that take too long
+    /// after a signal are dropped. This is like a crash, which every job survives.
     async fn command_or_signal(&self) -> Result<Done> {
         tokio::select! {
             done = self.command() => done,
@@ -393,7 +394,8 @@ impl Run {
         self.place.path(&self.line, &self.environment)
     }
 
-    /// A dry run changes nothing, not even on this machine.
+    /// Opens the state directory for a job. A dry run only reads it, because it changes nothing, not even on this
+    /// machine.
     fn state(&self) -> Result<StateDir> {
         if self.is_dry_run() {
             self.jobs()
@@ -442,7 +444,8 @@ impl Run {
         self.plain_session(self.state()?, Some(GRACE))
     }
 
-    /// `grace` is `None` for a session that only reads, and so needs no time after a signal.
+    /// Creates a session for a command without a job. `grace` is `None` for a session that only reads, and so needs no
+    /// time after a signal.
     fn plain_session(&self, state: StateDir, grace: Option<Duration>) -> Result<Session> {
         let stop = signals::new_stop(grace)?;
         let mut session = Session::new(state, self.screen.clone(), stop);

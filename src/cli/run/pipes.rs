@@ -36,7 +36,8 @@ impl Run {
         }
     }
 
-    /// The copy is deleted, so that a later command needs the same input again.
+    /// Rewrites an error so that it names standard input instead of its temporary copy. The copy is deleted, so a later
+    /// command needs the same input again.
     fn about_input(&self, error: Error) -> Error {
         let error = self.screen.names.in_error(error);
         if error.can_be_salvaged() {
@@ -64,7 +65,7 @@ impl Run {
         std::path::absolute(&copy).doing(|| format!("cannot find `{}`", copy.display()))
     }
 
-    /// Deletes the folder of an archive on its way, unless its job can be resumed.
+    /// Deletes the temporary folder of a piped archive, unless its job can be resumed.
     pub(super) async fn delete_folder_unless_resumable(&self, folder: PathBuf) -> Result<()> {
         let session = self.looking_session()?;
         run_on_blocking_thread(move || pipes::release(&session, &folder)).await

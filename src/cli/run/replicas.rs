@@ -6,7 +6,7 @@ use crate::error::Result;
 use crate::weaviate::{Consistency, Replicas};
 
 impl ReplicaFlags {
-    /// `recorded` with what the flags say.
+    /// Overrides the `recorded` replica settings with these flags.
     pub(super) fn applied_over(&self, mut recorded: Replicas) -> Result<Replicas> {
         replace_nodes(&mut recorded.node_urls, &self.node_url)?;
         recorded.consistency = match self.consistency {

@@ -85,7 +85,7 @@ impl Connections {
 }
 
 impl Run {
-    /// `limits` with those that are typed, set by variables, or recorded as flags.
+    /// Overrides `limits` with those that are typed, set by variables, or recorded as flags.
     pub(super) fn limits(&self, job: &JobFlags, mut limits: Limits) -> Result<Limits> {
         limits.replicas = job.replicas.applied_over(limits.replicas)?;
         Ok(self.limits_with_tuning(&job.tuning, limits))
@@ -110,7 +110,7 @@ impl Run {
         limits
     }
 
-    /// Carries out a request that is typed.
+    /// Carries out a new request from the command line.
     pub(super) async fn carry_out(
         &self,
         session: &Session,
@@ -244,7 +244,7 @@ impl Asker {
         answer.map_err(|error| error.with_hint(hint))
     }
 
-    /// `waits` is false if the answer was given in advance.
+    /// Asks `question` on a blocking thread. `waits` is false if the answer was given in advance.
     async fn ask(
         &self,
         waits: bool,

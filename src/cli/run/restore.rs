@@ -177,7 +177,8 @@ pub(super) fn request_of(
     Ok(request)
 }
 
-/// Says which archive of a destination is restored. A file of another program does not tell.
+/// Prints which archive is restored and when it was made. Prints nothing for a file of another program, which has no
+/// such time.
 fn name_archive(run: &Run, request: &RestoreOptions) {
     if let Some(archive) = request.opened.as_ref().filter(|it| it.is_ours()) {
         let path = request.archive.display();

@@ -153,8 +153,8 @@ async fn archives_of_unfinished_job(
     Ok(same_selection::choice_of_job(earlier, &paths))
 }
 
-/// The requests that the job carries out, and whether a collection that is restored already lacks tenants, has a
-/// flawed archive or is not wholly verified. Adds those that need a decision to the `held` collections.
+/// Sorts out which requests the job carries out. Also returns whether a collection that is already restored lacks
+/// tenants, has a flawed archive or is not wholly verified. Adds the collections that need a decision to `held`.
 async fn triage(
     run: &Run,
     session: &Session,

@@ -144,7 +144,8 @@ impl Run {
         profile.chain(env_file_flag(&self.environment)).collect()
     }
 
-    /// Those of these flags that are given, for a printed command. They are named as their members.
+    /// The flags among `ids` that this command has, for use in a printed command. `ids` are the names of their struct
+    /// fields.
     pub(super) fn repeated(&self, ids: &str) -> Vec<Flag> {
         self.repeated_as(ids, str::to_owned)
     }
@@ -164,7 +165,7 @@ impl Run {
     }
 }
 
-/// The words, quoted for a shell, so that more flags can follow them.
+/// The arguments with `<SECRET>` in the place of secrets, quoted for a shell, so that more flags can follow them.
 fn without_secrets(words: impl Iterator<Item = String>) -> Vec<String> {
     let is_secret = |flag: &str, value: &str| {
         let has_password = flag.ends_with("-url") && value.contains('@');

@@ -36,7 +36,7 @@ pub(super) async fn take_up_job(
     Ok(())
 }
 
-/// Adds to the `error` of a restore that has not found an archive the way on for the job that needs it.
+/// Adds to the `error` about a missing archive how to proceed with the unfinished job that needs the archive.
 pub(super) fn mention_job_without_archive(run: &Run, error: Error) -> Error {
     match run.jobs() {
         Ok(jobs) => commands::mention_job_without_archive(&jobs, error),
@@ -127,7 +127,8 @@ async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) 
     }
 }
 
-/// The unfinished job that has the selection and the server of this command, if the command says what to do with it.
+/// The unfinished job that has the selection and the server of this command, if the command has `--resume` or
+/// `--restart`.
 pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore>> {
     let is_decided = args.resume.resume || args.resume.restart;
     if !is_decided {

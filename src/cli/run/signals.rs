@@ -161,8 +161,8 @@ pub(super) fn announced_on<T>(
     result
 }
 
-/// Returns the stop of a new session. Without a `grace` of its own, the session leaves the grace period of an earlier
-/// one in force, because the job of that session may still run.
+/// Returns the handle through which a signal stops a new session. Without a `grace` of its own, the session leaves the
+/// grace period of an earlier one in force, because the job of that session may still run.
 pub(super) fn new_stop(grace: Option<Duration>) -> Result<Stop> {
     let mut signals = SIGNALS.lock();
     signals.listen()?;
@@ -198,7 +198,7 @@ pub(super) fn spawn_hook(command: &mut tokio::process::Command) -> std::io::Resu
     Ok(child)
 }
 
-/// Returns the process group of the hook, which signals no longer concern.
+/// Stops tracking the running hook, so that signals no longer kill it. Returns its process group.
 pub(super) fn forget_hook() -> Option<Pid> {
     SIGNALS.lock().hook.take()
 }
@@ -240,7 +240,8 @@ fn is_ignored(signal: Number) -> bool {
     }
 }
 
-/// For systems without `/proc`: a child ignores the signals that its parent ignores.
+/// True if a child shell survives `signal`, which shows that this process ignores it. For systems without `/proc`: a
+/// child ignores the signals that its parent ignores.
 fn shell_survives(signal: Number, mut shell: Command) -> bool {
     shell.args(["-c", &format!("kill -{} $$", signal.as_raw())]);
     shell.output().is_ok_and(|it| it.status.success())

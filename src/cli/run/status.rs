@@ -66,7 +66,7 @@ fn selection_differs_from_profile(run: &Run, selector: &Selector) -> bool {
     selector.names != table.words("collections") || selector.exclude != table.words("exclude")
 }
 
-/// Leaves out what the profile says.
+/// The flags for the commands that `status` suggests, without those that the profile already sets.
 fn remedy_flags(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -> RemedyFlags {
     let table = run.from_profile.table.clone().unwrap_or_default();
     let place = run.from_profile.table.is_none().then(|| from.to_owned());

@@ -27,13 +27,13 @@ use crate::journal::StateDir;
 const OF_CONNECTION: [&str; 4] = ["timeout", "transport", "wait_for_server", INSECURE];
 const INSECURE: &str = "insecure_skip_verify";
 const OF_LOG: [&str; 2] = ["log_file", "log_format"];
-/// Files with secrets. Only their paths are recorded.
+/// The flags that name files with secrets. Only the paths are recorded.
 const OF_KEYS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key"];
 const PATHS: [&str; 2] = ["log_file", "metrics_file"];
 const HOOKS: [&str; 2] = ["on_success", "on_failure"];
 /// With the paths of keys, the only flags that a checkpoint has. The request has the limits.
 const CHECKPOINT_FLAGS: [&str; 5] = ["timeout", "transport", "wait_for_server", "grace", "report"];
-/// Its path is a secret.
+/// The flag `--ping-url`, whose value is not recorded, because the path of the URL is a secret.
 const PING: &str = "ping_url";
 
 /// The part of a command line that is no part of its request.
@@ -115,7 +115,8 @@ impl Surroundings {
         }
     }
 
-    /// What may be recorded at this place, and believed. Nothing in a checkpoint starts a program or chooses a file to write.
+    /// Keeps only the settings that may be recorded at `place` and trusted when read back. Nothing in a checkpoint
+    /// starts a program or chooses a file to write.
     pub fn at(mut self, place: &JobPlace) -> Self {
         if place.0.is_none() {
             return self;

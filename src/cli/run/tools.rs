@@ -99,7 +99,7 @@ fn temporary_folder() -> PathBuf {
     std::env::temp_dir().join(name)
 }
 
-/// With fewer objects, the backup of the demo could end before it is killed.
+/// The minimum number of objects in the demo. With fewer, its backup could end before it is killed.
 const FEWEST_DEMO_OBJECTS: usize = 10_000;
 
 pub(super) async fn demo(run: &Run, args: &DemoArgs) -> Result<Done> {

@@ -81,8 +81,8 @@ pub(super) fn complete(
     (words, completed)
 }
 
-/// True if a person has typed this `jobs` command. A script that has lost its id must fail, and so must a command that
-/// discards work or answers a question in advance.
+/// True if this `jobs` command may choose a job by itself, because a person has typed it. A script that has lost its id
+/// must fail, and so must a command that discards work or answers a question in advance.
 fn may_guess(line: &CommandLine) -> bool {
     let is_risky =
         matches!(&line.command, Command::Jobs(JobsCommand::Resume(it)) if it.restart || it.force);
@@ -148,7 +148,7 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
     Ok(())
 }
 
-/// The flags of a backup or a restore that `jobs resume` carries out without having a word for them.
+/// The flags of a backup or a restore that `jobs resume` honours although it has no such flags itself.
 fn flags_without_word(line: &CommandLine, job: &State) -> &'static [&'static str] {
     let output = line.given("output").and_then(|words| {
         commands::absolute_path(&destination(words.first()?.to_str()?).ok()?).ok()

@@ -6,12 +6,13 @@ use crate::error::{Error, Kind};
 #[derive(Default)]
 pub(super) struct Failures {
     names: Vec<String>,
-    /// The message about the first of them.
+    /// The error message of the first failed collection.
     reason: String,
 }
 
 impl Failures {
-    /// The warning that is to be printed now, when this one arrives.
+    /// Takes a warning, and returns the one to print now, if any. Failures of collections are held back to group them
+    /// by reason.
     pub fn add(&mut self, warning: &str) -> Option<String> {
         let parts = warning.strip_prefix('`');
         let parts = parts.and_then(|it| it.split_once("` failed: "));
@@ -43,7 +44,8 @@ impl Failures {
         })
     }
 
-    /// The warning about those that were not reported yet. The `error` of the run is printed right after it.
+    /// The warning about the failed collections that were not reported yet. The `error` of the run is printed right
+    /// after it.
     pub fn end(&mut self, error: Option<&Error>) -> Option<String> {
         let is_repeated = self.is_repeated_by(error);
         let Failures { names, reason } = std::mem::take(self);

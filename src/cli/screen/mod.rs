@@ -66,7 +66,7 @@ pub struct Screen {
     /// True while a question has no answer.
     is_asking: AtomicBool,
     recorder: Mutex<Recorder>,
-    /// Where the jobs are that get a page; set by `--report`.
+    /// The state directory of the jobs that get an HTML report; set by `--report`.
     reported: OnceLock<StateDir>,
     /// What is printed instead of the paths of some files.
     pub names: Names,
@@ -152,7 +152,7 @@ impl Screen {
         self.reported.get_or_init(|| state.clone());
     }
 
-    /// Lets the recorder hear something, and tells people its news.
+    /// Calls `hear` with the history recorder, and then announces the recorder's news.
     fn with_recorder(&self, hear: impl FnOnce(&mut Recorder)) {
         let mut recorder = self.recorder.lock();
         hear(&mut recorder);
@@ -246,7 +246,7 @@ impl Screen {
         plan
     }
 
-    /// The plan as it stands before a question.
+    /// The plan in the form that is shown before a confirmation prompt.
     pub(crate) fn before_question(&self, plan: &Plan) -> Plan {
         let mut plan = self.with_origin(plan);
         if self.settings.verbosity == 0 {
@@ -314,7 +314,7 @@ impl Screen {
             .collect()
     }
 
-    /// Sentences as standard output shows them.
+    /// Wraps text to the width of standard output, if that is a terminal.
     pub(crate) fn fitted(&self, text: &str) -> String {
         self.stdout.fitted(text)
     }

@@ -11,7 +11,7 @@ use crate::event::Plan;
 use crate::sync::Mutex;
 use crate::weaviate::Connection;
 
-/// The words that hints have for one server, by the usual words that they replace.
+/// Replacements in the hints about one server: the default wording, and the wording for this server.
 type Hints = BTreeMap<&'static str, String>;
 
 struct ServerHints {
@@ -45,18 +45,19 @@ impl Names {
         });
     }
 
-    /// A text with the names.
+    /// Replaces the temporary paths in `text` by the names that the user knows.
     pub fn in_text<'a>(&self, text: &'a str) -> Cow<'a, str> {
         self.in_text_about(text, text)
     }
 
-    /// An error with the names.
+    /// Replaces the temporary paths in `error` by the names that the user knows.
     pub fn in_error(&self, error: Error) -> Error {
         let message = error.message().to_owned();
         error.map_texts(|text| self.in_text_about(text, &message).into_owned())
     }
 
-    /// `text` with the names, and with the hints for the server whose address is in `message`, or else for the first one.
+    /// Replaces the paths in `text` by their names, and adapts its hints to the server whose address is in `message`,
+    /// or else to the first server.
     fn in_text_about<'a>(&self, text: &'a str, message: &str) -> Cow<'a, str> {
         let servers = self.servers.lock();
         let paths = self.paths.lock();

@@ -10,7 +10,7 @@ use crate::event::Plan;
 
 /// Up to this number of plans are printed in full.
 const MAX_FULL_PLANS: usize = 2;
-/// The fields in the line of a plan.
+/// The plan field with the number of objects, which the one-line form of a plan shows.
 const OBJECTS: &str = "objects";
 const SIZE: &str = "size estimate";
 /// The fields that no decision depends on.
@@ -18,7 +18,8 @@ const DETAIL_FIELDS: [&str; 3] = ["properties", "vectors", "requests"];
 
 type Field = (String, String);
 
-/// False for a field that only `--dry-run` and `-v` show. An unusual value stays, such as an address from a variable.
+/// True if a plan field is shown before a question, and not only by `--dry-run` and `-v`. An unusual value is shown,
+/// such as an address from a variable.
 pub(super) fn bears_on_answer(name: &str, value: &str) -> bool {
     match name {
         "protocol" | "vectors" | "reason" | "other writers" => false,
@@ -27,7 +28,8 @@ pub(super) fn bears_on_answer(name: &str, value: &str) -> bool {
     }
 }
 
-/// Apart from the details, every field of every plan is shown: once if most plans have it, and otherwise below its plan.
+/// Formats the plans of a dry run. Apart from the details, every field of every plan is shown: once if most plans have
+/// it, and otherwise below its plan.
 pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
     if plans.len() <= MAX_FULL_PLANS {
         return plans.iter().map(|it| render_plan(it, paint)).collect();

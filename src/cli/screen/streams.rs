@@ -32,13 +32,13 @@ pub struct Settings {
 
 /// The streams of a run.
 pub struct Streams {
-    /// For data.
+    /// The stream for data.
     pub stdout: Out,
-    /// For human text.
+    /// The stream for human text.
     pub stderr: Out,
-    /// For the progress bar, if stderr is a terminal that supports it.
+    /// Where the progress bar is drawn, if stderr is a terminal that supports it.
     pub terminal: Option<ProgressDrawTarget>,
-    /// True if that terminal can show Unicode.
+    /// True if the terminal of stderr can show Unicode.
     pub is_unicode: bool,
     /// The clock.
     pub clock: Clock,

@@ -30,7 +30,7 @@ use textfile::TextFile;
 /// The label `kind` of a drill.
 const DRILL: &str = "drill";
 
-/// A listener that counts.
+/// A listener that turns events into Prometheus metrics.
 pub struct Metrics {
     clock: Clock,
     numbers: Arc<Numbers>,
@@ -43,7 +43,7 @@ pub struct Metrics {
 /// What is known about the collections of the run.
 #[derive(Default)]
 struct Collections {
-    /// How many of them have a job of their own.
+    /// The number of collections that have a job of their own.
     selected: usize,
     /// All collections of the server, if the run has listed them.
     existing: Option<Vec<CollectionName>>,
@@ -51,7 +51,7 @@ struct Collections {
     own_kind: Option<&'static str>,
     /// The labels of the standbys that the run syncs.
     standbys: Vec<Labels>,
-    /// The start of that sync, in Unix seconds.
+    /// When the sync of the standbys started, in Unix seconds.
     sync_started: i64,
 }
 
@@ -62,20 +62,20 @@ impl Collections {
     }
 }
 
-/// The current job.
+/// What the metrics listener knows about the current job.
 #[derive(Default)]
 struct JobMetrics {
-    /// Empty while no job runs.
+    /// The labels of the job's metrics; empty while no job runs.
     labels: Labels,
     /// The number of jobs in this slot so far.
     jobs: usize,
-    /// True if it handles only a part of its collection. Its success must not silence an alert about the whole.
+    /// True if the job handles only a part of its collection. Its success must not silence an alert about the whole.
     is_partial: bool,
     /// When the last batch of a lane was written. It is not committed yet.
     written: HashMap<LaneId, Duration>,
     /// The end of a complete job, in Unix seconds. It counts only if nothing fails after it.
     success: Option<(Labels, i64)>,
-    /// True if that job has not proven that it read all replicas.
+    /// True if the completed job has not proven that it read all replicas.
     is_unproven: bool,
 }
 
@@ -117,7 +117,7 @@ impl Metrics {
         self.server.as_ref().map(Server::address)
     }
 
-    /// From now on the file has no backups of other collections than these: the others were deleted.
+    /// Records which collections exist, so that the metrics file drops the backups of deleted ones.
     pub(crate) fn set_existing(&self, names: Vec<CollectionName>) {
         self.collections.lock().existing = Some(names);
     }
@@ -191,7 +191,7 @@ impl Metrics {
     }
 }
 
-/// False for a backup of a part of its collection, which never counts as a success.
+/// True if the backup covers its whole collection. A partial backup never counts as a success.
 fn is_whole(backup: &BackupOptions) -> bool {
     let selects_parts =
         backup.schema_only || backup.skip_vectors || !backup.subset.properties.is_empty();

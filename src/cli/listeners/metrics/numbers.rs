@@ -15,18 +15,18 @@ use crate::engine::Memory;
 use crate::error::{Error, Reaction};
 use crate::job::{JobId, JobKind, Tally};
 
-/// Names and values, in the order in which they are written.
+/// The names and values of a metric's labels, in the order in which they are written.
 pub(super) type Labels = Vec<(&'static str, String)>;
 
 /// The time of the last success, which is read back from the file.
 const LAST_SUCCESS_METRIC: &str = "elysiactl_last_success_timestamp_seconds";
-/// The time of the last success whose read of replicas was not proven, which is read back, too.
+/// The metric with the time of the last success whose read of replicas was not proven. It is read back from the file.
 const LAST_UNPROVEN_METRIC: &str = "elysiactl_last_unproven_timestamp_seconds";
-/// The time when a collection was first selected, which is read back, too.
+/// The metric with the time when a collection was first selected. It is read back from the file.
 const FIRST_ATTEMPT: &str = "elysiactl_first_attempt_timestamp_seconds";
-/// The start of the last complete sync of a standby, which is read back, too.
+/// The metric with the start of a standby's last complete sync. It is read back from the file.
 const STANDBY_SYNCED_METRIC: &str = "elysiactl_standby_synced_timestamp_seconds";
-/// What the last drill has measured, which is read back, too.
+/// The metric with the restore time of the last drill. It is read back from the file.
 const DRILL_SECONDS: &str = "elysiactl_drill_restore_seconds";
 const DRILL_RECALL: &str = "elysiactl_drill_recall_ratio";
 
@@ -90,7 +90,8 @@ fn keep_later(times: &Family<Labels, Gauge>, labels: &Labels, time: i64) {
 }
 
 impl Numbers {
-    /// `file` becomes a label of every series, because node_exporter refuses the same series in two files.
+    /// Registers all metrics. `file` becomes a label of every series, because node_exporter refuses the same series in
+    /// two files.
     pub fn new(file: Option<String>) -> Self {
         let label = file.map(|name| ("file".into(), name.into()));
         let numbers = Numbers {
@@ -359,7 +360,7 @@ impl Numbers {
     }
 }
 
-/// A line of a file about one collection.
+/// A parsed line of the metrics file: one value for one collection.
 struct Sample<'a> {
     metric: &'a str,
     kind: &'a str,
@@ -368,7 +369,7 @@ struct Sample<'a> {
 }
 
 impl<'a> Sample<'a> {
-    /// The label `file` may be missing.
+    /// Parses a line of the metrics file. The label `file` may be missing.
     fn parse(line: &'a str) -> Option<Self> {
         let (metric, rest) = line.split_once('{')?;
         let (labels, value) = rest.rsplit_once("\"} ")?;

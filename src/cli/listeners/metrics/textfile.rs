@@ -17,7 +17,8 @@ pub(super) struct TextFile {
 }
 
 impl TextFile {
-    /// Fails with [`Kind::Usage`] if the folder is not writable, or if the file has another content.
+    /// Prepares to write the metrics to `path`. Fails with [`Kind::Usage`] if the folder is not writable, or if the
+    /// file has another content.
     pub fn open(path: &Path) -> Result<Self> {
         let refused = |error: Error| error.with_kind(Kind::Usage);
         let folder = match path.parent() {
@@ -43,13 +44,13 @@ impl TextFile {
         })
     }
 
-    /// The name without its ending, and without the characters that a label cannot hold as they are.
+    /// The file's name as a label value: without its extension, and without the characters that need escaping.
     pub fn label(&self) -> String {
         let name = self.path.file_stem().unwrap_or_default().to_string_lossy();
         name.replace(['"', '\\', '\n'], "_")
     }
 
-    /// The text of the last run. Without a readable file there is none.
+    /// Reads the metrics that the last run wrote; empty if the file cannot be read.
     pub fn read(&self) -> String {
         fs::read_to_string(&self.path).unwrap_or_default()
     }

@@ -20,10 +20,10 @@ use crate::journal::StateDir;
 use crate::storage::{self, Destination};
 use crate::weaviate::{Client, Role};
 
-/// A server that needs longer offers no names. Together with the start of the program this is less than 200 ms.
+/// How long completion waits for the server's names. Together with the start of the program this is less than 200 ms.
 const SERVER_TIMEOUT: Duration = Duration::from_millis(120);
 
-/// The variable with another limit, for a distant server.
+/// The variable that overrides [`SERVER_TIMEOUT`], for a remote server.
 const OTHER_LIMIT: &str = "ELYSIACTL_COMPLETION_LIMIT";
 
 /// A value with a description.
@@ -60,7 +60,7 @@ fn argument_kind(path: &str, id: &str) -> Option<Kind> {
     }
 }
 
-/// Adds the values to all arguments of the command.
+/// Attaches the completion of values to all arguments of the command.
 pub(super) fn add_value_completions(
     command: Command,
     line: &[OsString],
@@ -105,7 +105,7 @@ fn with_paths(arg: Arg) -> Arg {
     }
 }
 
-/// The typed line.
+/// The incomplete command line that the shell asks to complete.
 struct Line {
     words: Vec<String>,
     environment: Environment,

@@ -166,7 +166,7 @@ async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
     Ok(request)
 }
 
-/// A side that may be the id of an archive.
+/// Resolves one side of a comparison, which may be the id of an archive.
 async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<TypedEnd> {
     let is_latest = word.starts_with("latest:")
         && matches!(named_profile(Some("latest"), &run.environment), Ok(None));

@@ -18,7 +18,7 @@ use crate::error::{Error, Result};
 use crate::model::CollectionName;
 use crate::storage::Destination;
 
-/// One end, as typed.
+/// One side of a copy or a comparison, as the user typed it.
 pub(super) enum TypedEnd {
     Archive(PathBuf),
     /// The server of several collections, by its profile.
@@ -71,7 +71,7 @@ impl fmt::Display for TypedEnd {
     }
 }
 
-/// What is only needed for the second end.
+/// The settings that only the second side of a copy or a comparison needs.
 pub(super) struct SecondEnd<'a> {
     pub typed: &'a str,
     /// The profile of the first end, and that end as typed.

@@ -18,7 +18,7 @@ pub(super) struct Names {
     pub alias: Option<CollectionName>,
 }
 
-/// Both ends as typed. With `--to` they name only servers.
+/// The source and the target of a copy as typed. With `--to` they name only servers.
 pub(super) fn typed_source_and_target(args: &CopyArgs) -> Result<(TypedEnd, TypedEnd)> {
     if let (None, [source, target]) = (&args.to, &args.ends[..]) {
         if source.contains(['*', '?']) && !source.contains('/') {

@@ -29,7 +29,7 @@ use summary::Summary;
 /// The default time limit of a hook.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// What is to be done at the end of the run.
+/// The hooks to run and the ping to send at the end of the run.
 #[derive(Default)]
 pub(super) struct Monitor {
     on_success: Option<Hook>,
@@ -152,7 +152,7 @@ fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) {
     screen.attach_metrics(metrics);
 }
 
-/// Flags take precedence over the profile.
+/// The settings for hooks and pings, in which flags take precedence over the profile.
 fn hook_settings(args: &MonitoringArgs, profile: HookSettings) -> HookSettings {
     HookSettings {
         on_success: args.on_success.clone().or(profile.on_success),

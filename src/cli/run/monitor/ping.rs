@@ -20,7 +20,7 @@ const TRIES: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// What healthchecks.io answers, with status 200, to a ping that it ignores.
 const IGNORED_PING_REPLIES: [&str; 2] = ["OK (not found)", "OK (rate limited)"];
-/// No more bytes of an answer are needed.
+/// The maximum number of bytes that are read from the reply to a ping.
 const LONGEST_ANSWER: usize = 64;
 
 /// A service that is told about this run.
@@ -31,7 +31,7 @@ pub(super) struct Ping {
 }
 
 impl Ping {
-    /// Sends nothing yet.
+    /// Prepares the pings to `url`. Sends nothing yet.
     pub fn new(url: &SecretString) -> Result<Self> {
         let url = parse(url)?;
         let (_, started) = oneshot::channel();
@@ -104,7 +104,7 @@ fn with_path_segment(url: &Url, name: &str) -> Url {
     url
 }
 
-/// Scheme and host.
+/// The scheme and the host of `url`, which can be shown without revealing a secret.
 fn scheme_and_host(url: &Url) -> String {
     format!(
         "{}://{}/…",

@@ -33,7 +33,7 @@ impl Write for LastLine {
 }
 
 impl Summary {
-    /// The listener that fills it.
+    /// A JSON listener that writes its last line into this summary.
     pub fn listener(&self) -> JsonLines {
         let writer = Arc::new(Mutex::new(LastLine(self.clone())));
         JsonLines::new(Out::new(writer, Paint::OFF), Clock::system())

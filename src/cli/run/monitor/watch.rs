@@ -26,7 +26,7 @@ use crate::printed;
 
 /// The time between two looks at the job.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The same for a job at a checkpoint, where each look takes requests.
+/// The time between two polls of a job at a checkpoint, where each poll takes requests.
 const AT_CHECKPOINT: Duration = Duration::from_secs(2);
 /// How long a scheduler may take to start the next task of a partitioned job.
 const BETWEEN_TASKS: Duration = Duration::from_mins(1);
