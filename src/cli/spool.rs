@@ -17,9 +17,9 @@ use crate::sync::Mutex;
 
 /// How long all writers together wait for a reader in the life of the process. A reader that keeps up therefore has each
 /// line before the job continues, and SIGKILL loses none.
-const COURTESY: Duration = Duration::from_millis(250);
+const READER_WAIT_BUDGET: Duration = Duration::from_millis(250);
 /// From this many waiting bytes on, a long listing on standard output waits instead of filling the memory.
-const MOST_DATA: usize = 16 << 20;
+const MAX_QUEUED_BYTES: usize = 16 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 static SPOOLS: OnceLock<Vec<Arc<Spool>>> = OnceLock::new();
@@ -109,7 +109,7 @@ impl Spool {
 
     /// Adds text to the queue. `is_data` is true for standard output.
     pub fn push(&self, text: Vec<u8>, is_data: bool) {
-        let mut queue = self.wait_while(|it| is_data && it.data_bytes > MOST_DATA);
+        let mut queue = self.wait_while(|it| is_data && it.data_bytes > MAX_QUEUED_BYTES);
         queue.bytes += text.len();
         queue.data_bytes += if is_data { text.len() } else { 0 };
         queue.texts.push_back((text, is_data));
@@ -165,7 +165,7 @@ impl Write for Spooled {
 
     fn flush(&mut self) -> std::io::Result<()> {
         let began = Instant::now();
-        let left = COURTESY.saturating_sub(self.spool.queue.lock().waited);
+        let left = READER_WAIT_BUDGET.saturating_sub(self.spool.queue.lock().waited);
         let mut queue = self.spool.wait_until_written(left);
         queue.waited += began.elapsed();
         Ok(())

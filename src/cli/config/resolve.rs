@@ -20,7 +20,7 @@ pub fn resolve(request: Request<'_>) -> Result<Settings> {
     if request.purpose == Purpose::Destroy
         && let Some(url) = &given
     {
-        check_is_meant(&request, url, chosen.as_ref())?;
+        refuse_ambiguous_server(&request, url, chosen.as_ref())?;
     }
     let fallback = match (&given, &chosen) {
         (None, None) => read_fallback(&request)?,
@@ -73,7 +73,7 @@ fn check_is_server_of_file(environment: &Environment, settings: &Settings) -> Re
 
 /// Refuses to delete or overwrite data at an address from the environment if the command names a profile or a file with
 /// another address.
-fn check_is_meant(
+fn refuse_ambiguous_server(
     request: &Request<'_>,
     url: &Sourced<Address>,
     chosen: Option<&Chosen>,

@@ -29,7 +29,7 @@ pub(crate) const UNFOLLOWED: &str = "ELYSIACTL_ENV_FILE_UNFOLLOWED";
 /// The variables with a server's address, in order of precedence.
 pub const ADDRESSES: [&str; 3] = ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"];
 /// The prefixes of the variables that belong to one server.
-const OF_SERVER: [&str; 8] = [
+const SERVER_VARIABLE_PREFIXES: [&str; 8] = [
     "WEAVIATE_",
     "WCD_",
     "ELYSIACTL_URL",
@@ -70,7 +70,11 @@ pub(crate) fn apply_and_set(
     })?;
     if names_another_server(&variables, environment) {
         // The environment wins, and the key in the file must not be sent there.
-        variables.retain(|(name, _)| !OF_SERVER.iter().any(|start| name.starts_with(start)));
+        variables.retain(|(name, _)| {
+            !SERVER_VARIABLE_PREFIXES
+                .iter()
+                .any(|start| name.starts_with(start))
+        });
         variables.push((OVERRIDDEN.to_owned(), shown.to_string()));
     }
     variables.extend(unfollowed_server(&variables).map(|it| (UNFOLLOWED.to_owned(), it)));

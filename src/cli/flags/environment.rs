@@ -163,10 +163,10 @@ impl Environment {
         self.without(is_about_server)
     }
 
-    /// This environment without the variables for which `is_to_go` returns true.
-    pub fn without(&self, is_to_go: impl Fn(&str) -> bool) -> Self {
+    /// This environment without the variables for which `should_remove` returns true.
+    pub fn without(&self, should_remove: impl Fn(&str) -> bool) -> Self {
         let mut environment = self.clone();
-        environment.variables.retain(|name, _| !is_to_go(name));
+        environment.variables.retain(|name, _| !should_remove(name));
         environment
     }
 

@@ -18,7 +18,7 @@ const COMMANDS: [(&str, &str); 8] = [
 
 /// The maximum number of commands that a hint names for a misplaced flag. A flag that more commands have is too general
 /// to tell which one was meant.
-const MOST_PLACES: usize = 3;
+const MAX_SUGGESTED_COMMANDS: usize = 3;
 
 /// The hint for a word that is no command of `group`, such as `elysiactl col`.
 pub(super) fn about_command(group: &str, typed: &str) -> Option<String> {
@@ -101,7 +101,8 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
         }
         _ => {
             let places = commands_with_flag(typed);
-            let is_clear = is_harmless(typed) && (1..=MOST_PLACES).contains(&places.len());
+            let is_clear =
+                is_harmless(typed) && (1..=MAX_SUGGESTED_COMMANDS).contains(&places.len());
             return is_clear.then(|| {
                 format!(
                     "{typed} is a flag of `{}`; for those of this command, run `{command} --help`",

@@ -14,7 +14,7 @@ const DESTRUCTIVE_WORDS: &str =
 const PREFIX: &str = "ELYSIACTL_";
 
 /// The variables that set no flag: the program's own, and those that a hook gets.
-const WITHOUT_FLAG: &str = "JOURNAL_STORE COMPLETE COMPLETION_LIMIT COMMIT ENV_FILE_USED ENV_FILE_OVERRIDDEN HOOK \
+const NON_FLAG_VARIABLES: &str = "JOURNAL_STORE COMPLETE COMPLETION_LIMIT COMMIT ENV_FILE_USED ENV_FILE_OVERRIDDEN HOOK \
     ENV_FILE_UNFOLLOWED ARCHIVE COLLECTION ERROR EXIT_CODE JOB JOBS KIND MEANING OBJECTS_DONE OBJECTS_REJECTED TEST_RETRY_DELAY \
     TEST_SHORT_LIMIT ENV_FILE_BARE_RESUME";
 
@@ -41,7 +41,8 @@ pub(crate) fn nearest<'a>(
 /// A warning for each variable that nothing reads, and whose name is near a known one.
 pub(crate) fn about_variables(environment: &Environment) -> Vec<String> {
     let set = environment.names().filter_map(|it| it.strip_prefix(PREFIX));
-    let set = Vec::from_iter(set.filter(|name| !WITHOUT_FLAG.split(' ').any(|it| it == *name)));
+    let set =
+        Vec::from_iter(set.filter(|name| !NON_FLAG_VARIABLES.split(' ').any(|it| it == *name)));
     if set.is_empty() {
         return Vec::new();
     }

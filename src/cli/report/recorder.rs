@@ -21,7 +21,7 @@ const SAMPLES_AT_CHECKPOINT: usize = 60;
 const SILENT_RETRY_WINDOW: Duration = Duration::from_secs(1);
 
 /// How many milliseconds the cleanup retries after a job has given up. So short a wait is not announced.
-const CLEANUP: i64 = 30_000;
+const CLEANUP_MILLIS: i64 = 30_000;
 
 /// An event in a job's history that the user is told at once. Times are in milliseconds.
 #[derive(Debug, PartialEq, Eq)]
@@ -89,7 +89,7 @@ impl ToldOutage {
     /// REST has returned without gRPC.
     fn is_outdated_by(self, present: ToldOutage, now: i64) -> bool {
         let has_passed = self.gives_up.is_some_and(|it| it <= now);
-        let waits_on = present.gives_up.is_none_or(|it| it - now > CLEANUP);
+        let waits_on = present.gives_up.is_none_or(|it| it - now > CLEANUP_MILLIS);
         has_passed && waits_on || present.is_only_grpc && !self.is_only_grpc
     }
 }

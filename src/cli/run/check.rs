@@ -64,7 +64,7 @@ async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
         moved: args.moved,
     });
     session.is_moved = args.moved;
-    run.look_first(&mut session);
+    run.fail_fast_if_interactive(&mut session);
     let (all, unmatched) = options(&session, &ends, args).await?;
     let mut request = Request::new(Work::Repair(all), limits);
     request.left_out = unmatched;
@@ -75,7 +75,7 @@ async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
 
 async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Read)?);
-    let session = limits.session_with_limits(&run.looking_session()?);
+    let session = limits.session_with_limits(&run.read_only_session()?);
     let server = Server {
         replicas: limits.replicas,
         ..ends.servers().main

@@ -45,7 +45,7 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
     let names = refuse_if_protected(&args.names, &ends.main.protect)?;
     let mut session = run.session(&args.job.tuning, &args.resume)?;
-    run.look_first(&mut session);
+    run.fail_fast_if_interactive(&mut session);
     let BackupFirst {
         backup_to,
         encrypt_to,
@@ -79,7 +79,7 @@ pub(super) async fn remove(run: &Run, args: &RmArgs) -> Result<Done> {
     let mut session = run.changing_session()?;
     // `rm` has no --resume and no --restart: it always continues an interrupted deletion.
     session.unfinished = Unfinished::Resume;
-    run.look_first(&mut session);
+    run.fail_fast_if_interactive(&mut session);
     let names = refuse_if_protected(&args.names, &ends.main.protect)?;
     let options = |name| ClearOptions {
         delete_schema: true,

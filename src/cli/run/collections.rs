@@ -86,7 +86,7 @@ fn collection_row_cells(details: &commands::CollectionDetails, is_json: bool) ->
 
 async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
     let connection = run.connect(Purpose::Read)?.connection;
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     let (rows, names) =
         commands::list_collection_details(&session, &connection, &args.names).await?;
     let missing = args.names.iter().find(|pattern| {
@@ -119,7 +119,7 @@ async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
 
 async fn show(run: &Run, args: &ShowArgs) -> Result<Done> {
     let connection = run.connect(Purpose::Read)?.connection;
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     for name in &args.names {
         let name = CollectionName::parse(name)?;
         let definition = commands::show_collection(&session, &connection, &name).await?;

@@ -59,7 +59,7 @@ pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
 }
 
 /// Warns that the backup needs something from the variables of this shell.
-pub(super) fn warn_of_need(run: &Run, needed: &str) {
+pub(super) fn warn_of_shell_dependency(run: &Run, needed: &str) {
     run.screen.warn(&format!(
         "the scheduled backup needs {needed}, and cron has none of this shell's variables; --env-file reads them from a file"
     ));

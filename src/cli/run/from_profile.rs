@@ -28,7 +28,7 @@ const BACKUP: &str = "col backup";
 const STATUS: &str = "status";
 
 /// The flags that limit a backup to a part of its collections.
-const OF_A_PART: &str = "tenant where ids property skip-vectors schema-only partition";
+const PARTIAL_BACKUP_FLAGS: &str = "tenant where ids property skip-vectors schema-only partition";
 
 /// What the profile's backup table adds to a command besides flags.
 #[derive(Default)]
@@ -157,7 +157,7 @@ impl FromProfile {
             ));
         }
         self.is_output_implied = self.table.is_some() && !draft.is_typed("output");
-        let is_whole = !OF_A_PART.split(' ').any(|flag| draft.has(flag));
+        let is_whole = !PARTIAL_BACKUP_FLAGS.split(' ').any(|flag| draft.has(flag));
         add_tenant_treatment(draft, table);
         add(
             draft,

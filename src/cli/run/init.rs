@@ -78,7 +78,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let written = existing_profile(Some(name), &edit.applied_to(&run.environment))?;
     edit.save()?;
     if storage::is_remote(place) && run.environment.get(env_file::USED).is_none() {
-        cron::warn_of_need(run, "the credentials of the object store");
+        cron::warn_of_shell_dependency(run, "the credentials of the object store");
     }
     if is_append_only {
         run.screen.note("these backups delete nothing; apply the retention with `backups prune`, and with credentials that may delete");
@@ -122,7 +122,7 @@ async fn try_backup(
     place: &Path,
     is_append_only: bool,
 ) -> Result<(BackupTrial, bool)> {
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     let mut trial = BackupTrial::default();
     trial
         .check_connection_and_permissions(&session, connection_for_profile(run, settings))
@@ -353,7 +353,7 @@ fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> 
         };
         let is_of_shell = |name| env_file::unless_from_file(&run.environment, name).is_some();
         if is_of_shell(key.as_str()) || is_of_shell(address) {
-            cron::warn_of_need(run, &format!("`{key}` and `{address}`"));
+            cron::warn_of_shell_dependency(run, &format!("`{key}` and `{address}`"));
         }
     }
     settings.connect()

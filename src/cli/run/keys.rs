@@ -132,7 +132,7 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
         }
     };
     let outdated = outdated_key(&run.profile()?.keys, &settings, &recipients);
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     let from = destination(&args.scope.from)?;
     let scope = Scope {
         collections: args.scope.collections.clone(),

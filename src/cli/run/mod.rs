@@ -431,7 +431,7 @@ impl Run {
     }
 
     /// A session for commands that change nothing; a signal stops them at once.
-    fn looking_session(&self) -> Result<Session> {
+    fn read_only_session(&self) -> Result<Session> {
         // Without a state directory there are no journals to read.
         let state = self.state_dir().unwrap_or_default();
         let mut session = self.plain_session(StateDir::look(&state), None)?;

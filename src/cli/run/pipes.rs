@@ -29,16 +29,16 @@ impl Run {
         }
         match done {
             Ok(done) => Ok(Done {
-                error: done.error.map(|error| self.about_input(error)),
+                error: done.error.map(|error| self.error_for_stdin(error)),
                 ..done
             }),
-            Err(error) => Err(self.about_input(error)),
+            Err(error) => Err(self.error_for_stdin(error)),
         }
     }
 
     /// Rewrites an error so that it names standard input instead of its temporary copy. The copy is deleted, so a later
     /// command needs the same input again.
-    fn about_input(&self, error: Error) -> Error {
+    fn error_for_stdin(&self, error: Error) -> Error {
         let error = self.screen.names.in_error(error);
         if error.can_be_salvaged() {
             return error.with_hint(format!(
@@ -57,7 +57,7 @@ impl Run {
                     .with_hint("write `< FILE` or a pipe, or name the archive"),
             );
         }
-        let session = self.looking_session()?;
+        let session = self.read_only_session()?;
         let copy =
             run_on_blocking_thread(move || pipes::receive(&session, &mut std::io::stdin().lock()))
                 .await?;
@@ -67,7 +67,7 @@ impl Run {
 
     /// Deletes the temporary folder of a piped archive, unless its job can be resumed.
     pub(super) async fn delete_folder_unless_resumable(&self, folder: PathBuf) -> Result<()> {
-        let session = self.looking_session()?;
+        let session = self.read_only_session()?;
         run_on_blocking_thread(move || pipes::release(&session, &folder)).await
     }
 

@@ -60,7 +60,7 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
         };
         let ends = Connections::to(run.connect(purpose)?);
         let mut session = run.session(&args.job.tuning, &args.resume)?;
-        run.look_first(&mut session);
+        run.fail_fast_if_interactive(&mut session);
         Ok((ends, session))
     };
     let earlier = same_selection::unfinished_job(run, args)?;

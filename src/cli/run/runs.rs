@@ -24,7 +24,7 @@ const HEADING: [&str; 8] = [
 ];
 
 pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done> {
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     let all = run_on_blocking_thread(move || commands::list_runs(&session, &from, &scope)).await?;
     if run.line.output.json {
         for listed in &all {

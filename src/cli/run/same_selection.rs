@@ -152,7 +152,7 @@ async fn choose_silently(
     earlier: &EarlierRestore,
 ) -> Result<Vec<PathBuf>> {
     let from = args.choice.from.as_deref().unwrap_or_default();
-    let mut session = run.looking_session()?;
+    let mut session = run.read_only_session()?;
     session.reporter = Arc::new(Silent);
     if !args.choice.is_by_collection() {
         let found = run.find_archives_in(|| Ok(session), &args.files, Some(from));

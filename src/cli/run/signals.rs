@@ -25,9 +25,9 @@ use crate::event::{Event, Reporter};
 use crate::sync::Mutex;
 
 /// A signal that follows the first one within this time belongs to the same stop.
-const SAME_STOP: Duration = Duration::from_millis(500);
+const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(500);
 /// How long output may take after a second signal or the end of the grace period.
-const LAST_OUTPUT: Duration = Duration::from_secs(1);
+const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The engine stops within --grace by itself; all other tasks are dropped this much later.
 const AFTER_GRACE: Duration = Duration::from_secs(1);
 
@@ -115,9 +115,9 @@ impl Signals {
             };
             // A disk that hangs must not hold the exit up.
             let _thread = std::thread::Builder::new().spawn(say_last_words);
-            let _ = wait.recv_timeout(LAST_OUTPUT);
+            let _ = wait.recv_timeout(FINAL_OUTPUT_TIMEOUT);
         }
-        spool::flush(|| began.elapsed() >= LAST_OUTPUT);
+        spool::flush(|| began.elapsed() >= FINAL_OUTPUT_TIMEOUT);
         std::process::exit(i32::from(code.0))
     }
 }
@@ -139,7 +139,7 @@ fn count_signals(numbers: &[Number], ready: impl FnOnce()) -> Result<std::conver
 
 /// The exit code for a signal that comes this long after the first one; `None` if it is no second signal.
 fn second_signal_code(number: Number, since_first: Duration) -> Option<ExitCode> {
-    if number == Number::HUP || since_first < SAME_STOP {
+    if number == Number::HUP || since_first < DUPLICATE_SIGNAL_WINDOW {
         None
     } else if number == Number::INT {
         Some(ExitCode::SECOND_INTERRUPT)
@@ -209,8 +209,9 @@ pub(super) fn wait_for_output(code: ExitCode) -> ExitCode {
     let began = Instant::now();
     let is_delivered = spool::flush(|| {
         let signals = SIGNALS.lock();
-        let limit = signals.grace.saturating_add(LAST_OUTPUT);
-        began.elapsed() >= LAST_OUTPUT && signals.first.is_some_and(|it| it.elapsed() >= limit)
+        let limit = signals.grace.saturating_add(FINAL_OUTPUT_TIMEOUT);
+        began.elapsed() >= FINAL_OUTPUT_TIMEOUT
+            && signals.first.is_some_and(|it| it.elapsed() >= limit)
     });
     // A second signal that is ending the process decides the exit code.
     drop(SIGNALS.lock());

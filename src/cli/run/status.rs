@@ -22,7 +22,7 @@ const MOST_SHOWN: usize = 2;
 
 pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
     let connected = run.connect(Purpose::Read)?;
-    let mut session = run.looking_session()?;
+    let mut session = run.read_only_session()?;
     session.state = run.jobs()?;
     let from = commands::absolute_path(&destination(&args.scope.from)?)?;
     let selector = Selector {

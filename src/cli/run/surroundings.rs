@@ -24,11 +24,11 @@ use crate::error::Result;
 use crate::journal::StateDir;
 
 /// The recorded flags about the connection, by the names of their members. The job's state has the others.
-const OF_CONNECTION: [&str; 4] = ["timeout", "transport", "wait_for_server", INSECURE];
+const CONNECTION_FLAGS: [&str; 4] = ["timeout", "transport", "wait_for_server", INSECURE];
 const INSECURE: &str = "insecure_skip_verify";
 const OF_LOG: [&str; 2] = ["log_file", "log_format"];
 /// The flags that name files with secrets. Only the paths are recorded.
-const OF_KEYS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key"];
+const KEY_FILE_FLAGS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key"];
 const PATHS: [&str; 2] = ["log_file", "metrics_file"];
 const HOOKS: [&str; 2] = ["on_success", "on_failure"];
 /// With the paths of keys, the only flags that a checkpoint has. The request has the limits.
@@ -73,13 +73,13 @@ impl Surroundings {
         let tuning = TuningArgs::augment_args(clap::Command::new(""));
         let of_tuning = tuning.get_arguments().map(|arg| arg.get_id().as_str());
         let ids = of_tuning
-            .chain(OF_CONNECTION)
+            .chain(CONNECTION_FLAGS)
             .chain(OF_LOG)
-            .chain(OF_KEYS)
+            .chain(KEY_FILE_FLAGS)
             .filter(|id| *id != PING);
         let values = |id: &str| {
             let text = |value: OsString| {
-                let absolute = (PATHS.contains(&id) || OF_KEYS.contains(&id))
+                let absolute = (PATHS.contains(&id) || KEY_FILE_FLAGS.contains(&id))
                     .then(|| std::path::absolute(&value).ok());
                 absolute
                     .flatten()
@@ -121,7 +121,7 @@ impl Surroundings {
         if place.0.is_none() {
             return self;
         }
-        let is_harmless = |id: &str| CHECKPOINT_FLAGS.contains(&id) || OF_KEYS.contains(&id);
+        let is_harmless = |id: &str| CHECKPOINT_FLAGS.contains(&id) || KEY_FILE_FLAGS.contains(&id);
         self.flags.retain(|id, _| is_harmless(id));
         Surroundings {
             flags: self.flags,
@@ -211,7 +211,7 @@ pub(super) fn apply_recorded_surroundings(
         |id: &str| line.given(id).is_some() && !line.globals.variables.contains_key(&flag(id));
     let mut flags = Vec::new();
     for (id, values) in &found.flags {
-        let applies = is_resume || OF_CONNECTION.contains(&id.as_str());
+        let applies = is_resume || CONNECTION_FLAGS.contains(&id.as_str());
         // The certificate of another server is verified.
         if !applies || is_typed(id) || id == INSECURE && is_typed("url") {
             continue;

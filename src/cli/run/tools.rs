@@ -18,7 +18,7 @@ use crate::sandbox::{Sandbox, Settings};
 
 pub(super) async fn health(run: &Run) -> Result<Done> {
     let connected = run.connect(Purpose::Read)?;
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     let plan = commands::health(&session, &connected.connection).await?;
     let plan = run.screen.with_origin(&plan);
     run.print_plan("health", &plan)?;

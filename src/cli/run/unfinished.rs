@@ -59,8 +59,10 @@ pub(super) fn complete(
             verb.into(),
             id.as_str().into(),
         ];
-        let flags = Draft::of(words, environment)?
-            .flags_without(job.as_ref().map_or(&[], |it| flags_without_word(&line, it)));
+        let flags = Draft::of(words, environment)?.flags_without(
+            job.as_ref()
+                .map_or(&[], |it| flags_implied_by_resume(&line, it)),
+        );
         let words = [&start[..], &flags].concat();
         let mut completed = CommandLine::parse(words.clone(), environment).ok()?;
         completed.command.set_bare_resume(BareResume {
@@ -149,7 +151,7 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
 }
 
 /// The flags of a backup or a restore that `jobs resume` honours although it has no such flags itself.
-fn flags_without_word(line: &CommandLine, job: &State) -> &'static [&'static str] {
+fn flags_implied_by_resume(line: &CommandLine, job: &State) -> &'static [&'static str] {
     let output = line.given("output").and_then(|words| {
         commands::absolute_path(&destination(words.first()?.to_str()?).ok()?).ok()
     });
@@ -171,7 +173,7 @@ fn other_flag(line: &CommandLine, job: &State) -> Option<String> {
         .get_arguments()
         .filter(|it| line.given(it.get_id().as_str()).is_some());
     let is_other = |flag: &&str| {
-        !flags_without_word(line, job).contains(flag)
+        !flags_implied_by_resume(line, job).contains(flag)
             && resume.get_arguments().all(|it| it.get_long() != Some(flag))
     };
     given

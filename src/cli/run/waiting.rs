@@ -41,7 +41,7 @@ pub(super) fn limits_from_start(line: &CommandLine) -> Option<&TuningArgs> {
 impl Run {
     /// A session for listing and choosing the archives of the command; a signal stops it at once.
     pub(super) fn choosing_session(&self) -> Result<Session> {
-        let mut session = self.looking_session()?;
+        let mut session = self.read_only_session()?;
         if let Some(tuning) = limits_from_start(&self.line) {
             session.policy.patience = tuning.patience();
         }
@@ -49,7 +49,7 @@ impl Run {
     }
 
     /// If a question will be asked, reports an unreachable server within seconds.
-    pub(super) fn look_first(&self, session: &mut Session) {
+    pub(super) fn fail_fast_if_interactive(&self, session: &mut Session) {
         if will_ask(&self.line) {
             session.policy.first_contact = Some(FIRST_LOOK);
         }

@@ -33,7 +33,7 @@ use crate::journal::StateDir;
 use crate::sync::{Heartbeat, Mutex};
 use failures::Failures;
 use names::Names;
-use plans::{bears_on_answer, render_plans};
+use plans::{is_shown_in_prompt, render_plans};
 pub use streams::{Settings, Streams};
 
 /// The time between two writes of a history.
@@ -251,7 +251,7 @@ impl Screen {
         let mut plan = self.with_origin(plan);
         if self.settings.verbosity == 0 {
             plan.fields
-                .retain(|(name, value)| bears_on_answer(name, value));
+                .retain(|(name, value)| is_shown_in_prompt(name, value));
         }
         plan
     }

@@ -20,7 +20,7 @@ type Field = (String, String);
 
 /// True if a plan field is shown before a question, and not only by `--dry-run` and `-v`. An unusual value is shown,
 /// such as an address from a variable.
-pub(super) fn bears_on_answer(name: &str, value: &str) -> bool {
+pub(super) fn is_shown_in_prompt(name: &str, value: &str) -> bool {
     match name {
         "protocol" | "vectors" | "reason" | "other writers" => false,
         "exists" => value != "yes",
@@ -109,7 +109,7 @@ mod tests {
             ("vectors of objects", "left out", true),
             ("downtime", "about 0.2 s", true),
         ] {
-            assert_eq!(bears_on_answer(name, value), is_shown, "{name}: {value}");
+            assert_eq!(is_shown_in_prompt(name, value), is_shown, "{name}: {value}");
         }
     }
 

@@ -107,7 +107,7 @@ async fn confirm_and_delete(
 }
 
 async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
-    let mut session = run.looking_session()?;
+    let mut session = run.read_only_session()?;
     session.is_dry_run = args.deletion.dry_run;
     let from = destination(&args.scope.from)?;
     let wanted = args.accept_loss.clone();

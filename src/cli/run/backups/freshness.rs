@@ -15,7 +15,7 @@ use crate::error::{Error, Kind, Result};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     let from = destination(&args.scope.from)?;
     let now = Timestamp::now();
     let scope = scope(&args.scope);

@@ -18,7 +18,7 @@ use crate::event::Plan;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
 pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     let from = destination(&args.scope.from)?;
     let scope = scope(&args.scope);
     let listing =
@@ -144,7 +144,7 @@ fn with_outline(
 }
 
 pub(super) async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
-    let session = run.looking_session()?;
+    let session = run.read_only_session()?;
     let by_path = split_archive_path(&args.id, &args.from)?;
     let path = by_path.as_ref().map(|(folder, name)| folder.join(name));
     let (from, id) = by_path.unwrap_or((destination(&args.from)?, args.id.clone()));

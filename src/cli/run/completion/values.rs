@@ -24,7 +24,7 @@ use crate::weaviate::{Client, Role};
 const SERVER_TIMEOUT: Duration = Duration::from_millis(120);
 
 /// The variable that overrides [`SERVER_TIMEOUT`], for a remote server.
-const OTHER_LIMIT: &str = "ELYSIACTL_COMPLETION_LIMIT";
+const TIMEOUT_VARIABLE: &str = "ELYSIACTL_COMPLETION_LIMIT";
 
 /// A value with a description.
 type Value = (String, String);
@@ -139,7 +139,7 @@ impl ValueCompleter for Values {
 
 impl Line {
     fn limit(&self) -> Duration {
-        let other = self.environment.get(OTHER_LIMIT);
+        let other = self.environment.get(TIMEOUT_VARIABLE);
         let other = other.and_then(|limit| humantime::parse_duration(limit).ok());
         other.unwrap_or(SERVER_TIMEOUT)
     }

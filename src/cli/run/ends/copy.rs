@@ -46,7 +46,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     };
     let target = servers.connect(&two, Some(second), purpose)?;
     let mut session = run.session(&args.job.tuning, &args.resume)?;
-    run.look_first(&mut session);
+    run.fail_fast_if_interactive(&mut session);
     let names = names::collections_to_copy(&session, &source.connection, args).await?;
     let reshape = requested_definition_changes(&args.definition)?;
     let options = |names| options(args, names, reshape.clone());

@@ -174,7 +174,7 @@ async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<Ty
     if let Some(from) = from
         && !is_path(word)
     {
-        let session = run.looking_session()?;
+        let session = run.read_only_session()?;
         let from = destination(from)?;
         let exactly = word.to_owned();
         let found =

@@ -27,9 +27,9 @@ use crate::printed;
 /// The time between two looks at the job.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time between two polls of a job at a checkpoint, where each poll takes requests.
-const AT_CHECKPOINT: Duration = Duration::from_secs(2);
+const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a scheduler may take to start the next task of a partitioned job.
-const BETWEEN_TASKS: Duration = Duration::from_mins(1);
+const NEXT_TASK_TIMEOUT: Duration = Duration::from_mins(1);
 /// The minimum time between two lines in a pipe.
 const LINE_EVERY: Duration = Duration::from_secs(10);
 
@@ -77,7 +77,9 @@ pub(in crate::cli::run) async fn watch(
             holder = listed.holder.clone().or(holder);
             view.show(&listed.state?, jobs.progress(&id)?, &jobs.read_history(&id))?;
         }
-        let every = jobs.checkpoint().map_or(POLL_INTERVAL, |_| AT_CHECKPOINT);
+        let every = jobs
+            .checkpoint()
+            .map_or(POLL_INTERVAL, |_| CHECKPOINT_POLL_INTERVAL);
         tokio::time::sleep(every).await;
         reload_job_shares(&jobs, Some(&id))?;
     };
@@ -93,7 +95,7 @@ fn reload_job_shares(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
     if let Some(log) = id.and_then(|id| checkpoint.log_name_of_job(id)) {
         checkpoint.fetch_log(&log)?;
     }
-    commands::sum_up_share_progress(checkpoint, id, BETWEEN_TASKS)
+    commands::sum_up_share_progress(checkpoint, id, NEXT_TASK_TIMEOUT)
 }
 
 fn job_deleted_error(id: &JobId) -> Error {
