@@ -444,7 +444,7 @@ impl Run {
         self.plain_session(self.state()?, Some(GRACE))
     }
 
-    /// Creates a session for a command without a job. `grace` is `None` for a session that only reads, and so needs no
+    /// Creates the basic session that others build on. `grace` is `None` for a session that only reads, and so needs no
     /// time after a signal.
     fn plain_session(&self, state: StateDir, grace: Option<Duration>) -> Result<Session> {
         let stop = signals::new_stop(grace)?;
