@@ -94,7 +94,7 @@ fn rule_for_property(property: &PropertyType) -> Option<Rule> {
     }
 }
 
-/// True if this JSON number needs no conversion. A number with at most 18 digits always fits into int64.
+/// True if this JSON text is an integer with at most 18 digits. It always fits into int64, and needs no conversion.
 fn is_plain_int(json: &str) -> bool {
     let digits = json.strip_prefix('-').unwrap_or(json);
     (1..=18).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit())

@@ -23,7 +23,8 @@ const SLOW_BYTES_PER_SECOND: f64 = 1_500_000.0;
 /// [`SLOW_BYTES_PER_SECOND`] holds while at most this number of requests share the link. Each of more requests gets
 /// less of the same link.
 const USUAL_REQUESTS: usize = 3;
-/// The minimum size of a transfer whose speed is measured. Smaller ones say nothing about the link.
+/// The minimum size of a reply whose speed is measured, and of a request that can prove a fast link. Smaller ones say
+/// nothing about the speed.
 const MIN_MEASURED_BYTES: usize = 32 << 10;
 /// The minimum delay of a request that can show a slow link. A request that is held back for a shorter time may only
 /// have waited for a processor.

@@ -51,6 +51,7 @@ struct ThrottleState {
     max_in_flight: Option<usize>,
     /// The number of answers since `max_in_flight` has changed.
     answers: u32,
+    /// The number of answers that make `max_in_flight` grow.
     answers_to_widen: u32,
     /// True if the last change of `max_in_flight` was an increase.
     is_widened: bool,

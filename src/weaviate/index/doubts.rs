@@ -30,7 +30,7 @@ pub(crate) struct Doubts {
     pub(super) indexed_again: BTreeSet<Key>,
     /// The number of objects that were in doubt and could only be written again as they are.
     pub(super) unmended: u64,
-    /// The outages of replicas. They are stored after the other fields. Older records lack it.
+    /// The outages of replicas. They are stored after the other fields. Older records lack them.
     #[serde(skip)]
     pub(super) outages: Outages,
 }

@@ -16,7 +16,9 @@ use crate::weaviate::http::client::Client;
 const FLAT_SEARCH_CUTOFF: u64 = 40_000;
 /// The default of `trainingLimit`.
 const TRAINING_LIMIT: u64 = 100_000;
+/// The default of PQ's `centroids`.
 const CENTROIDS: u64 = 256;
+/// The default of HFresh's `rescoreLimit`.
 const RESCORE_LIMIT: u64 = 350;
 /// The default of `trainingLimit` for RQ with `centering`.
 const RQ_TRAINING_LIMIT: u64 = 10_000;

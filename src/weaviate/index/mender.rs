@@ -208,8 +208,9 @@ impl Mender {
         }
     }
 
-    /// Checks the nodes, and returns the number of outages so far. Fails with a transient error while a replica of this
-    /// tenant is down.
+    /// Checks the nodes, and returns the number of outages so far; 0 if replicas are not checked. Fails with a
+    /// transient error while a node is starting or a replica of this tenant is down, unless the client may continue
+    /// without it.
     pub async fn look_at_nodes(&self, tenant: &Tenant) -> Result<u64> {
         if !self.client.checks_replicas(&self.name) {
             return Ok(0);
@@ -238,7 +239,8 @@ impl Mender {
         are_up.map(|()| count)
     }
 
-    /// Repairs what interrupted writes may have left of these objects, so that they are no longer in doubt.
+    /// Ends the doubts about these objects: has those with an unfinished write indexed again, and gives the others
+    /// their true values. Objects that cannot be indexed again are only counted.
     pub async fn resolve(&self, keys: &[Key]) -> Result<()> {
         let is_unfinished = |key: &Key| self.doubts.lock().unfinished.contains(key);
         let (unfinished, others): (Vec<Key>, Vec<Key>) =
@@ -272,8 +274,8 @@ impl Mender {
         Ok(stuck)
     }
 
-    /// Makes one attempt to have these objects indexed again. Returns the objects for which a request has failed. There
-    /// must be at least one key.
+    /// Makes one attempt to have these objects indexed again, and adds those for which that is impossible to `stuck`.
+    /// Returns the objects for which a request has failed. There must be at least one key.
     async fn mend_once(&self, keys: &[Key], stuck: &mut Vec<Key>) -> Result<BTreeMap<Key, Error>> {
         self.client
             .expect_replicas(&self.name, &keys[0].tenant)

@@ -326,8 +326,8 @@ impl Client {
         }
     }
 
-    /// The consistency level at which a write reaches every replica. Below it, the server would not tell if one replica
-    /// has stored objects and not indexed them.
+    /// The consistency level of a write: ALL, or QUORUM if the job continues without a replica; `None` if replicas are
+    /// not checked. Below that level, the server would not tell if one replica has stored objects and not indexed them.
     pub(in crate::weaviate) fn level_of_all(&self, name: &CollectionName) -> Option<Level> {
         self.checked(name).map(|_| self.highest_level())
     }

@@ -24,7 +24,7 @@ pub(super) enum ReferenceWriteState {
     Replacing(usize),
     /// All lists were sent, but must be read back, because the server's empty reply proves nothing.
     Unproven,
-    /// Nothing more is sent for the object.
+    /// The references are written, or were given up. Centroids and indexing may still be due.
     Settled,
 }
 

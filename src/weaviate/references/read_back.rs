@@ -16,6 +16,7 @@ use crate::weaviate::references::sink::ReferenceSink;
 
 /// The maximum number of objects in one listing.
 const MAX_OBJECTS: usize = 200;
+/// The maximum bytes in one listing, estimated from the usual size of an object.
 const MAX_BYTES: usize = 4 << 20;
 
 impl ReferenceSink {

@@ -21,6 +21,7 @@ use crate::weaviate::replicas::state::ReplicatedCollection;
 const NOT_REPAIRED: &str = "read repair error";
 /// The server's words in a failed read repair, if a read-only replica refused to store the object (1.40).
 const LIVE_IS_NEWER: &str = "overwrite stale object";
+/// The server's words in a failed read repair, if a read-only replica refused to store the deletion (1.40).
 const DELETION_IS_NEWER: &str = "overwrite deleted object";
 
 /// One version of an object.

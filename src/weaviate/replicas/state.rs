@@ -53,6 +53,7 @@ pub(crate) struct Evidence {
     /// The sum of the ids of the objects that were read.
     #[serde(skip)]
     pub ids: Wrapping<u128>,
+    /// The sum of the ids in the read before this one.
     #[serde(skip)]
     pub earlier_ids: Option<Wrapping<u128>>,
     /// The latest creation time that any read of this run has seen.

@@ -15,7 +15,8 @@ pub struct Reason {
     pub is_of_definition: bool,
 }
 
-/// Texts of the server (1.27 to 1.40) for objects that do not match the definition, with hints.
+/// Texts of the server (1.27 to 1.40) for objects that do not match the definition, or whose vectorizer refuses its API
+/// key, with hints.
 const SCHEMA_MISMATCH_TEXTS: [(&str, &str); 7] = [
     (
         "failed with status: 401",

@@ -33,9 +33,9 @@ impl Client {
         Ok((first?, second?))
     }
 
-    /// Does `work`, and meanwhile sends a remote server the `question` whose answer is needed later. The answer is
-    /// `None` if the server is local, the question has failed, or the work has changed the schema. The caller then asks
-    /// when it is due.
+    /// Does `work`, and meanwhile sends a server with a long round trip the `question` whose answer is needed later.
+    /// The answer is `None` if the round trip is short, the question has failed, or the work has changed the schema.
+    /// The caller then asks when it is due.
     pub(crate) async fn ask_ahead<A, B>(
         &self,
         work: impl Future<Output = Result<A>>,

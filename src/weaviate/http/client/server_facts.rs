@@ -66,7 +66,7 @@ pub(in crate::weaviate) struct CachedAnswers {
     pub are_doubted: AtomicBool,
 }
 
-/// Which methods of counting objects the server is known to support.
+/// Which methods of counting objects have proved unavailable, and whether objects had to be listed instead.
 #[derive(Default)]
 pub(in crate::weaviate) struct CountMethods {
     pub has_no_aggregate: AtomicBool,
@@ -76,7 +76,9 @@ pub(in crate::weaviate) struct CountMethods {
 
 /// No objects had to be listed in order to count them. The later states are [`LISTED`] and [`REPORTED`].
 pub(in crate::weaviate) const NOT_LISTED: u8 = 0;
+/// Objects had to be listed in order to count them, and this was not reported yet.
 pub(in crate::weaviate) const LISTED: u8 = 1;
+/// It was reported that objects had to be listed in order to count them.
 pub(in crate::weaviate) const REPORTED: u8 = 2;
 
 impl CountMethods {

@@ -20,7 +20,7 @@ const OBJECT_BYTES_PER_REQUEST: usize = 16 << 20;
 /// The whole collection is read instead of single ids if it has fewer than this many objects for each wanted id.
 const WORTH_READING_ALL: u64 = 50;
 
-/// The reason that is reported for an object of a repeated batch that no longer exists.
+/// The reason that is reported for an object that was to be read again and no longer exists.
 const DELETED_FROM_SOURCE_REASON: &str = "it was deleted from the source in the meantime";
 
 impl CollectionSource {

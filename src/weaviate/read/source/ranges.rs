@@ -84,7 +84,7 @@ fn next_piece_to_halve(pieces: &[Piece], count: f64, share: f64) -> Option<usize
     (rest > 0.0 && (rest > share / 4.0 || !is_plausible)).then_some(at)
 }
 
-/// For each of these fractions, the id below which that fraction of the objects lies.
+/// For each of these fractions, the id up to which that fraction of the objects is estimated to lie.
 fn quantiles(pieces: &[Piece], fractions: &[f64]) -> Vec<u128> {
     let mut points = Vec::new();
     let mut total = 0.0;

@@ -13,7 +13,7 @@ use crate::weaviate::write::sink::Batch;
 /// The number of equal rejections that is enough to stop the job.
 const EQUAL_REJECTIONS_TO_STOP: u64 = 10;
 
-/// Holds back other batches until the first one has shown that the objects match the definition.
+/// Holds back other batches until an object is stored, or is rejected for another reason than the definition.
 pub(super) struct FirstBatch {
     /// True after an object was stored or was rejected for another reason.
     is_over: AtomicBool,

@@ -14,7 +14,7 @@ use crate::weaviate::write::sink::{Batch, CollectionSink};
 const AT_ONCE: usize = 8;
 
 impl CollectionSink {
-    /// The sink's [`Mender`]; `None` if this batch is not written to several replicas.
+    /// The sink's [`Mender`], if it has one; `None` if the batch is empty or replicas are not checked.
     fn mender_if_replicated(&self, batch: &Batch) -> Option<&Mender> {
         if batch.request.len() == 0 || !self.client.checks_replicas(&self.name) {
             return None;
@@ -42,8 +42,8 @@ impl CollectionSink {
         Ok(())
     }
 
-    /// Flushes the indexes of all replicas, and fails with a transient error if a node may have restarted during the
-    /// batch. Called when every object has its result.
+    /// Flushes the indexes of all replicas, as far as the server allows it. Fails with a transient error if a node may
+    /// have restarted during the batch. Called when every object has its result.
     pub(super) async fn flush_replicas(&self, batch: &mut Batch) -> Result<()> {
         let Some(mender) = self.mender_if_replicated(batch) else {
             return Ok(());
