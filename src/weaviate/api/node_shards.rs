@@ -13,7 +13,7 @@ use crate::error::{Remedy, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::shards::{READ_ONLY, SLOW_LISTING_THRESHOLD, ShardState, ShardStatus};
-use crate::weaviate::checks::mode::{END_THE_MODE, READ_ONLY_MODES};
+use crate::weaviate::checks::mode::{END_MODE_HINT, READ_ONLY_MODES};
 use crate::weaviate::checks::replicas::UNAVAILABLE;
 use crate::weaviate::http::client::Client;
 
@@ -64,7 +64,7 @@ impl Client {
                 let message = format!("OPERATIONAL_MODE={mode} refuses all writes on {names}");
                 return Err(self
                     .refused(message)
-                    .with_remedy(Remedy::EndReadOnlyMode, END_THE_MODE));
+                    .with_remedy(Remedy::EndReadOnlyMode, END_MODE_HINT));
             }
         }
         let mut all = Vec::from_iter(nodes.into_iter().filter_map(|it| it.shards).flatten());

@@ -21,7 +21,7 @@ pub struct Creatable {
 /// Converts a definition that was read to one that can be created, with the automatic creation and activation of tenants
 /// turned off.
 pub fn creatable(definition: &Definition) -> Result<Creatable> {
-    to_creatable(definition, pin_automation)
+    to_creatable(definition, turn_off_automation)
 }
 
 /// Like [`creatable`], with the final settings. Any later update of the definition would train PQ and SQ for good.
@@ -61,7 +61,7 @@ pub(super) fn with_vectorizer(class: &mut Value) -> Result<&mut Map<String, Valu
     Ok(class)
 }
 
-fn pin_automation(class: &mut Map<String, Value>) {
+fn turn_off_automation(class: &mut Map<String, Value>) {
     if let Some(config) = class
         .get_mut("multiTenancyConfig")
         .and_then(Value::as_object_mut)

@@ -15,7 +15,7 @@ use crate::error::{Error, Remedy, Result};
 use crate::model::CollectionName;
 use crate::weaviate::http::client::Client;
 
-const START_THE_NODE: &str = "start the node, or pass --allow-degraded to continue without it";
+const START_NODE_HINT: &str = "start the node, or pass --allow-degraded to continue without it";
 
 /// The status of a replica that does not answer. Other servers leave such a replica out.
 pub(in crate::weaviate) const UNAVAILABLE: &str = "UNAVAILABLE";
@@ -150,7 +150,7 @@ impl Client {
             self.missing.lacking.get_or_init(|| what);
             return Ok(());
         }
-        Err(Error::transient(what).with_remedy(Remedy::StartNode, START_THE_NODE))
+        Err(Error::transient(what).with_remedy(Remedy::StartNode, START_NODE_HINT))
     }
 
     async fn describe_down_nodes(&self) -> String {

@@ -122,7 +122,7 @@ impl ServerCertVerifier for Trust {
             match by.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
             {
                 // webpki checks the validity period before it checks the allowed use of the certificate.
-                Err(error) if is_named && (is_of_authority(&error) || has_no_names(&error)) => {
+                Err(error) if is_named && (is_ca_as_end_entity(&error) || has_no_names(&error)) => {
                     has_name(end_entity, server_name).map(|()| ServerCertVerified::assertion())
                 }
                 judged => judged,
@@ -158,7 +158,7 @@ impl ServerCertVerifier for Trust {
     }
 }
 
-fn is_of_authority(error: &rustls::Error) -> bool {
+fn is_ca_as_end_entity(error: &rustls::Error) -> bool {
     match error {
         rustls::Error::InvalidCertificate(CertificateError::Other(other)) => {
             other.to_string().contains("CaUsedAsEndEntity")

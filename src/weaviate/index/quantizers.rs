@@ -53,15 +53,15 @@ impl Quantizers {
 
     /// The number of objects that a tenant needs for each of its shards to have about `trainingLimit`.
     pub fn limit(&self) -> u64 {
-        self.for_each_shard(|it| it.limit).max(self.least())
+        self.total_over_shards(|it| it.limit).max(self.least())
     }
 
     /// The minimum number of objects in a tenant. With fewer, a training fails.
     pub fn least(&self) -> u64 {
-        self.for_each_shard(|it| it.least)
+        self.total_over_shards(|it| it.least)
     }
 
-    fn for_each_shard(&self, number: fn(&TrainableQuantizer) -> u64) -> u64 {
+    fn total_over_shards(&self, number: fn(&TrainableQuantizer) -> u64) -> u64 {
         let most = self.learners.values().map(number).max();
         most.unwrap_or(0).max(1).saturating_mul(self.shards)
     }

@@ -214,11 +214,11 @@ impl CollectionSource {
         limit: u32,
         plan: ReadPlan,
     ) -> Result<ReadPage> {
-        self.list_in_turn(tenant, after, limit, Purpose::Probe(plan))
+        self.list_for(tenant, after, limit, Purpose::Probe(plan))
             .await
     }
 
-    async fn list_in_turn(
+    async fn list_for(
         &self,
         tenant: &Tenant,
         after: Option<ObjectId>,
@@ -334,7 +334,7 @@ impl CollectionSource {
         loop {
             let read_ahead = &mut ReadAhead::default();
             let purpose = Purpose::Page(read_ahead);
-            let page = match self.list_in_turn(tenant, after, 1_000, purpose).await {
+            let page = match self.list_for(tenant, after, 1_000, purpose).await {
                 Err(error) if is_unreadable(&error) => return Ok(None),
                 page => page?,
             };
@@ -435,10 +435,7 @@ impl CollectionSource {
                         read_ahead.allow_next(end, most);
                     }
                     let purpose = Purpose::Page(&mut *read_ahead);
-                    (
-                        limit,
-                        self.list_in_turn(tenant, after, limit, purpose).await,
-                    )
+                    (limit, self.list_for(tenant, after, limit, purpose).await)
                 };
                 let mut page = match listed {
                     Ok(page) => page,

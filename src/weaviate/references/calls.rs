@@ -135,7 +135,10 @@ impl Client {
         struct Appended {
             result: StoredResult,
         }
-        let references: Vec<Value> = links.iter().flat_map(|links| sent(name, links)).collect();
+        let references: Vec<Value> = links
+            .iter()
+            .flat_map(|links| references_to_send(name, links))
+            .collect();
         let count = references.len();
         let path = &self.at_every_replica(name, "batch/references".to_owned());
         let reply = self.post(path, &references.into()).await?;
@@ -154,7 +157,10 @@ impl Client {
     }
 }
 
-fn sent<'a>(name: &'a CollectionName, links: &'a Links) -> impl Iterator<Item = Value> + 'a {
+fn references_to_send<'a>(
+    name: &'a CollectionName,
+    links: &'a Links,
+) -> impl Iterator<Item = Value> + 'a {
     let id = links.key.id.to_string();
     let tenant = links.key.tenant.name();
     links.lists.iter().flat_map(move |list| {

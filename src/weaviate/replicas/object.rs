@@ -92,7 +92,7 @@ impl Client {
             if self.replicas().consistency == Consistency::One
                 && collection.settings().deletes_on_conflict
             {
-                return self.show_at(Level::One, request).await;
+                return self.fetch_at_level(Level::One, request).await;
             }
             // Nothing is repaired during a block. A quorum could then miss for good a version that the pages show.
             let level = if collection.is_blocked() {
@@ -114,7 +114,7 @@ impl Client {
         self.newest_object(ObjectRequest::whole(name, key)).await
     }
 
-    pub(in crate::weaviate) async fn show_at(
+    pub(in crate::weaviate) async fn fetch_at_level(
         &self,
         level: Level,
         request: ObjectRequest<'_>,
@@ -133,7 +133,7 @@ impl Client {
         let settings = collection.settings();
         let mut refusal = None;
         if !settings.deletes_on_conflict {
-            match self.show_at(level, request).await {
+            match self.fetch_at_level(level, request).await {
                 Err(error) if is_undecided(&error) => refusal = Some(error),
                 shown => return shown,
             }
@@ -141,7 +141,7 @@ impl Client {
         let Some(poll) = self.poll(collection, request).await? else {
             let Some(refusal) = refusal else {
                 collection.evidence.lock().is_unchecked = true;
-                return self.show_at(Level::One, request).await;
+                return self.fetch_at_level(Level::One, request).await;
             };
             return Err(Error::transient(refusal.message()).with_hint(
                 "grant the key read_cluster, or pass the address of each node with --node-url",

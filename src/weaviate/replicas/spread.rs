@@ -90,7 +90,7 @@ impl Client {
         let disputed = collection.block.lock().disputed.clone();
         let mut patience = POLLS;
         for key in &disputed {
-            let repair = || self.show_at(Level::All, ObjectRequest::times(name, key));
+            let repair = || self.fetch_at_level(Level::All, ObjectRequest::times(name, key));
             let mut repaired = repair().await;
             // The last node may not have ended the block yet.
             while patience > 0
@@ -163,7 +163,7 @@ impl Client {
         let name = &collection.name;
         if !collection.settings().deletes_on_conflict {
             match self
-                .show_at(self.highest_level(), ObjectRequest::times(name, key))
+                .fetch_at_level(self.highest_level(), ObjectRequest::times(name, key))
                 .await
             {
                 Ok(_) => return Ok(None),

@@ -22,7 +22,7 @@ impl Client {
     /// Fails with a transient error if the object exists, so that the caller looks at it before it writes again.
     pub(super) async fn expect_absent(&self, object: &str) -> Result<()> {
         let reply = self
-            .send_at_once(Method::HEAD, object, None, Patience::Read)
+            .send_renewing_key(Method::HEAD, object, None, Patience::Read)
             .await?;
         if reply.status != StatusCode::NO_CONTENT {
             return Ok(());

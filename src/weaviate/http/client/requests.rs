@@ -77,7 +77,7 @@ impl Client {
                     .schema_changes
                     .fetch_add(is_of_schema.into(), Ordering::Relaxed);
             }
-            let send = || self.send_at_once(method.clone(), path, body.clone(), patience);
+            let send = || self.send_renewing_key(method.clone(), path, body.clone(), patience);
             let mut answer = send().await;
             if let Ok(reply) = &answer
                 && reply.status.is_client_error()
@@ -109,7 +109,7 @@ impl Client {
         .await
     }
 
-    pub(super) async fn send_at_once(
+    pub(super) async fn send_renewing_key(
         &self,
         method: Method,
         path: &str,

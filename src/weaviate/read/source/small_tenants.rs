@@ -97,7 +97,7 @@ impl CollectionSource {
         let read_ahead = &mut ReadAhead::default();
         let purpose = Purpose::Page(read_ahead);
         EarlyReply {
-            page: self.list_in_turn(tenant, after, limit, purpose).await,
+            page: self.list_for(tenant, after, limit, purpose).await,
             tenant: tenant.clone(),
             after,
             limit,

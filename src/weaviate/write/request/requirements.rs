@@ -39,7 +39,7 @@ impl Requirements {
         }
     }
 
-    pub(super) fn hide(&self, property: &str) -> bool {
+    pub(super) fn is_hidden(&self, property: &str) -> bool {
         self.hidden.contains(property)
     }
 
