@@ -80,7 +80,7 @@ impl Revisions<'_> {
     }
 
     /// Writes `to` as the file's next revision, or removes the file for `None`, if `is_wanted` accepts its present
-    /// content.
+    /// content. If the file already matches `to`, succeeds without asking `is_wanted`.
     pub fn change(
         &self,
         to: Option<&[u8]>,

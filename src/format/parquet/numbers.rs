@@ -15,7 +15,7 @@ pub(super) enum NumberStyle {
     Open,
     /// Whole numbers have a decimal point or an exponent: `1.0`, `1e16`.
     Point,
-    /// Whole numbers are plain digits, as Go's encoder writes f64: `1`, `10000000000000000`.
+    /// Whole numbers below 1e21 are plain digits, as Go's encoder writes f64: `1`, `10000000000000000`.
     Whole,
 }
 

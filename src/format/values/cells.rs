@@ -39,7 +39,7 @@ pub(crate) enum Origin {
     /// A table of text with this separator.
     Text(u8),
     Parquet,
-    /// A property of a collection whose type is being changed. Words such as `n/a` do not mean a missing value there.
+    /// An existing property that is converted to a new type. Words such as `n/a` do not mean a missing value there.
     Property,
 }
 

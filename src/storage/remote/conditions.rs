@@ -24,6 +24,7 @@ const BETWEEN_WRITES: Duration = Duration::from_millis(1_100);
 type Outcome<T> = object_store::Result<T>;
 
 /// Writes `to` only if the object's content is `from`, or if the object is missing and `from` is `None`.
+/// Succeeds without a write if the content is already `to`.
 pub(super) async fn swap(
     store: Arc<dyn ObjectStore>,
     location: Path,

@@ -35,6 +35,7 @@ pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(90);
 const MIN_UPLOAD_RATE: usize = 16 << 10;
 
 /// The time after which the upload of a part of the usual size counts as stalled, in spite of [`MIN_UPLOAD_RATE`].
+/// A read timeout above the default replaces it, and later attempts after a time-out get more time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const USUAL_PART: usize = 8 << 20;
 

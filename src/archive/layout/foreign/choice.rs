@@ -126,6 +126,7 @@ pub(super) fn all_collections(
 }
 
 /// Picks the definition of the collection that the user names, or else of the only one that the objects name.
+/// A single definition is taken whatever its name is.
 fn choose_definition(
     all: Vec<Definition>,
     reading: &Reading,

@@ -49,6 +49,7 @@ pub(super) struct Findings {
     first_lacks_id: bool,
     /// The number of objects without an id that get one from their values.
     invented: u64,
+    /// The position in the file of the first object whose id is derived from its values.
     first_invented: Option<String>,
     /// True if an id is derived from a key that is no UUID.
     pub has_derived_ids: bool,

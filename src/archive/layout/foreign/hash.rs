@@ -24,8 +24,9 @@ type ReadAt<'a> = &'a dyn Fn(u64, u64) -> Result<Vec<u8>>;
 
 pub(super) struct TreeHash {
     length: u64,
-    /// The hashes of the complete subtrees, by offset. The incomplete blocks are kept by offset, too.
+    /// The hashes of the complete subtrees, by offset.
     subtrees: BTreeMap<u64, Subtree>,
+    /// The blocks of which only some bytes were seen, by offset.
     incomplete: BTreeMap<u64, IncompleteBlock>,
 }
 

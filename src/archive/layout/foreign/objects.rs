@@ -21,6 +21,7 @@ pub(in crate::archive) struct Objects {
     places: Arc<[ListLocation]>,
     /// The index of the list that is being read.
     list: usize,
+    /// How many objects of the current list were read.
     done: u64,
     /// How many objects were read in all.
     pub(super) ordinal: u64,

@@ -133,8 +133,9 @@ pub(super) struct Table<R> {
     pub names: Vec<String>,
     /// The line of the header.
     header: u64,
-    /// The number of the line that is being read; `row_line` is the one in which the last row began.
+    /// The number of the line that is being read.
     line: u64,
+    /// The number of the line in which the last row began.
     row_line: u64,
     /// The cells of the last row, one after another, and where each ends.
     bytes: Vec<u8>,
