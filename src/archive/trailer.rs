@@ -63,7 +63,7 @@ pub struct Trailer {
     #[serde(default)]
     pub tenants: Vec<TenantState>,
     /// The number of other tenants in the collection.
-    #[serde(default, skip_serializing_if = "is_none")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub other_tenants: u64,
     /// The names of the collection's aliases.
     #[serde(default)]
@@ -76,7 +76,7 @@ pub struct Trailer {
     pub notes: Vec<String>,
     /// The number of objects that existed before the backup started and are missing in the archive; not in older
     /// archives.
-    #[serde(default, skip_serializing_if = "is_none")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub lost: u64,
     /// Why the archive may lack further objects, one sentence each; not in older archives.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -103,7 +103,7 @@ pub struct Integrity {
     pub frames: Vec<Frame>,
 }
 
-fn is_none(count: &u64) -> bool {
+fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 

@@ -112,7 +112,8 @@ impl Workspace {
         seq: u64,
         entries: &[Indexed],
     ) -> Result<Box<dyn Written>> {
-        self.0.write(&batch(lane, seq), &index::encode(entries)?)
+        self.0
+            .write(&batch_file_name(lane, seq), &index::encode(entries)?)
     }
 
     pub(super) fn sync(&self) -> Result<()> {
@@ -124,7 +125,7 @@ impl Workspace {
         let file = |receipt: &&Receipt| {
             let (_, last) = receipt.span.clone()?;
             Some(IndexFile {
-                name: batch(receipt.lane, receipt.seq),
+                name: batch_file_name(receipt.lane, receipt.seq),
                 last: KeyText(last),
             })
         };
@@ -164,6 +165,6 @@ impl Workspace {
     }
 }
 
-fn batch(lane: LaneId, seq: u64) -> String {
+fn batch_file_name(lane: LaneId, seq: u64) -> String {
     format!("batch-{lane}-{seq}")
 }

@@ -43,7 +43,7 @@ impl<'a> Staging<'a> {
         }
     }
 
-    fn mark(&self) -> String {
+    fn marker_key(&self) -> String {
         format!("{}/{UNFINISHED}", self.name)
     }
 
@@ -53,7 +53,7 @@ impl<'a> Staging<'a> {
         if self.storage.can_rename() || self.storage.is_append_only() {
             self.storage.make_folder("")
         } else {
-            self.storage.put(&self.mark(), MARKER_TEXT)
+            self.storage.put(&self.marker_key(), MARKER_TEXT)
         }
     }
 
@@ -66,7 +66,7 @@ impl<'a> Staging<'a> {
             self.storage.exists(&self.key())
         } else {
             // One request; to ask whether it exists takes two.
-            match self.storage.read_whole(&self.mark(), u64::MAX) {
+            match self.storage.read_whole(&self.marker_key(), u64::MAX) {
                 Err(error) if error.kind() == Kind::NotFound => Ok(false),
                 read => read.and_then(|_| Ok(!self.was_finished()?)),
             }
@@ -81,7 +81,7 @@ impl<'a> Staging<'a> {
 
     /// True if the archive has the marker file [`UNFINISHED`], even if a report shows that its backup has finished.
     pub(crate) fn is_marked(&self) -> Result<bool> {
-        self.storage.has_file(&self.mark())
+        self.storage.has_file(&self.marker_key())
     }
 
     /// True if a folder has the final name, and no manifest.
@@ -117,7 +117,7 @@ impl<'a> Staging<'a> {
         if self.storage.can_rename() {
             self.storage.rename(&self.key(), self.name)
         } else {
-            self.storage.remove_file(&self.mark())
+            self.storage.remove_file(&self.marker_key())
         }
     }
 
@@ -135,7 +135,7 @@ impl<'a> Staging<'a> {
                 self.storage.remove(&format!("{}/{file}", self.name))?;
             }
         }
-        self.storage.remove(&self.mark())
+        self.storage.remove(&self.marker_key())
     }
 }
 

@@ -34,7 +34,7 @@ const PASSPHRASE_WORK: u8 = 18;
 /// Held while scrypt works, so that its memory is needed only once.
 static SCRYPT: Mutex<()> = Mutex::new(());
 
-const PASSPHRASE: &str = "passphrase ";
+const PASSPHRASE_NAME_PREFIX: &str = "passphrase ";
 
 /// Who can decrypt: public keys, sorted, or a name for one passphrase.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -55,11 +55,13 @@ impl Recipients {
     /// faster to guess than scrypt.
     pub fn of_new_passphrase() -> Self {
         let name = uuid::Uuid::new_v4().simple().to_string();
-        Recipients(vec![format!("{PASSPHRASE}{}", &name[..8])])
+        Recipients(vec![format!("{PASSPHRASE_NAME_PREFIX}{}", &name[..8])])
     }
 
     pub fn is_passphrase(&self) -> bool {
-        self.0.iter().any(|name| name.starts_with(PASSPHRASE))
+        self.0
+            .iter()
+            .any(|name| name.starts_with(PASSPHRASE_NAME_PREFIX))
     }
 
     pub fn names(&self) -> &[String] {

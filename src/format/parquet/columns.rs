@@ -86,18 +86,18 @@ impl Columns {
             if columns.property_places.contains_key(&property.name) {
                 continue;
             }
-            let sort = ColumnType::of(&property);
+            let column_type = ColumnType::of(&property);
             fields.push(Field::new(
                 property_column(&property.name),
-                sort.arrow(),
+                column_type.arrow(),
                 true,
             ));
-            if sort != ColumnType::Json {
+            if column_type != ColumnType::Json {
                 let name = format!("{EXACT}{}", property.name);
                 exact.push(Field::new(name, DataType::Utf8, true));
             }
             let place = columns.properties.len();
-            columns.properties.push(sort);
+            columns.properties.push(column_type);
             columns.property_places.insert(property.name, place);
         }
         for (name, is_multi) in definition.named_vectors()? {

@@ -79,8 +79,8 @@ pub(super) struct TypedColumn {
 }
 
 impl PropertyColumn {
-    pub(super) fn new(sort: &ColumnType) -> Self {
-        let (scalar, lists) = match sort {
+    pub(super) fn new(column_type: &ColumnType) -> Self {
+        let (scalar, lists) = match column_type {
             ColumnType::Json => return PropertyColumn::Json(TextColumn::default()),
             ColumnType::One(scalar) => (*scalar, None),
             ColumnType::List(scalar) => (*scalar, Some(Vec::new())),

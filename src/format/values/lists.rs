@@ -77,8 +77,8 @@ fn list(
         match *letters.peek()? {
             '{' => list(letters, json, is_cut, depth + 1)?,
             '[' if !is_postgres => list(letters, json, is_cut, depth + 1)?,
-            '"' => json.push_str(&quoted(&in_quotes(letters, is_postgres)?)),
-            '\'' if !is_postgres => json.push_str(&quoted(&in_quotes(letters, false)?)),
+            '"' => json.push_str(&quoted(&read_quoted(letters, is_postgres)?)),
+            '\'' if !is_postgres => json.push_str(&quoted(&read_quoted(letters, false)?)),
             _ => {
                 let is_part =
                     |it: &char| ![',', end].contains(it) && (is_postgres || !it.is_whitespace());
@@ -114,7 +114,7 @@ fn unquoted_element(word: &str, is_postgres: bool) -> Option<String> {
     }
 }
 
-fn in_quotes(letters: &mut Letters<'_>, is_postgres: bool) -> Option<String> {
+fn read_quoted(letters: &mut Letters<'_>, is_postgres: bool) -> Option<String> {
     let quote = letters.next()?;
     let mut text = String::new();
     loop {
@@ -125,9 +125,9 @@ fn in_quotes(letters: &mut Letters<'_>, is_postgres: bool) -> Option<String> {
                 'n' => '\n',
                 'r' => '\r',
                 't' => '\t',
-                'x' => code(letters, 2)?,
-                'u' => code(letters, 4)?,
-                'U' => code(letters, 8)?,
+                'x' => read_hex_escape(letters, 2)?,
+                'u' => read_hex_escape(letters, 4)?,
+                'U' => read_hex_escape(letters, 8)?,
                 letter @ ('\\' | '\'' | '"') => letter,
                 _ => return None,
             },
@@ -137,7 +137,7 @@ fn in_quotes(letters: &mut Letters<'_>, is_postgres: bool) -> Option<String> {
     }
 }
 
-fn code(letters: &mut Letters<'_>, digits: usize) -> Option<char> {
+fn read_hex_escape(letters: &mut Letters<'_>, digits: usize) -> Option<char> {
     let digits: String = letters.take(digits).collect();
     char::from_u32(u32::from_str_radix(&digits, 16).ok()?)
 }

@@ -76,7 +76,7 @@ impl Requests {
         F: Future<Output = Result<T>> + Send + 'static,
     {
         let Some(runtime) = &self.thread.0 else {
-            return Err(lost());
+            return Err(dropped_request_error());
         };
         let (sender, receiver) = sync_channel(1);
         let policy = self.policy.clone();
@@ -97,7 +97,11 @@ impl Requests {
             // The caller may have ended.
             let _ = sender.send(outcome);
         });
-        let wait = || receiver.recv().unwrap_or_else(|_| Err(lost()));
+        let wait = || {
+            receiver
+                .recv()
+                .unwrap_or_else(|_| Err(dropped_request_error()))
+        };
         match Handle::try_current().map(|handle| handle.runtime_flavor()) {
             // Lets the other tasks of this thread continue on another one.
             Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(wait),
@@ -106,6 +110,6 @@ impl Requests {
     }
 }
 
-fn lost() -> Error {
+fn dropped_request_error() -> Error {
     Error::new(Kind::Failed, "a request to the object store was dropped")
 }

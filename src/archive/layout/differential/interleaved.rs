@@ -45,7 +45,7 @@ impl Interleaved {
         self.inserted.push(object);
     }
 
-    pub fn into_taken(self) -> UnitPage {
+    pub fn into_page(self) -> UnitPage {
         let masked = |(page, shown): (Arc<UnitPage>, _)| Masked(page.objects.clone(), Shown(shown));
         UnitPage {
             keys: self.keys,

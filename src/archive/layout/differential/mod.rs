@@ -162,10 +162,10 @@ impl StreamPositions {
 impl UnitReader for RangeReader {
     fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let Some(mut place) = self.place.take() else {
-            return Ok(Interleaved::default().into_taken());
+            return Ok(Interleaved::default().into_page());
         };
         let taken = place.take(&self.shared.sources, &self.range, budget)?;
-        let taken = taken.into_taken();
+        let taken = taken.into_page();
         let next = self.index + 1;
         if !taken.keys.is_empty() {
             self.place = Some(place);

@@ -75,7 +75,7 @@ impl File {
                 );
             }
             _ if is_server_backup(&at.key) && start.starts_with(b"{\"startedAt\":") => {
-                return Err(server_backup("the file belongs to"));
+                return Err(server_backup_error("the file belongs to"));
             }
             _ if table::is_csv(&start, &at.key, &file_options.reading) => {
                 table::check_header(&start, file_options)?;
@@ -112,7 +112,7 @@ pub(super) fn is_server_backup(key: &str) -> bool {
     )
 }
 
-pub(super) fn server_backup(subject: &str) -> Error {
+pub(super) fn server_backup_error(subject: &str) -> Error {
     let message = format!("{subject} a backup of the server itself, with its internal files");
     Error::new(Kind::Incompatible, message)
         .with_hint("only a server can restore it, with `POST /v1/backups/BACKEND/ID/restore`")

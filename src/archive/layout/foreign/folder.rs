@@ -1,7 +1,7 @@
 //! Finds the tables in a folder. A data set has them in subfolders, beside a file that describes it.
 
 use super::export::METADATA;
-use super::files::{TABLES, is_server_backup, server_backup};
+use super::files::{TABLES, is_server_backup, server_backup_error};
 use super::table::extension;
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
@@ -70,7 +70,7 @@ impl Entries {
             ));
         }
         if found.others.iter().any(|name| is_server_backup(name)) {
-            return Err(server_backup("the folder is"));
+            return Err(server_backup_error("the folder is"));
         }
         if found.folders.iter().any(|name| name.contains('=')) {
             let message = format!(

@@ -185,9 +185,9 @@ impl Outline {
     fn take_member(&mut self, text: &mut Text, name: &str, converter: &Converter) -> Result<()> {
         let is_known = OWN_MEMBERS.contains(&name);
         match name {
-            "metadata" => once(&mut self.metadata, text),
+            "metadata" => read_unique_member(&mut self.metadata, text),
             "schema" | "classes" => {
-                once(&mut self.schema, text)?;
+                read_unique_member(&mut self.schema, text)?;
                 if name == "classes" {
                     self.schema = self
                         .schema
@@ -455,7 +455,7 @@ fn checked_text(text: &mut Text) -> Result<String> {
     Ok(value)
 }
 
-fn once(slot: &mut Option<String>, text: &mut Text) -> Result<()> {
+fn read_unique_member(slot: &mut Option<String>, text: &mut Text) -> Result<()> {
     match slot.replace(checked_text(text)?) {
         Some(_) => Err(duplicate_member_error("metadata` or `schema")),
         None => Ok(()),

@@ -309,7 +309,7 @@ impl<R: Read> Table<R> {
             let Some(byte) = self.peek()? else {
                 self.ends.push(self.bytes.len());
                 return if place == CellParserState::Quoted {
-                    Err(not_closed(opened))
+                    Err(unclosed_quote_error(opened))
                 } else {
                     Ok(false)
                 };
@@ -344,7 +344,7 @@ impl<R: Read> Table<R> {
                     CellParserState::Closed
                 }
                 (CellParserState::AfterQuote | CellParserState::Closed, _) => {
-                    return Err(not_closed(opened));
+                    return Err(unclosed_quote_error(opened));
                 }
                 _ => {
                     self.bytes.push(byte);
@@ -375,7 +375,7 @@ impl<R: Read> Table<R> {
     }
 }
 
-fn not_closed(line: u64) -> Error {
+fn unclosed_quote_error(line: u64) -> Error {
     let message = format!(
         "a cell in line {line} starts with a quote and does not end with one; quotes within a quoted cell must be doubled"
     );
@@ -400,7 +400,7 @@ mod tests {
                 while table.next(&mut Row::default())? {}
                 Ok(())
             });
-            let expected = wrong_line.map(|line| not_closed(line).to_string());
+            let expected = wrong_line.map(|line| unclosed_quote_error(line).to_string());
             assert_eq!(read.err().map(|it| it.to_string()), expected, "{text}");
         }
     }
