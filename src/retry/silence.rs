@@ -60,7 +60,7 @@ impl Traffic {
     }
 
     fn end(&mut self, now: Instant) {
-        self.open = self.open - 1;
+        self.open -= 1;
         self.ended = Some(now);
     }
 }

@@ -213,7 +213,7 @@ pub(super) fn judge_collection_freshness(
     for run in runs_not_superseded(over.iter().rev().map(|at| &runs[*at]), |_| true) {
         match run.check_attachments(&*stock.storage) {
             Err(error) if error.kind() == Kind::Difference => {
-                drop(damage.insert(&run.id, error.to_string()))
+                damage.insert(&run.id, error.to_string());
             }
             checked => checked?,
         }

@@ -63,7 +63,7 @@ impl<'a> Forecaster<'a> {
         let name = archive.header().collection.to_string();
         match self.run_restore_checks(archive, live).await {
             Err(error) if needs_user_decision(&error) => {
-                drop(self.forecast.refusals.insert(name, error))
+                self.forecast.refusals.insert(name, error);
             }
             checked => checked?,
         }

@@ -125,7 +125,7 @@ impl ServerState {
         for (name, found) in suspects.iter().zip(found) {
             match found {
                 Err(error) if error.unloaded().is_some() => {
-                    drop(self.unloaded.insert(name.to_string(), error))
+                    self.unloaded.insert(name.to_string(), error);
                 }
                 Err(error) if error.kind() == Kind::Exhausted => return Err(error),
                 // The key may not see the tenants, or the collection was deleted meanwhile.

@@ -200,7 +200,7 @@ fn try_copy_all(from: &Path, to: &Path) -> std::io::Result<()> {
         if entry.file_type()?.is_dir() {
             try_copy_all(&entry.path(), &to)?
         } else {
-            drop(std::fs::copy(entry.path(), to)?)
+            std::fs::copy(entry.path(), to)?;
         }
     }
     Ok(())

@@ -21,7 +21,7 @@ fn sweep(name: &str, step: usize, case: impl Fn(usize) -> bool + Sync) {
                 while !is_over.load(Ordering::Relaxed) {
                     let request = points.lock().unwrap().next().unwrap();
                     if case(request) {
-                        drop(done.fetch_add(1, Ordering::Relaxed))
+                        done.fetch_add(1, Ordering::Relaxed);
                     } else {
                         is_over.store(true, Ordering::Relaxed)
                     }

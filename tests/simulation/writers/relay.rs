@@ -138,8 +138,8 @@ impl Request {
         if self.path.starts_with("/v1/objects/") || !is_write || !self.path.starts_with("/v1/batch")
         {
             return match self.id() {
-                Some(id) if is_write => vec![id],
-                _ => Vec::new(),
+                Some(id) if is_write => BTreeSet::from([id]),
+                _ => BTreeSet::new(),
             };
         }
         let body: Value = serde_json::from_str(&self.body).unwrap();

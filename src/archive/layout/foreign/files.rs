@@ -181,7 +181,7 @@ impl Files {
             storage
                 .read(key)?
                 .read_exact_at(part, offset - self.starts[index])?;
-            offset = offset + count;
+            offset += count;
             rest = others;
         }
         Ok(bytes)

@@ -60,7 +60,7 @@ impl TreeHash {
             if start + BLOCK < self.length && !self.has(start) {
                 self.add_to_block(start, within as usize, part);
             }
-            offset = offset + part.len() as u64;
+            offset += part.len() as u64;
             bytes = rest;
         }
     }
@@ -104,8 +104,8 @@ impl TreeHash {
                 merge_subtrees_non_root(&other.value, &value, Mode::Hash)
             };
             self.subtrees.remove(&(start ^ length));
-            start = start & !length;
-            length = 2 * length;
+            start &= !length;
+            length *= 2;
         }
         self.subtrees.insert(start, Subtree { length, value });
     }

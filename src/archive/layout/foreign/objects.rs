@@ -77,7 +77,7 @@ impl Objects {
             if self.done < place.count {
                 break place;
             }
-            self.list = self.list + 1;
+            self.list += 1;
             self.done = 0;
         };
         let is_there = match &mut self.input {

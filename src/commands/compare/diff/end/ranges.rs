@@ -19,7 +19,7 @@ pub(super) fn key_ranges_by_tenants(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     let mut objects = 0;
     let last = counts.pop();
     for (tenant, count) in counts {
-        tenants = tenants + 1;
+        tenants += 1;
         objects = count.saturating_add(objects);
         if tenants >= TENANTS || objects >= OBJECTS {
             let border = Key::last_in(tenant);
