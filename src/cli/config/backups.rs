@@ -11,7 +11,7 @@ use crate::cli::flags::{Environment, values, variable_of};
 
 /// The type of value that a key of the backup table accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(super) enum ValueType {
     Place,
     Text,
     List,
@@ -21,57 +21,62 @@ pub(super) enum Shape {
     Format,
 }
 
-pub(super) const KEYS: [(&str, Shape); 26] = [
-    ("output", Shape::Place),
-    ("collections", Shape::List),
-    ("exclude", Shape::List),
-    ("cluster_label", Shape::Text),
-    ("format", Shape::Format),
-    ("differential", Shape::Switch),
-    ("full_every", Shape::Time),
-    ("activate_tenants", Shape::Switch),
-    ("activate_every", Shape::Time),
-    ("skip_inactive", Shape::Switch),
-    ("with_access", Shape::Switch),
-    ("verify", Shape::Switch),
-    ("resume", Shape::Switch),
-    ("resume_within", Shape::Time),
-    ("metrics_file", Shape::Place),
-    ("keep_last", Shape::Count),
-    ("keep_daily", Shape::Count),
-    ("keep_weekly", Shape::Count),
-    ("keep_monthly", Shape::Count),
-    ("keep_yearly", Shape::Count),
-    ("keep_within", Shape::Time),
-    ("keep_tags", Shape::List),
-    ("max_age", Shape::Time),
-    ("max_drill_age", Shape::Time),
-    ("max_lag", Shape::Time),
-    ("keep_jobs", Shape::Time),
+pub(super) const KEYS: [(&str, ValueType); 26] = [
+    ("output", ValueType::Place),
+    ("collections", ValueType::List),
+    ("exclude", ValueType::List),
+    ("cluster_label", ValueType::Text),
+    ("format", ValueType::Format),
+    ("differential", ValueType::Switch),
+    ("full_every", ValueType::Time),
+    ("activate_tenants", ValueType::Switch),
+    ("activate_every", ValueType::Time),
+    ("skip_inactive", ValueType::Switch),
+    ("with_access", ValueType::Switch),
+    ("verify", ValueType::Switch),
+    ("resume", ValueType::Switch),
+    ("resume_within", ValueType::Time),
+    ("metrics_file", ValueType::Place),
+    ("keep_last", ValueType::Count),
+    ("keep_daily", ValueType::Count),
+    ("keep_weekly", ValueType::Count),
+    ("keep_monthly", ValueType::Count),
+    ("keep_yearly", ValueType::Count),
+    ("keep_within", ValueType::Time),
+    ("keep_tags", ValueType::List),
+    ("max_age", ValueType::Time),
+    ("max_drill_age", ValueType::Time),
+    ("max_lag", ValueType::Time),
+    ("keep_jobs", ValueType::Time),
 ];
 
 /// The keys that are retention rules. Any one of them is enough to let archives be deleted.
-pub(crate) const RULES: &str =
+pub(crate) const RETENTION_KEYS: &str =
     "keep_last keep_daily keep_weekly keep_monthly keep_yearly keep_within";
 
-impl Shape {
+impl ValueType {
     /// Converts a TOML value into the values of a flag; `None` if it does not have this shape.
     pub fn words(self, value: &Value) -> Option<Vec<String>> {
         let word = match (self, value) {
-            (Shape::List, Value::Array(all)) => {
-                return all.iter().map(|it| Shape::Text.words(it)?.pop()).collect();
+            (ValueType::List, Value::Array(all)) => {
+                return all
+                    .iter()
+                    .map(|it| ValueType::Text.words(it)?.pop())
+                    .collect();
             }
-            (Shape::Switch, Value::Boolean(is_on)) => is_on.to_string(),
-            (Shape::Count, Value::Integer(count)) => {
+            (ValueType::Switch, Value::Boolean(is_on)) => is_on.to_string(),
+            (ValueType::Count, Value::Integer(count)) => {
                 values::at_least_one(&count.to_string()).ok()?.to_string()
             }
-            (Shape::Time, Value::String(text)) if values::positive_duration(text).is_ok() => {
+            (ValueType::Time, Value::String(text)) if values::positive_duration(text).is_ok() => {
                 text.clone()
             }
-            (Shape::Format, Value::String(text)) if Format::from_str(text, false).is_ok() => {
+            (ValueType::Format, Value::String(text)) if Format::from_str(text, false).is_ok() => {
                 text.clone()
             }
-            (Shape::Place | Shape::Text | Shape::List, Value::String(text)) => text.clone(),
+            (ValueType::Place | ValueType::Text | ValueType::List, Value::String(text)) => {
+                text.clone()
+            }
             _ => return None,
         };
         (!word.trim().is_empty()).then(|| vec![word])
@@ -79,12 +84,12 @@ impl Shape {
 
     pub fn expected(self) -> &'static str {
         match self {
-            Shape::Place | Shape::Text => "a string that is not empty",
-            Shape::List => "a string or a list of strings",
-            Shape::Switch => "true or false",
-            Shape::Count => "a number of at least 1",
-            Shape::Time => "a time such as \"26h\"",
-            Shape::Format => "\"json\", \"jsonl\" or \"parquet\"",
+            ValueType::Place | ValueType::Text => "a string that is not empty",
+            ValueType::List => "a string or a list of strings",
+            ValueType::Switch => "true or false",
+            ValueType::Count => "a number of at least 1",
+            ValueType::Time => "a time such as \"26h\"",
+            ValueType::Format => "\"json\", \"jsonl\" or \"parquet\"",
         }
     }
 }
@@ -116,7 +121,9 @@ impl BackupTable {
     }
 
     pub fn has_retention(&self) -> bool {
-        RULES.split(' ').any(|key| self.0.contains_key(key))
+        RETENTION_KEYS
+            .split(' ')
+            .any(|key| self.0.contains_key(key))
     }
 
     /// What is wrong with the table as a whole, and the remedy.

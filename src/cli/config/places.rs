@@ -9,7 +9,7 @@ use crate::error::{Error, Kind, Result};
 
 /// `$XDG_CONFIG_HOME/elysiactl/config.toml`. `None` without a home folder.
 pub fn config_file(environment: &Environment) -> Option<PathBuf> {
-    below(environment, "XDG_CONFIG_HOME", ".config")
+    xdg_folder(environment, "XDG_CONFIG_HOME", ".config")
         .map(|(folder, _)| folder.join("elysiactl/config.toml"))
 }
 
@@ -31,7 +31,7 @@ pub fn state_dir(
         });
     }
     let (folder, origin) =
-        below(environment, "XDG_STATE_HOME", ".local/state").ok_or_else(|| {
+        xdg_folder(environment, "XDG_STATE_HOME", ".local/state").ok_or_else(|| {
             Error::new(
                 Kind::Usage,
                 "there is no folder for the journals: neither HOME nor XDG_STATE_HOME is set",
@@ -53,7 +53,11 @@ pub(super) fn home(environment: &Environment) -> Option<PathBuf> {
 }
 
 // By the XDG rules, a relative path is ignored.
-fn below(environment: &Environment, variable: &str, folder: &str) -> Option<(PathBuf, Origin)> {
+fn xdg_folder(
+    environment: &Environment,
+    variable: &str,
+    folder: &str,
+) -> Option<(PathBuf, Origin)> {
     let set = environment
         .get(variable)
         .map(PathBuf::from)

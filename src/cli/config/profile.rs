@@ -6,7 +6,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 use toml::{Table, Value};
 
-use super::backups::{self, BackupTable, Shape};
+use super::backups::{self, BackupTable, ValueType};
 use super::places::home;
 use crate::cli::flags::keys::KeySettings;
 use crate::cli::flags::{Environment, suggestions, values};
@@ -201,8 +201,10 @@ impl File<'_> {
                 self.invalid_file_error(what, "correct the value")
             })?;
             let absolute = |word: String| match shape {
-                Shape::Place if !word.contains(":/") => self.absolute(&word).display().to_string(),
-                Shape::List => self.with_absolute_file(&word),
+                ValueType::Place if !word.contains(":/") => {
+                    self.absolute(&word).display().to_string()
+                }
+                ValueType::List => self.with_absolute_file(&word),
                 _ => word,
             };
             backup

@@ -37,13 +37,13 @@ pub struct OfJob {
 }
 
 /// The profile in use, with its address.
-pub(super) struct Chosen {
+pub(super) struct ChosenProfile {
     pub(super) name: Sourced<String>,
     pub(super) profile: ProfileSettings,
     pub(super) address: Option<Address>,
 }
 
-impl Chosen {
+impl ChosenProfile {
     pub(super) fn origin(&self) -> Origin {
         Origin::Profile(self.name.value.clone())
     }

@@ -2,7 +2,7 @@
 
 use super::address::Address;
 use super::profile::{self, ProfileSettings};
-use super::request::{Chosen, Request};
+use super::request::{ChosenProfile, Request};
 use super::sources::Sources;
 use super::weaviate_cli::{self, WeaviateCliSettings};
 use super::{Origin, Purpose, Settings, Sourced, places};
@@ -23,29 +23,29 @@ pub fn resolve(request: Request<'_>) -> Result<Settings> {
         refuse_ambiguous_server(&request, url, chosen.as_ref())?;
     }
     let fallback = match (&given, &chosen) {
-        (None, None) => read_fallback(&request)?,
+        (None, None) => read_weaviate_cli_fallback(&request)?,
         (Some(url), None) if request.job.is_some_and(|job| job.uses_weaviate_cli) => {
             let is_same = |found: &WeaviateCliSettings| found.url.is_same_server(&url.value);
-            read_fallback(&request)?.filter(is_same)
+            read_weaviate_cli_fallback(&request)?.filter(is_same)
         }
         _ => None,
     };
-    let is_named = |it: &Chosen| it.name.origin != Origin::Default && it.address.is_some();
+    let is_named = |it: &ChosenProfile| it.name.origin != Origin::Default && it.address.is_some();
     let is_given = given.is_some() || chosen.as_ref().is_some_and(is_named);
     let from = Sources::new(request, given, chosen, fallback)?;
     let settings = from.settings()?;
     if !is_given {
-        check_is_server_of_file(request.environment, &settings)?;
+        check_env_file_server(request.environment, &settings)?;
     }
     settings.allow(request.purpose)?;
     Ok(settings)
 }
 
 /// Refuses a default address if the file of `--env-file` names another server in variables that are not followed.
-fn check_is_server_of_file(environment: &Environment, settings: &Settings) -> Result<()> {
+fn check_env_file_server(environment: &Environment, settings: &Settings) -> Result<()> {
     let (Some(path), Some(unfollowed)) = (
-        environment.get(env_file::USED),
-        environment.get(env_file::UNFOLLOWED),
+        environment.get(env_file::USED_PATH_VARIABLE),
+        environment.get(env_file::IGNORED_SERVER_VARIABLE),
     ) else {
         return Ok(());
     };
@@ -76,12 +76,12 @@ fn check_is_server_of_file(environment: &Environment, settings: &Settings) -> Re
 fn refuse_ambiguous_server(
     request: &Request<'_>,
     url: &Sourced<Address>,
-    chosen: Option<&Chosen>,
+    chosen: Option<&ChosenProfile>,
 ) -> Result<()> {
     let Origin::Environment(variable) = &url.origin else {
         return Ok(());
     };
-    let is_elsewhere = |it: &&Chosen| {
+    let is_elsewhere = |it: &&ChosenProfile| {
         it.name.origin != Origin::Default
             && it
                 .address
@@ -120,7 +120,7 @@ pub(crate) fn existing_profile(
         find_profile(name.unwrap_or(DEFAULT_PROFILE), environment)?,
         name,
     ) {
-        ((None, names), Some(name)) => Err(no_profile(name, &names, environment)),
+        ((None, names), Some(name)) => Err(unknown_profile_error(name, &names, environment)),
         ((found, _), _) => Ok(found.unwrap_or_default()),
     }
 }
@@ -136,7 +136,7 @@ fn find_profile(
     }
 }
 
-fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
+fn choose_profile(request: &Request<'_>) -> Result<Option<ChosenProfile>> {
     let (name, origin) = match &request.args.profile {
         Some(name) => (name.as_str(), request.flag("profile")),
         // A job that started without a profile continues without one.
@@ -146,7 +146,7 @@ fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
     match find_profile(name, request.environment)? {
         (Some(profile), _) => {
             let address = profile.url.as_deref().map(Address::parse).transpose()?;
-            Ok(Some(Chosen {
+            Ok(Some(ChosenProfile {
                 name: Sourced {
                     value: name.to_owned(),
                     origin,
@@ -156,11 +156,11 @@ fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
             }))
         }
         (None, _) if origin == Origin::Default => Ok(None),
-        (None, names) => Err(no_profile(name, &names, request.environment)),
+        (None, names) => Err(unknown_profile_error(name, &names, request.environment)),
     }
 }
 
-fn no_profile(name: &str, names: &[String], environment: &Environment) -> Error {
+fn unknown_profile_error(name: &str, names: &[String], environment: &Environment) -> Error {
     let hint = match (places::config_file(environment), names.is_empty()) {
         (Some(path), true) => format!(
             "profiles are defined in `{}` as `[profile.{name}]`",
@@ -188,7 +188,7 @@ fn given_url(request: &Request<'_>) -> Result<Option<Sourced<Address>>> {
         .transpose()
 }
 
-fn read_fallback(request: &Request<'_>) -> Result<Option<WeaviateCliSettings>> {
+fn read_weaviate_cli_fallback(request: &Request<'_>) -> Result<Option<WeaviateCliSettings>> {
     match places::weaviate_cli_file(request.environment) {
         Some(path) => weaviate_cli::read(&path),
         None => Ok(None),

@@ -72,7 +72,7 @@ impl Header {
             value: if value.starts_with('@') {
                 SecretString::from(value)
             } else {
-                usable_header_value(value.as_bytes(), &value_of(name))?
+                usable_header_value(value.as_bytes(), &header_value_label(name))?
             },
         })
     }
@@ -97,7 +97,7 @@ impl Header {
         match self.value.expose_secret().strip_prefix('@') {
             Some(path) => {
                 let bytes = read_file(Path::new(path), &format!("header `{}`", self.name))?;
-                let what = format!("{} in `{path}`", value_of(&self.name));
+                let what = format!("{} in `{path}`", header_value_label(&self.name));
                 usable_header_value(&bytes, &what)
             }
             None => Ok(self.value.clone()),
@@ -105,7 +105,7 @@ impl Header {
     }
 }
 
-fn value_of(name: &str) -> String {
+fn header_value_label(name: &str) -> String {
     format!("the value of header `{name}`")
 }
 

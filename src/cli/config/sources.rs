@@ -7,7 +7,7 @@ use secrecy::SecretString;
 use super::address::Address;
 use super::key_scope::KeyScope;
 use super::profile::ProfileSettings;
-use super::request::{Chosen, Request};
+use super::request::{ChosenProfile, Request};
 use super::secrets::{Credential, Header};
 use super::weaviate_cli::WeaviateCliSettings;
 use super::{Origin, Settings, Sourced};
@@ -19,7 +19,7 @@ const DEFAULT_URL: &str = "http://localhost:8080";
 pub(super) struct Sources<'a> {
     request: Request<'a>,
     url: Sourced<Address>,
-    chosen: Option<Chosen>,
+    chosen: Option<ChosenProfile>,
     fallback: Option<WeaviateCliSettings>,
     // False if the profile belongs to a server other than the one in use.
     trusts_profile: bool,
@@ -30,7 +30,7 @@ impl<'a> Sources<'a> {
     pub(super) fn new(
         request: Request<'a>,
         given: Option<Sourced<Address>>,
-        chosen: Option<Chosen>,
+        chosen: Option<ChosenProfile>,
         fallback: Option<WeaviateCliSettings>,
     ) -> Result<Self> {
         let of_profile = || {
@@ -105,7 +105,7 @@ impl<'a> Sources<'a> {
                 .unwrap_or_default(),
             warnings: self.warnings(),
         };
-        whole_certificate(settings)
+        require_certificate_with_key(settings)
     }
 
     fn origin_if(&self, is_given: bool, flag: &'static str) -> Origin {
@@ -116,7 +116,7 @@ impl<'a> Sources<'a> {
         }
     }
 
-    fn trusted_profile(&self) -> Option<&Chosen> {
+    fn trusted_profile(&self) -> Option<&ChosenProfile> {
         if self.trusts_profile {
             self.chosen.as_ref()
         } else {
@@ -147,7 +147,7 @@ impl<'a> Sources<'a> {
     fn grpc_url(&self) -> Result<Sourced<String>> {
         let typed = self.request.args.grpc_url.as_deref();
         let of_flag = || {
-            if !self.may_use("grpc-url") {
+            if !self.flag_applies_to_server("grpc-url") {
                 return None;
             }
             typed.map(|value| Sourced {
@@ -250,7 +250,7 @@ impl<'a> Sources<'a> {
         let args = self.request.args;
         let request = &self.request;
         if let Some(path) = &args.api_key_file
-            && self.may_use("api-key-file")
+            && self.flag_applies_to_server("api-key-file")
         {
             let origin = request.flag("api-key-file");
             return Ok(Some(Sourced {
@@ -259,7 +259,7 @@ impl<'a> Sources<'a> {
             }));
         }
         if let Some(path) = &args.token_file
-            && self.may_use("token-file")
+            && self.flag_applies_to_server("token-file")
         {
             let origin = request.flag("token-file");
             return Ok(Some(Sourced {
@@ -293,7 +293,7 @@ impl<'a> Sources<'a> {
 
     fn headers(&self) -> Result<Vec<Sourced<Header>>> {
         let mut headers: Vec<Sourced<Header>> = Vec::new();
-        let usable = if self.may_use("header") {
+        let usable = if self.flag_applies_to_server("header") {
             self.request.args.headers.as_slice()
         } else {
             &[]
@@ -333,7 +333,7 @@ impl<'a> Sources<'a> {
 
     /// True if `flag` applies to this server. It does not if a variable set it and the environment belongs to another
     /// server.
-    fn may_use(&self, flag: &'static str) -> bool {
+    fn flag_applies_to_server(&self, flag: &'static str) -> bool {
         self.key_scope.environment || !self.request.variables.contains_key(flag)
     }
 
@@ -342,10 +342,11 @@ impl<'a> Sources<'a> {
         let request = &self.request;
         let mut names: Vec<&str> = ["api-key-file", "token-file", "header", "grpc-url"]
             .into_iter()
-            .filter(|flag| !self.may_use(flag))
+            .filter(|flag| !self.flag_applies_to_server(flag))
             .filter_map(|flag| request.variables.get(flag).map(String::as_str))
             .collect();
-        let has_own_grpc = request.args.grpc_url.is_some() && self.may_use("grpc-url");
+        let has_own_grpc =
+            request.args.grpc_url.is_some() && self.flag_applies_to_server("grpc-url");
         let is_grpc_settled = self.key_scope.environment || has_own_grpc;
         for (name, is_settled) in [
             ("WEAVIATE_API_KEY", self.key_scope.environment),
@@ -408,7 +409,7 @@ impl<'a> Sources<'a> {
     }
 }
 
-fn credential_of(chosen: &Chosen) -> Result<Option<Credential>> {
+fn credential_of(chosen: &ChosenProfile) -> Result<Option<Credential>> {
     let ProfileSettings {
         api_key_file,
         api_key_command,
@@ -436,7 +437,7 @@ fn credential_of(chosen: &Chosen) -> Result<Option<Credential>> {
     }
 }
 
-fn whole_certificate(settings: Settings) -> Result<Settings> {
+fn require_certificate_with_key(settings: Settings) -> Result<Settings> {
     match (&settings.client_cert, &settings.client_key) {
         (Some(_), None) | (None, Some(_)) => Err(Error::new(
             Kind::Usage,

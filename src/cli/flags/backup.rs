@@ -240,7 +240,7 @@ impl ArchiveFlags {
 }
 
 impl BackupArgs {
-    pub(super) fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self) -> Result<()> {
         self.names_nothing = self.names.is_empty() && !self.all;
         for list in [&mut self.names, &mut self.exclude, &mut self.archive.tags] {
             *list = values::expand_list(list)?;
@@ -256,7 +256,8 @@ impl BackupArgs {
             ));
         }
         self.archive.keep_tags = values::expand_some(&self.archive.keep_tags, "tags")?;
-        self.selection.expand(Some(self.names.len()))?;
+        self.selection
+            .expand_lists_and_check(Some(self.names.len()))?;
         if self.archive.part_size > LARGEST_PART {
             let message = "--part-size is at most 256MB, because each file is held in memory";
             return Err(Error::new(Kind::Usage, message).with_hint("pass a smaller --part-size"));

@@ -290,36 +290,36 @@ impl BackupsPruneArgs {
 }
 
 impl BackupsCommand {
-    pub(super) fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self) -> Result<()> {
         match self {
             BackupsCommand::Ls(args) => {
                 args.tags = values::expand_some(&args.tags, "tags")?;
-                args.scope.expand()
+                args.scope.expand_lists_and_check()
             }
             BackupsCommand::Show(args) => destination(&args.from).map(drop),
             BackupsCommand::Rm(args) => {
                 args.keep_tags = values::expand_some(&args.keep_tags, "tags")?;
                 destination(&args.from).map(drop)
             }
-            BackupsCommand::Check(args) => args.scope.expand(),
-            BackupsCommand::Rekey(args) => args.scope.expand(),
+            BackupsCommand::Check(args) => args.scope.expand_lists_and_check(),
+            BackupsCommand::Rekey(args) => args.scope.expand_lists_and_check(),
             BackupsCommand::Drill(args) => {
                 args.exclude = values::expand_list(&args.exclude)?;
                 if args.archive_path().is_some() {
                     return Ok(());
                 }
-                args.scope.expand()
+                args.scope.expand_lists_and_check()
             }
             BackupsCommand::Prune(args) => {
                 args.keep_tags = values::expand_some(&args.keep_tags, "tags")?;
-                args.scope.expand()
+                args.scope.expand_lists_and_check()
             }
         }
     }
 }
 
 impl ScopeArgs {
-    pub(super) fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self) -> Result<()> {
         self.collections = values::expand_some(&self.collections, "collections")?;
         if self.collections.iter().any(|name| name.contains('/')) {
             let message = "a path or an address is not the name of a collection";

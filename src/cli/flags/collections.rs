@@ -128,25 +128,26 @@ fn expand_names(names: &mut Vec<String>) -> Result<()> {
 }
 
 impl ColCommand {
-    pub(super) fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self) -> Result<()> {
         match self {
-            ColCommand::Backup(args) => args.expand(),
-            ColCommand::Restore(args) => args.expand(),
+            ColCommand::Backup(args) => args.expand_lists_and_check(),
+            ColCommand::Restore(args) => args.expand_lists_and_check(),
             ColCommand::Clear(args) if args.names.is_empty() => Ok(()),
             ColCommand::Copy(args) if args.ends.is_empty() => Ok(()),
             ColCommand::Clear(args) => {
                 expand_names(&mut args.names)?;
                 args.tenants = values::expand_tenants(&args.tenants)?;
-                args.objects.expand(Some(args.names.len()))?;
+                args.objects
+                    .expand_lists_and_check(Some(args.names.len()))?;
                 args.backup_folder().map(|_| ())
             }
-            ColCommand::Copy(args) => args.expand(),
+            ColCommand::Copy(args) => args.expand_lists_and_check(),
             ColCommand::Create(args) if args.file.is_empty() => Ok(()),
             ColCommand::Create(args) => {
                 default_to_usual_folder(&mut args.from, std::slice::from_ref(&args.file));
                 Destination::parse(&args.file).map(|_| ())
             }
-            ColCommand::Verify(args) => args.expand(),
+            ColCommand::Verify(args) => args.expand_lists_and_check(),
             ColCommand::Ls(args) => {
                 args.names = values::expand_list(&args.names)?;
                 Ok(())

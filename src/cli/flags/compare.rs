@@ -96,7 +96,7 @@ pub(crate) struct VerifyArgs {
 }
 
 impl VerifyArgs {
-    pub(super) fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self) -> Result<()> {
         // Standard input.
         if self.files == ["-"] {
             return if self.reseal {

@@ -135,7 +135,7 @@ pub(crate) struct ChangeFlags {
 }
 
 impl CopyArgs {
-    pub(super) fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self) -> Result<()> {
         match self.to.as_deref() {
             None if self.ends.len() == 2 => {}
             None => {
@@ -160,6 +160,6 @@ impl CopyArgs {
         }
         self.exclude = values::expand_list(&self.exclude)?;
         self.names = values::expand_list(&self.names)?;
-        self.selection.expand(None)
+        self.selection.expand_lists_and_check(None)
     }
 }

@@ -96,7 +96,7 @@ impl<'a> Draft<'a> {
         let Some(arg) = self.arg(flag) else {
             return;
         };
-        if self.is_typed(flag) || self.is_excluded(arg) {
+        if self.is_typed(flag) || self.conflicts_with_given_flag(arg) {
             return;
         }
         let variable = self.value(flag);
@@ -117,7 +117,10 @@ impl<'a> Draft<'a> {
 
     /// Adds values to those that are typed and to that of the variable, for a flag of which more values protect more.
     pub fn extend(&mut self, flag: &str, values: &[String]) {
-        let Some(arg) = self.arg(flag).filter(|it| !self.is_excluded(it)) else {
+        let Some(arg) = self
+            .arg(flag)
+            .filter(|it| !self.conflicts_with_given_flag(it))
+        else {
             return;
         };
         if values.is_empty() {
@@ -132,7 +135,7 @@ impl<'a> Draft<'a> {
     }
 
     /// True if a flag is given that conflicts with this one.
-    fn is_excluded(&self, arg: &Arg) -> bool {
+    fn conflicts_with_given_flag(&self, arg: &Arg) -> bool {
         self.clap_definition.get_arguments().any(|other| {
             other.get_long().is_some_and(|it| self.has(it))
                 && conflict(&self.clap_definition, arg, other)

@@ -22,10 +22,10 @@ const DIFY_ADDRESS: &str = "WEAVIATE_ENDPOINT";
 /// server.
 pub const OVERRIDDEN: &str = "ELYSIACTL_ENV_FILE_OVERRIDDEN";
 /// The variable that gives the restarted program the absolute path of the env file, which a job records.
-pub(crate) const USED: &str = "ELYSIACTL_ENV_FILE_USED";
+pub(crate) const USED_PATH_VARIABLE: &str = "ELYSIACTL_ENV_FILE_USED";
 /// The variable that tells the restarted program that the env file names a server in a variable that elysiactl does not
 /// use. Its value is that variable's name, then the valid REST and gRPC addresses, separated by spaces.
-pub(crate) const UNFOLLOWED: &str = "ELYSIACTL_ENV_FILE_UNFOLLOWED";
+pub(crate) const IGNORED_SERVER_VARIABLE: &str = "ELYSIACTL_ENV_FILE_UNFOLLOWED";
 /// The variables with a server's address, in order of precedence.
 pub const ADDRESSES: [&str; 3] = ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"];
 /// The prefixes of the variables that belong to one server.
@@ -43,16 +43,16 @@ const SERVER_VARIABLE_PREFIXES: [&str; 8] = [
 /// Runs the same command again with the variables of the file, if the words or the environment name one. Returns only
 /// if there is none, or with an error.
 pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
-    apply_and_set(words, environment, None)
+    apply_with_variables(words, environment, None)
 }
 
 /// Like [`apply`], and gives the new program one more `variable`.
-pub(crate) fn apply_and_set(
+pub(crate) fn apply_with_variables(
     words: &[OsString],
     environment: &Environment,
     variable: Option<(&str, &str)>,
 ) -> Result<()> {
-    let (typed, words) = split(words);
+    let (typed, words) = extract_env_file_flag(words);
     let Some(path) = typed.or_else(|| environment.get(VARIABLE).map(PathBuf::from)) else {
         return Ok(());
     };
@@ -77,7 +77,7 @@ pub(crate) fn apply_and_set(
         });
         variables.push((OVERRIDDEN.to_owned(), shown.to_string()));
     }
-    variables.extend(unfollowed_server(&variables).map(|it| (UNFOLLOWED.to_owned(), it)));
+    variables.extend(ignored_server(&variables).map(|it| (IGNORED_SERVER_VARIABLE.to_owned(), it)));
     let is_new = |name: &str| std::env::var_os(name).is_none_or(|value| value.is_empty());
     let mut words = words.into_iter();
     let doing = || "cannot start elysiactl again with the variables of --env-file".to_owned();
@@ -86,7 +86,7 @@ pub(crate) fn apply_and_set(
         .arg0(words.next().unwrap_or_default())
         .args(words)
         .env_remove(VARIABLE)
-        .env(USED, std::path::absolute(&path).doing(doing)?)
+        .env(USED_PATH_VARIABLE, std::path::absolute(&path).doing(doing)?)
         .envs(variables.into_iter().filter(|(name, _)| is_new(name)))
         .envs(variable)
         .exec();
@@ -94,10 +94,10 @@ pub(crate) fn apply_and_set(
 }
 
 /// The value of a variable, unless the file that this run has read gives it the same one.
-pub(crate) fn unless_from_file<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
+pub(crate) fn variable_from_shell<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
     let value = environment.get(name)?;
     let text = environment
-        .get(USED)
+        .get(USED_PATH_VARIABLE)
         .and_then(|path| environment.read(path.as_ref()).ok());
     let in_file = text.and_then(|text| parse(&text).ok()).unwrap_or_default();
     let is_in_file = in_file
@@ -117,8 +117,9 @@ fn names_another_server(variables: &[(String, String)], environment: &Environmen
         .is_some_and(|(own, used)| own.trim_end_matches('/') != used.trim_end_matches('/'))
 }
 
-/// The value of [`UNFOLLOWED`] for a file with Dify's settings, or with those of Elysia for a custom connection.
-fn unfollowed_server(variables: &[(String, String)]) -> Option<String> {
+/// The value of [`IGNORED_SERVER_VARIABLE`] for a file with Dify's settings, or with those of Elysia for a
+/// custom connection.
+fn ignored_server(variables: &[(String, String)]) -> Option<String> {
     let file = Environment::of(variables.iter().map(|(name, value)| (&**name, &**value)));
     let is_true = |name: &str| {
         file.get(name)
@@ -161,7 +162,7 @@ fn unfollowed_server(variables: &[(String, String)]) -> Option<String> {
 
 /// Takes `--env-file` out of the arguments, and returns its path and the other arguments. After `--` everything is a
 /// name.
-fn split(words: &[OsString]) -> (Option<PathBuf>, Vec<OsString>) {
+fn extract_env_file_flag(words: &[OsString]) -> (Option<PathBuf>, Vec<OsString>) {
     let mut path = None;
     let mut rest = Vec::new();
     let mut words = words.iter();
@@ -281,7 +282,7 @@ mod tests {
             ),
             ("WEAVIATE_ENDPOINT=", None),
         ] {
-            let found = unfollowed_server(&parse(file).unwrap());
+            let found = ignored_server(&parse(file).unwrap());
             assert_eq!(found.as_deref(), expected, "{file}");
         }
     }
@@ -308,7 +309,7 @@ mod tests {
     fn the_flag_is_found_and_removed() {
         let split = |text: &str| {
             let words: Vec<OsString> = text.split(' ').map(OsString::from).collect();
-            let (path, rest) = split(&words);
+            let (path, rest) = extract_env_file_flag(&words);
             let rest: Vec<String> = rest
                 .iter()
                 .map(|word| word.to_string_lossy().into())

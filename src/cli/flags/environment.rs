@@ -47,7 +47,7 @@ pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
 
 /// Flags whose variables a command ignores, because they are set for another one: `ELYSIACTL_EXCLUDE`, set for backups,
 /// must not leave collections out of a restore. A variable that protects or reports is never ignored.
-pub(super) const IGNORED: &[(&str, &str)] = &[
+pub(super) const IGNORED_VARIABLES_BY_COMMAND: &[(&str, &str)] = &[
     ("col create", "replication-factor shards vectorizer"),
     ("col restore", "all exclude switch-alias"),
     ("col copy", "tenant-for-all coerce-dates"),
@@ -64,7 +64,9 @@ pub(super) const IGNORED: &[(&str, &str)] = &[
 const TUNING_FLAGS: &str = "batch-size workers rate max-memory retry-for grace allow-degraded";
 
 pub(super) fn ignores_variable(command: &str, flag: &str) -> bool {
-    let mut own = IGNORED.iter().filter(|(name, _)| *name == command);
+    let mut own = IGNORED_VARIABLES_BY_COMMAND
+        .iter()
+        .filter(|(name, _)| *name == command);
     own.any(|(_, flags)| flags.split(' ').any(|it| it == flag))
 }
 
@@ -220,7 +222,7 @@ impl std::fmt::Debug for Environment {
 }
 
 /// The result of parsing words and environment.
-pub(super) struct Layered {
+pub(super) struct MatchesWithVariables {
     pub(super) matches: ArgMatches,
     pub(super) variables: BTreeMap<String, String>,
 }
@@ -229,7 +231,7 @@ pub(super) fn parse(
     command: &Command,
     words: Vec<OsString>,
     environment: &Environment,
-) -> Result<Layered, Refusal> {
+) -> Result<MatchesWithVariables, Refusal> {
     // Parsing builds only the chosen command. `Command::build` would build all of them, which costs more than a small job.
     let mut built = command.clone();
     let typed = built
@@ -241,7 +243,7 @@ pub(super) fn parse(
     environment.check().map_err(Refusal::Usage)?;
     let mut added = flags_from_variables(&built, &typed, environment).map_err(Refusal::Usage)?;
     if added.is_empty() {
-        return Ok(Layered {
+        return Ok(MatchesWithVariables {
             matches: typed,
             variables: BTreeMap::new(),
         });
@@ -254,7 +256,8 @@ pub(super) fn parse(
     let (flags, names) = words.split_at(end);
     let mut parse_with =
         |more: &[OsString]| built.try_get_matches_from_mut([flags, more, names].concat());
-    let all_words = |added: &Additions| Vec::from_iter(added.values().flatten().cloned());
+    let all_words =
+        |added: &ArgumentsFromVariables| Vec::from_iter(added.values().flatten().cloned());
     let mut parsed = parse_with(&all_words(&added));
     let missing = missing_arguments(&parsed);
     if !missing.is_empty() {
@@ -267,8 +270,8 @@ pub(super) fn parse(
         parsed = parse_with(&all_words(&added));
     }
     let variables = BTreeMap::from_iter(added.keys().map(|flag| (flag.clone(), variable_of(flag))));
-    let matches = parsed.map_err(|error| with_variables(&error, &variables))?;
-    Ok(Layered { matches, variables })
+    let matches = parsed.map_err(|error| refusal_naming_variables(&error, &variables))?;
+    Ok(MatchesWithVariables { matches, variables })
 }
 
 /// The required arguments that a command line lacks, as clap displays them.
@@ -302,7 +305,7 @@ fn negative_value_error(command: &Command, words: &[OsString]) -> Option<clap::E
 }
 
 /// Names the variable of a flag that the error is about.
-fn with_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> Refusal {
+fn refusal_naming_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> Refusal {
     let about = [ContextKind::InvalidArg, ContextKind::PriorArg].map(|kind| context(error, kind));
     let mut flags = about.iter().flat_map(|args| args.split(' '));
     let named = flags.find_map(|flag| variables.get_key_value(flag.strip_prefix("--")?));
@@ -316,7 +319,7 @@ fn with_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> 
 }
 
 /// The words that the variables add, by the name of their flag.
-type Additions = BTreeMap<String, Vec<OsString>>;
+type ArgumentsFromVariables = BTreeMap<String, Vec<OsString>>;
 
 /// The arguments that environment variables add for the flags that were not typed. `command` must have parsed `typed`,
 /// because only then does the chosen command have the global flags.
@@ -324,13 +327,13 @@ fn flags_from_variables(
     command: &Command,
     typed: &ArgMatches,
     environment: &Environment,
-) -> Result<Additions, Error> {
+) -> Result<ArgumentsFromVariables, Error> {
     let (leaf, matches) = innermost_subcommand(command, typed);
     let below = std::iter::successors(typed.subcommand(), |(_, below)| below.subcommand());
     let path: Vec<&str> = below.map(|(name, _)| name).collect();
     let is_typed =
         |arg: &Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
-    let mut all = Additions::new();
+    let mut all = ArgumentsFromVariables::new();
     for arg in leaf.get_arguments() {
         let Some((flag, variable, value)) = find_variable_for_flag(arg, environment) else {
             continue;
@@ -343,7 +346,7 @@ fn flags_from_variables(
         {
             continue;
         }
-        let added = words_for(arg, flag, &variable, value)?;
+        let added = arguments_from_variable(arg, flag, &variable, value)?;
         if !added.is_empty() {
             all.insert(flag.to_owned(), added);
         }
@@ -388,7 +391,12 @@ fn find_variable_for_flag<'a>(
     Some((flag, variable, value))
 }
 
-fn words_for(arg: &Arg, flag: &str, variable: &str, value: &str) -> Result<Vec<OsString>, Error> {
+fn arguments_from_variable(
+    arg: &Arg,
+    flag: &str,
+    variable: &str,
+    value: &str,
+) -> Result<Vec<OsString>, Error> {
     let wrong = |hint: &str| {
         Error::new(
             Kind::Usage,

@@ -61,7 +61,7 @@ fn reader_of_lists() -> impl FnMut(&[u8]) -> bool {
         std::fs::write(file.path(), input).unwrap();
         let mut args = ObjectArgs::default();
         args.ids.push(format!("@{}", file.path().display()));
-        values::expand_tenants(&args.ids).is_ok() | args.expand(None).is_ok()
+        values::expand_tenants(&args.ids).is_ok() | args.expand_lists_and_check(None).is_ok()
     }
 }
 

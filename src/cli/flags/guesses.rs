@@ -2,10 +2,10 @@
 
 use clap::Command;
 
-use super::suggestions::is_harmless;
+use super::suggestions::is_safe_to_suggest;
 
 /// Commands of other programs, and what does the same here.
-const COMMANDS: [(&str, &str); 8] = [
+const UNKNOWN_COMMAND_HINTS: [(&str, &str); 8] = [
     ("completion", "completions"),
     ("snapshots snapshot archives", "backups ls"),
     ("version", "--version"),
@@ -21,7 +21,7 @@ const COMMANDS: [(&str, &str); 8] = [
 const MAX_SUGGESTED_COMMANDS: usize = 3;
 
 /// The hint for a word that is no command of `group`, such as `elysiactl col`.
-pub(super) fn about_command(group: &str, typed: &str) -> Option<String> {
+pub(super) fn hint_for_unknown_command(group: &str, typed: &str) -> Option<String> {
     let meant = match typed {
         "rename" | "mv" => {
             let advice = "Weaviate cannot rename a collection; `elysiactl col copy <OLD> <NEW> --verify` copies it under a new name";
@@ -32,7 +32,9 @@ pub(super) fn about_command(group: &str, typed: &str) -> Option<String> {
         "get" | "view" | "list" if group == "elysiactl config" => "config show",
         _ => {
             let is_typed = |words: &str| words.split(' ').any(|word| word == typed);
-            let &(_, command) = COMMANDS.iter().find(|(words, _)| is_typed(words))?;
+            let &(_, command) = UNKNOWN_COMMAND_HINTS
+                .iter()
+                .find(|(words, _)| is_typed(words))?;
             command
         }
     };
@@ -40,7 +42,7 @@ pub(super) fn about_command(group: &str, typed: &str) -> Option<String> {
 }
 
 /// The hint for a flag that `command`, such as `elysiactl col backup`, does not have.
-pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
+pub(super) fn hint_for_unknown_flag(command: &str, typed: &str) -> Option<String> {
     let has = |flag| commands_with_flag(flag).iter().any(|it| it == command);
     let advice = match typed {
         "-y" | "--yes" | "--assume-yes" if has("--force") => {
@@ -102,7 +104,7 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
         _ => {
             let places = commands_with_flag(typed);
             let is_clear =
-                is_harmless(typed) && (1..=MAX_SUGGESTED_COMMANDS).contains(&places.len());
+                is_safe_to_suggest(typed) && (1..=MAX_SUGGESTED_COMMANDS).contains(&places.len());
             return is_clear.then(|| {
                 format!(
                     "{typed} is a flag of `{}`; for those of this command, run `{command} --help`",

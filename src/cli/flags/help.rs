@@ -13,7 +13,7 @@ const SHORT_HELP_FLAGS: &str = "dry-run force verify resume from latest run at a
     replace delete-schema activate-tenants target-url schema-only compress skip-data batch-size retry-for";
 
 /// Short texts for `-h`, for flags whose whole description would take several lines.
-const SUMMARIES: [(&str, &str); 13] = [
+const SHORT_FLAG_DESCRIPTIONS: [(&str, &str); 13] = [
     (
         "files",
         "Archives, or `-` for a pipe; with --latest or --at: collections",
@@ -69,14 +69,16 @@ pub(super) fn apply_help_layout(command: Command) -> Command {
                 || is_restore && RARE_IN_RESTORE.contains(&long)
         };
         let is_hidden = flag.get_long().is_some_and(is_rare);
-        with_summary(flag).hide_short_help(is_hidden)
+        with_short_description(flag).hide_short_help(is_hidden)
     })
 }
 
-/// Gives a flag its text from [`SUMMARIES`] in `-h`; `--help` keeps the whole description.
-fn with_summary(flag: Arg) -> Arg {
+/// Gives a flag its text from [`SHORT_FLAG_DESCRIPTIONS`] in `-h`; `--help` keeps the whole description.
+fn with_short_description(flag: Arg) -> Arg {
     let name = flag.get_long().unwrap_or(flag.get_id().as_str());
-    let summary = SUMMARIES.iter().find(|(known, _)| *known == name);
+    let summary = SHORT_FLAG_DESCRIPTIONS
+        .iter()
+        .find(|(known, _)| *known == name);
     match summary.zip(flag.get_long_help().or(flag.get_help()).cloned()) {
         Some(((_, summary), whole)) => flag.help(*summary).long_help(whole),
         None => flag,

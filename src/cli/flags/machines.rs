@@ -8,7 +8,7 @@ use crate::commands::request::{Partition, Task};
 use crate::error::Result;
 
 /// The maximum number of partitions of a job, which is more than a scheduler starts for one job.
-const MOST_SHARES: u32 = 10_000;
+const MAX_PARTITIONS: u32 = 10_000;
 
 /// Where a job is kept.
 #[derive(Args, Clone, Debug)]
@@ -49,8 +49,8 @@ fn parse_partition(text: &str) -> Result<(u32, u32), String> {
     let numbers = text.split_once('/');
     match numbers.and_then(|(index, count)| index.parse().ok().zip(count.parse().ok())) {
         None => Err("expected the number of the share and the number of all, such as 0/8".into()),
-        Some((_, count)) if !(1..=MOST_SHARES).contains(&count) => {
-            Err(format!("a job has 1 to {MOST_SHARES} shares"))
+        Some((_, count)) if !(1..=MAX_PARTITIONS).contains(&count) => {
+            Err(format!("a job has 1 to {MAX_PARTITIONS} shares"))
         }
         Some((index, count)) if index >= count => Err(format!(
             "the shares of {count} have the numbers 0 to {}",

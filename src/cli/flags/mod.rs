@@ -98,9 +98,14 @@ impl CommandLine {
         let layered = environment::parse(&command(), Vec::from_iter(words), environment)?;
         let mut cli = Cli::from_arg_matches(&layered.matches).map_err(|error| refusal(&error))?;
         match &mut cli.command {
-            Command::Col(command) => command.expand().map_err(Refusal::Usage)?,
-            Command::Backups(command) => command.expand().map_err(Refusal::Usage)?,
-            Command::Status(args) => args.scope.expand().map_err(Refusal::Usage)?,
+            Command::Col(command) => command.expand_lists_and_check().map_err(Refusal::Usage)?,
+            Command::Backups(command) => {
+                command.expand_lists_and_check().map_err(Refusal::Usage)?
+            }
+            Command::Status(args) => args
+                .scope
+                .expand_lists_and_check()
+                .map_err(Refusal::Usage)?,
             _ => {}
         }
         Ok(CommandLine {
@@ -116,7 +121,7 @@ impl CommandLine {
 
     /// The words of a flag, by the name of its member (`max_memory`), if it was typed or set by its variable. A job
     /// records these words, and the structs cannot tell them from a default.
-    pub fn given(&self, id: &str) -> Option<Vec<OsString>> {
+    pub fn given_values(&self, id: &str) -> Option<Vec<OsString>> {
         let mut matches = &self.matches;
         while let Some((_, below)) = matches.subcommand() {
             matches = below;
@@ -150,18 +155,18 @@ fn refusal(error: &clap::Error) -> Refusal {
             text: error.to_string(),
             code: ExitCode::USAGE,
         },
-        _ => Refusal::Usage(usage(error)),
+        _ => Refusal::Usage(usage_error(error)),
     }
 }
 
-fn usage(error: &clap::Error) -> Error {
+fn usage_error(error: &clap::Error) -> Error {
     let (message, hint) = match error.kind() {
         ErrorKind::MissingRequiredArgument => missing_argument(error),
         ErrorKind::InvalidSubcommand => unknown_command(error),
         ErrorKind::UnknownArgument => unknown_argument(error),
         _ => message_and_hint(error),
     };
-    let hint = hint.unwrap_or_else(|| format!("run `{} --help`", asked_command(error)));
+    let hint = hint.unwrap_or_else(|| format!("run `{} --help`", command_path_of_error(error)));
     // clap puts names between the quotes that a pattern needs for the shell.
     let hint = hint.replace('\'', "`").replace("`*`", "'*'");
     Error::new(Kind::Usage, message.replace('\'', "`")).with_hint(hint)
@@ -191,7 +196,7 @@ fn missing_argument(error: &clap::Error) -> (String, Option<String>) {
 
 /// The hint for a missing argument that has one of its own.
 fn advice_for_missing(error: &clap::Error) -> Option<&'static str> {
-    let command = asked_command(error);
+    let command = command_path_of_error(error);
     let missing = context(error, ContextKind::InvalidArg);
     match (command.trim_start_matches("elysiactl "), missing.as_str()) {
         ("col backup", "<NAME>...") => Some("name the collections to back up, or pass --all"),
@@ -223,12 +228,14 @@ fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
     let guessed = if is_slip {
         None
     } else {
-        guesses::about_flag(&asked_command(error), &typed)
+        guesses::hint_for_unknown_flag(&command_path_of_error(error), &typed)
     };
     let hint = match meant.as_str() {
         _ if guessed.is_some() => guessed,
         meant if meant.starts_with("--keep-") && !is_slip => None,
-        meant if meant.is_empty() || !suggestions::is_harmless(meant) => Some(usage_line(error)),
+        meant if meant.is_empty() || !suggestions::is_safe_to_suggest(meant) => {
+            Some(usage_line(error))
+        }
         meant => (is_alike && !is_opposite).then(|| format!("did you mean `{meant}`?")),
     };
     (format!("unknown {what} `{typed}`"), hint)
@@ -242,18 +249,18 @@ fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
     let mut groups = groups.filter(|group| group.find_subcommand(&typed).is_some());
     let meant = context(error, ContextKind::SuggestedSubcommand);
     let hint = match (groups.next(), meant.as_str()) {
-        _ if !suggestions::is_harmless(&typed) => None,
+        _ if !suggestions::is_safe_to_suggest(&typed) => None,
         (Some(group), _) => Some(format!("elysiactl {} {typed}", group.get_name())),
-        (None, meant) if meant.is_empty() || !suggestions::is_harmless(meant) => None,
-        (None, meant) => Some(format!("{} {meant}", asked_command(error))),
+        (None, meant) if meant.is_empty() || !suggestions::is_safe_to_suggest(meant) => None,
+        (None, meant) => Some(format!("{} {meant}", command_path_of_error(error))),
     };
     let hint = hint.map(|meant| format!("did you mean `{meant}`?"));
-    let hint = guesses::about_command(&asked_command(error), &typed).or(hint);
+    let hint = guesses::hint_for_unknown_command(&command_path_of_error(error), &typed).or(hint);
     // A word that is like a command which deletes must not lead there.
-    let may_list =
-        suggestions::is_harmless(&typed) && error.get(ContextKind::SuggestedSubcommand).is_none();
+    let may_list = suggestions::is_safe_to_suggest(&typed)
+        && error.get(ContextKind::SuggestedSubcommand).is_none();
     let hint = if hint.is_none() && may_list {
-        list_of_commands(&command, &asked_command(error))
+        list_of_commands(&command, &command_path_of_error(error))
     } else {
         hint
     };
@@ -277,7 +284,9 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
         Some(ContextValue::String(text)) => text.clone(),
         // If the most similar one, which is the last, deletes, the others are not what was meant.
         Some(ContextValue::Strings(texts)) if kind == ContextKind::SuggestedSubcommand => {
-            let nearest = texts.last().filter(|it| suggestions::is_harmless(it));
+            let nearest = texts
+                .last()
+                .filter(|it| suggestions::is_safe_to_suggest(it));
             nearest.and(texts.first()).cloned().unwrap_or_default()
         }
         Some(ContextValue::Strings(texts)) => texts.join(" "),
@@ -290,7 +299,7 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
 fn usage_line(error: &clap::Error) -> String {
     let usage = context(error, ContextKind::Usage);
     // clap adds the flag that it would suggest.
-    let is_shown = |word: &&str| !word.starts_with("--") || suggestions::is_harmless(word);
+    let is_shown = |word: &&str| !word.starts_with("--") || suggestions::is_safe_to_suggest(word);
     let words = usage.split_whitespace().skip(1).filter(is_shown);
     let line = words.collect::<Vec<_>>().join(" ");
     // Such a flag takes the argument behind it for its value.
@@ -306,7 +315,7 @@ fn usage_line(error: &clap::Error) -> String {
 }
 
 /// The command that was typed, such as "elysiactl col backup".
-fn asked_command(error: &clap::Error) -> String {
+fn command_path_of_error(error: &clap::Error) -> String {
     let usage = context(error, ContextKind::Usage);
     let words = usage.split_whitespace().skip(1);
     let command: Vec<&str> = words

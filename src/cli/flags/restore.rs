@@ -21,14 +21,14 @@ use crate::printed;
 use crate::storage::Destination;
 
 /// The arguments that conflict with `--retry-rejects`, because the earlier job has these settings.
-const NOT_WITH_RETRIES: &str = "files names name_suffix skip_data merge on_conflict force schema schema_patch vectorizer \
+const RETRY_REJECTS_CONFLICTS: &str = "files names name_suffix skip_data merge on_conflict force schema schema_patch vectorizer \
     replication_factor shards tenants filter ids properties skip_vectors revectorize skip_references \
     verify from all latest flat derive_ids tenant_for_all coerce_dates id_column vector_column run at \
     exclude cluster_label use_archive with_access partition column properties_from vector_type \
     replace backup_to switch_alias";
 
 /// The default folder for archives.
-pub(crate) const USUAL_FOLDER: &str = "./backups";
+pub(crate) const DEFAULT_ARCHIVE_FOLDER: &str = "./backups";
 
 /// Restore collections from archives
 ///
@@ -91,7 +91,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "S", conflicts_with = "names")]
     pub name_suffix: Option<String>,
     /// Retry only the objects that were rejected in this finished restore, with the same archive and collection
-    #[arg(long, value_name = "JOB", conflicts_with_all = NOT_WITH_RETRIES.split(' '))]
+    #[arg(long, value_name = "JOB", conflicts_with_all = RETRY_REJECTS_CONFLICTS.split(' '))]
     pub retry_rejects: Option<String>,
     #[command(flatten)]
     pub definition: DefinitionFlags,
@@ -188,14 +188,14 @@ impl RestoreArgs {
         self.files.is_empty() && !self.choice.is_by_collection() && self.retry_rejects.is_none()
     }
 
-    pub(super) fn expand(&mut self) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self) -> Result<()> {
         if self.retry_rejects.is_some() || self.names_nothing() {
             return Ok(());
         }
         if self.choice.is_by_collection() {
             self.choice
                 .from
-                .get_or_insert_with(|| USUAL_FOLDER.to_owned());
+                .get_or_insert_with(|| DEFAULT_ARCHIVE_FOLDER.to_owned());
         }
         default_to_usual_folder(&mut self.choice.from, &self.files);
         self.files = if self.choice.is_by_collection() {
@@ -208,7 +208,8 @@ impl RestoreArgs {
         };
         self.names = values::expand_list(&self.names)?;
         self.switch_alias = values::expand_list(&self.switch_alias)?;
-        self.selection.expand(Some(self.files.len()))?;
+        self.selection
+            .expand_lists_and_check(Some(self.files.len()))?;
         if self.choice.is_by_collection() {
             // Their number is not known yet.
             Ok(())
@@ -347,14 +348,15 @@ pub(crate) fn is_latest(word: &str) -> bool {
 /// Sets a missing `--from` if the words can only name archives at a destination.
 pub(super) fn default_to_usual_folder(from: &mut Option<String>, words: &[String]) {
     if words.iter().all(|it| needs_folder(it)) {
-        from.get_or_insert_with(|| USUAL_FOLDER.to_owned());
+        from.get_or_insert_with(|| DEFAULT_ARCHIVE_FOLDER.to_owned());
     }
 }
 
 /// True for a word that is no file, and may name an archive in the usual folder.
 fn needs_folder(word: &str) -> bool {
     let is_id = word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
-    let is_archive = is_id || is_latest(word) || Path::new(USUAL_FOLDER).join(word).exists();
+    let is_archive =
+        is_id || is_latest(word) || Path::new(DEFAULT_ARCHIVE_FOLDER).join(word).exists();
     is_archive && !is_path(word) && !Path::new(word).exists()
 }
 
@@ -365,7 +367,7 @@ pub fn is_path(word: &str) -> bool {
 
 /// The folder and the name of the archive that `word` names by its path; `None` for an id, or a name at `from`.
 pub(crate) fn split_archive_path(word: &str, from: &str) -> Result<Option<(PathBuf, String)>> {
-    let is_here = from == USUAL_FOLDER
+    let is_here = from == DEFAULT_ARCHIVE_FOLDER
         && word.contains(['.', '_'])
         && Path::new(word).exists()
         && !Path::new(from).join(word).exists();

@@ -15,7 +15,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
 }
 
 /// The warning for a time with a bare `m`, which says how to write either meaning. `None` for every other time.
-pub(crate) fn warning(text: &str) -> Option<String> {
+pub(crate) fn ambiguous_unit_warning(text: &str) -> Option<String> {
     let months = with_unit(text, "months");
     let minutes = with_unit(text, "min");
     (months != text).then(|| {
@@ -49,11 +49,11 @@ mod tests {
             ("2y5m7d3h", "2y 5months 7d 3h"),
         ] {
             assert_eq!(parse(text), positive_duration(meant), "{text}");
-            assert!(warning(text).is_some(), "{text}");
+            assert!(ambiguous_unit_warning(text).is_some(), "{text}");
         }
         for text in ["6min", "6months", "6M", "6ms", "26h"] {
             assert_eq!(parse(text), positive_duration(text), "{text}");
-            assert_eq!(warning(text), None);
+            assert_eq!(ambiguous_unit_warning(text), None);
         }
         assert_eq!(parse("9999999999999999m"), Ok(Duration::MAX));
         assert!(parse("0m").is_err() && parse("m").is_err());

@@ -51,15 +51,15 @@ pub(crate) struct SelectionFlags {
 }
 
 impl SelectionFlags {
-    pub(super) fn expand(&mut self, collections: Option<usize>) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self, collections: Option<usize>) -> Result<()> {
         self.tenants = values::expand_tenants(&self.tenants)?;
-        self.subset.expand(collections)
+        self.subset.expand_lists_and_check(collections)
     }
 }
 
 impl ObjectArgs {
     /// Checks the filter and reads the ids. `collections` is the number of collections or archives, if it is known.
-    pub(super) fn expand(&mut self, collections: Option<usize>) -> Result<()> {
+    pub(super) fn expand_lists_and_check(&mut self, collections: Option<usize>) -> Result<()> {
         if let Some(filter) = &self.filter {
             Filter::check(filter).map_err(|error| error.within("--where"))?;
         }
@@ -102,14 +102,14 @@ impl ObjectArgs {
 }
 
 impl SubsetArgs {
-    /// Like [`ObjectArgs::expand`], and expands the list of properties.
-    pub(super) fn expand(&mut self, collections: Option<usize>) -> Result<()> {
+    /// Like [`ObjectArgs::expand_lists_and_check`], and expands the list of properties.
+    pub(super) fn expand_lists_and_check(&mut self, collections: Option<usize>) -> Result<()> {
         let is_given = !self.properties.is_empty();
         self.properties = values::expand_list(&self.properties)?;
         if is_given && self.properties.is_empty() {
             return Err(values::empty_list_error("--property").with_kept("nothing was changed"));
         }
-        self.objects.expand(collections)
+        self.objects.expand_lists_and_check(collections)
     }
 
     /// What the flags select.
@@ -154,7 +154,8 @@ mod tests {
             ids: ids.iter().map(|id| (*id).to_owned()).collect(),
             ..ObjectArgs::default()
         };
-        args.expand(Some(1)).map(|()| args.subset().ids)
+        args.expand_lists_and_check(Some(1))
+            .map(|()| args.subset().ids)
     }
 
     #[test]

@@ -11,7 +11,7 @@ use super::environment::{COMMAND_LINE_ONLY, variable_of};
 const DESTRUCTIVE_WORDS: &str =
     "rm remove delete clear prune cancel force retire replace restart remove-target delete-schema";
 
-const PREFIX: &str = "ELYSIACTL_";
+const VARIABLE_PREFIX: &str = "ELYSIACTL_";
 
 /// The variables that set no flag: the program's own, and those that a hook gets.
 const NON_FLAG_VARIABLES: &str = "JOURNAL_STORE COMPLETE COMPLETION_LIMIT COMMIT ENV_FILE_USED ENV_FILE_OVERRIDDEN HOOK \
@@ -19,7 +19,7 @@ const NON_FLAG_VARIABLES: &str = "JOURNAL_STORE COMPLETE COMPLETION_LIMIT COMMIT
     TEST_SHORT_LIMIT ENV_FILE_BARE_RESUME";
 
 /// True if this command or flag may be suggested.
-pub(super) fn is_harmless(word: &str) -> bool {
+pub(super) fn is_safe_to_suggest(word: &str) -> bool {
     let name = word.trim_start_matches('-');
     !DESTRUCTIVE_WORDS.split(' ').any(|it| it == name)
 }
@@ -39,8 +39,10 @@ pub(crate) fn nearest<'a>(
 }
 
 /// A warning for each variable that nothing reads, and whose name is near a known one.
-pub(crate) fn about_variables(environment: &Environment) -> Vec<String> {
-    let set = environment.names().filter_map(|it| it.strip_prefix(PREFIX));
+pub(crate) fn misspelt_variable_warnings(environment: &Environment) -> Vec<String> {
+    let set = environment
+        .names()
+        .filter_map(|it| it.strip_prefix(VARIABLE_PREFIX));
     let set =
         Vec::from_iter(set.filter(|name| !NON_FLAG_VARIABLES.split(' ').any(|it| it == *name)));
     if set.is_empty() {
@@ -53,9 +55,9 @@ pub(crate) fn about_variables(environment: &Environment) -> Vec<String> {
         flags.extend(command.get_arguments().filter_map(Arg::get_long));
         open.extend(command.get_subcommands());
     }
-    let name_of = |flag: &&str| variable_of(flag).split_off(PREFIX.len());
+    let name_of = |flag: &&str| variable_of(flag).split_off(VARIABLE_PREFIX.len());
     let known: BTreeSet<String> = flags.iter().map(name_of).collect();
-    flags.retain(|flag| is_harmless(flag) && !COMMAND_LINE_ONLY.contains(flag));
+    flags.retain(|flag| is_safe_to_suggest(flag) && !COMMAND_LINE_ONLY.contains(flag));
     let offered: Vec<String> = flags.iter().map(name_of).collect();
     let warning = |name: &str| {
         let meant = nearest(
@@ -63,7 +65,7 @@ pub(crate) fn about_variables(environment: &Environment) -> Vec<String> {
             offered.iter().map(String::as_str),
         )?;
         Some(format!(
-            "`{PREFIX}{name}` is unknown and has no effect; did you mean `{PREFIX}{meant}`?"
+            "`{VARIABLE_PREFIX}{name}` is unknown and has no effect; did you mean `{VARIABLE_PREFIX}{meant}`?"
         ))
     };
     set.into_iter()

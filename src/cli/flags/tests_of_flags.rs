@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::collections::ColCommand;
 use super::environment::{
-    COMMAND_LINE_ONLY, IGNORED, PARTS_OF_A_SETTING, ignores_variable, missing_arguments,
-    variable_of,
+    COMMAND_LINE_ONLY, IGNORED_VARIABLES_BY_COMMAND, PARTS_OF_A_SETTING, ignores_variable,
+    missing_arguments, variable_of,
 };
 use super::tests::{error_of, typed, typed_with};
 use super::*;
@@ -115,7 +115,9 @@ fn every_flag_of_every_command_reads_its_variable_or_is_an_exception() {
             ignored += usize::from(is_exception);
         }
     }
-    let listed = IGNORED.iter().flat_map(|(_, flags)| flags.split(' '));
+    let listed = IGNORED_VARIABLES_BY_COMMAND
+        .iter()
+        .flat_map(|(_, flags)| flags.split(' '));
     assert_eq!(listed.count(), ignored, "an exception names no flag");
 }
 
@@ -167,7 +169,7 @@ fn a_command_that_gets_the_flag_of_another_one_shares_its_variable_only_on_purpo
                 || ignores_variable(&path, flag);
             assert!(
                 has(&own) || !has(released) || is_decided,
-                "add `{path} --{flag}` to IGNORED or to SHARED"
+                "add `{path} --{flag}` to IGNORED_VARIABLES_BY_COMMAND or to SHARED"
             );
         }
     }

@@ -150,7 +150,7 @@ impl Command {
     }
 
     /// The flags of a command that continues a recorded request.
-    pub fn later_run(&self) -> Option<&LaterRunFlags> {
+    pub fn later_run_flags(&self) -> Option<&LaterRunFlags> {
         match self {
             Self::Jobs(JobsCommand::Resume(args)) => Some(&args.later),
             Self::Jobs(JobsCommand::Finish(args)) => Some(&args.later),
@@ -164,7 +164,7 @@ impl Command {
             Self::Col(ColCommand::Restore(args)) => &args.job,
             Self::Col(ColCommand::Clear(args)) => &args.job,
             Self::Col(ColCommand::Copy(args)) => &args.job,
-            _ => &self.later_run()?.job,
+            _ => &self.later_run_flags()?.job,
         })
     }
 
@@ -186,7 +186,7 @@ impl Command {
     }
 
     /// Where the jobs of the command are kept.
-    pub fn place(&self) -> Option<&CheckpointFlags> {
+    pub fn checkpoint_flags(&self) -> Option<&CheckpointFlags> {
         Some(match self {
             Self::Jobs(JobsCommand::Ls(args)) => &args.place,
             Self::Jobs(JobsCommand::Show(args)) => &args.place,
@@ -199,7 +199,7 @@ impl Command {
     }
 
     pub fn checkpoint(&self) -> Option<&str> {
-        self.place()?.checkpoint.as_deref()
+        self.checkpoint_flags()?.checkpoint.as_deref()
     }
 
     pub fn partition(&self) -> Option<Partition> {
@@ -225,7 +225,7 @@ impl Command {
             Self::Backups(BackupsCommand::Drill(args)) => args.keys.settings(None),
             Self::Backups(BackupsCommand::Rekey(args)) => args.keys.settings(None),
             _ => {
-                let later = self.later_run()?;
+                let later = self.later_run_flags()?;
                 later.keys.settings(later.job.place.index_key.as_ref())
             }
         })

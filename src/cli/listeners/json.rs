@@ -20,7 +20,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::JobId;
 use crate::sync::Mutex;
-use ReleasedValue::{Minus, Same};
+use LegacyValue::{Minus, Same};
 
 /// The version of the line format.
 const LINE_FORMAT_VERSION: u32 = 1;
@@ -30,8 +30,8 @@ const STATUS_EVERY: Duration = Duration::from_secs(1);
 const KEPT_WARNINGS: usize = 100;
 
 /// Members that an earlier release printed under another name. They are printed beside the current ones.
-const RELEASED_NAMES: [ReleasedNames; 6] = [
-    ReleasedNames {
+const LEGACY_MEMBERS: [LegacyMembers; 6] = [
+    LegacyMembers {
         kind: "status",
         list: None,
         names: &[
@@ -41,12 +41,12 @@ const RELEASED_NAMES: [ReleasedNames; 6] = [
             ("total", Same("objects_total")),
         ],
     },
-    ReleasedNames {
+    LegacyMembers {
         kind: "summary",
         list: None,
         names: &[("rejects", Same("objects_rejected"))],
     },
-    ReleasedNames {
+    LegacyMembers {
         kind: "summary",
         list: Some("jobs"),
         names: &[
@@ -55,7 +55,7 @@ const RELEASED_NAMES: [ReleasedNames; 6] = [
             ("total", Same("objects_total")),
         ],
     },
-    ReleasedNames {
+    LegacyMembers {
         kind: "comparison",
         list: None,
         names: &[
@@ -73,12 +73,12 @@ const RELEASED_NAMES: [ReleasedNames; 6] = [
             ("left_out", Same("not_compared")),
         ],
     },
-    ReleasedNames {
+    LegacyMembers {
         kind: "difference",
         list: None,
         names: &[("one", Same("a")), ("two", Same("b"))],
     },
-    ReleasedNames {
+    LegacyMembers {
         kind: "difference",
         list: Some("parts"),
         names: &[
@@ -91,20 +91,20 @@ const RELEASED_NAMES: [ReleasedNames; 6] = [
 ];
 
 /// The member names that an earlier release used in one type of JSON line.
-struct ReleasedNames {
+struct LegacyMembers {
     kind: &'static str,
     /// The list whose items have the names; `None` for the line itself.
     list: Option<&'static str>,
-    names: &'static [(&'static str, ReleasedValue)],
+    names: &'static [(&'static str, LegacyValue)],
 }
 
 /// How the value of a member from an earlier release is computed from the current members.
-enum ReleasedValue {
+enum LegacyValue {
     Same(&'static str),
     Minus(&'static str, &'static str),
 }
 
-impl ReleasedNames {
+impl LegacyMembers {
     fn add_to(&self, body: &mut Value) {
         let objects = match self.list {
             None => std::slice::from_mut(body),
@@ -158,10 +158,10 @@ impl JsonLines {
     }
 
     fn write(&self, kind: &str, run: &RunState, body: impl Serialize) -> Result<()> {
-        self.write_of(kind, run.job.as_ref().map(|job| job.as_str()), body)
+        self.write_for_job(kind, run.job.as_ref().map(|job| job.as_str()), body)
     }
 
-    fn write_of(&self, kind: &str, job: Option<&str>, body: impl Serialize) -> Result<()> {
+    fn write_for_job(&self, kind: &str, job: Option<&str>, body: impl Serialize) -> Result<()> {
         self.out.data(&line(&self.clock, kind, job, body)?)
     }
 
@@ -174,7 +174,7 @@ impl JsonLines {
             Some(job) => job.as_str(),
             None => progress.runs.current().job.as_ref().map(|job| job.as_str()),
         };
-        self.write_of(kind, job, members)
+        self.write_for_job(kind, job, members)
     }
 
     fn plan(&self, run: &RunState, plan: &Plan) -> Result<()> {
@@ -241,7 +241,7 @@ impl JsonLines {
 fn line(clock: &Clock, kind: &str, job: Option<&str>, body: impl Serialize) -> Result<String> {
     let failed = |cause| Error::new(Kind::Failed, "cannot write JSON output").with_cause(cause);
     let mut body = serde_json::to_value(body).map_err(failed)?;
-    let released = RELEASED_NAMES.iter().filter(|names| names.kind == kind);
+    let released = LEGACY_MEMBERS.iter().filter(|names| names.kind == kind);
     released.for_each(|names| names.add_to(&mut body));
     let line = Line {
         schema: LINE_FORMAT_VERSION,

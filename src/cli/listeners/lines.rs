@@ -112,7 +112,7 @@ impl Lines {
             let clock = self.clock.clone();
             let state = self.state.clone();
             let tick = move || {
-                announce_long(&out, &state, &clock);
+                announce_long_stages(&out, &state, &clock);
                 ControlFlow::Continue(())
             };
             // Without a thread, only these announcements are missing.
@@ -121,7 +121,7 @@ impl Lines {
     }
 }
 
-fn announce_long(out: &Out, state: &Mutex<Slots<Progress>>, clock: &Clock) {
+fn announce_long_stages(out: &Out, state: &Mutex<Slots<Progress>>, clock: &Clock) {
     let now = clock.elapsed();
     for slot in state.lock().all() {
         let is_long =
@@ -195,7 +195,7 @@ impl Listener for Lines {
                 .run
                 .apply_news(news, self.clock.elapsed());
         }
-        self.print_dated(self.detail.news(news));
+        self.print_dated(self.detail.outage_text(news));
     }
 
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
@@ -309,7 +309,7 @@ mod tests {
             let doing = "wait for the index";
             lines.event(&Event::Stage { doing });
             hands.forward(Duration::from_secs(seconds));
-            announce_long(&lines.out, &lines.state, &hands.clock());
+            announce_long_stages(&lines.out, &lines.state, &hands.clock());
             finish(&lines, code, 100);
         }
         let ending = Ending::with_code(crate::cli::exit::ExitCode(3), &[]);

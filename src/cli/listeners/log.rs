@@ -85,7 +85,7 @@ impl Log {
         };
         let writer = Arc::new(Mutex::new(writer));
         let layer = tracing_subscriber::fmt::layer()
-            .with_writer(move || Shared(writer.clone()))
+            .with_writer(move || SharedWriter(writer.clone()))
             .with_timer(Time(clock.clone()))
             .with_ansi(false)
             .with_target(false)
@@ -112,14 +112,14 @@ impl Log {
         let _ = tracing::dispatcher::set_global_default(self.dispatch.clone());
     }
 
-    fn within(&self, write: impl FnOnce()) {
+    fn with_subscriber(&self, write: impl FnOnce()) {
         tracing::dispatcher::with_default(&self.dispatch, write);
     }
 }
 
-struct Shared<W>(Arc<Mutex<W>>);
+struct SharedWriter<W>(Arc<Mutex<W>>);
 
-impl<W: Write> Write for Shared<W> {
+impl<W: Write> Write for SharedWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let mut writer = self.0.lock();
         writer.write_all(bytes)?;
@@ -163,7 +163,7 @@ impl Reporter for Log {
         let run = slots.of(event);
         run.update(event, self.clock.elapsed());
         let job = run.job.as_ref().map_or("-", |job| job.as_str());
-        self.within(|| {
+        self.with_subscriber(|| {
             write_milestone(event, run, job);
             write_problem(event, run, job);
             write_batch(event, job);
@@ -288,7 +288,7 @@ impl Listener for Log {
             error: None,
             ..*ending
         })?;
-        self.within(|| {
+        self.with_subscriber(|| {
             if let Some(error) = ending.error {
                 let kept = error.kept().unwrap_or("");
                 let hint = error.hint().unwrap_or("");
@@ -384,7 +384,7 @@ mod tests {
             2,
             ManualClock::default().clock(),
         );
-        log.within(|| {
+        log.with_subscriber(|| {
             tracing::warn!(target: "hyper", authorization = "Bearer secret", "request");
             tracing::warn!(target: "elysiactl::weaviate", "ours");
         });

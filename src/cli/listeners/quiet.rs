@@ -19,17 +19,17 @@ pub struct Quiet {
     out: Out,
     clock: Clock,
     detail: Detail,
-    held: Mutex<Held>,
+    held: Mutex<HeldOutput>,
 }
 
 #[derive(Default)]
-struct Held {
+struct HeldOutput {
     runs: Slots<RunState>,
     lines: VecDeque<String>,
     dropped: u64,
 }
 
-impl Held {
+impl HeldOutput {
     fn keep(&mut self, line: String) {
         if self.lines.len() == KEPT_LINES {
             self.lines.pop_front();
@@ -78,7 +78,7 @@ impl Listener for Quiet {
         held.runs
             .current_mut()
             .apply_news(news, self.clock.elapsed());
-        if let Some(line) = self.detail.news(news) {
+        if let Some(line) = self.detail.outage_text(news) {
             held.keep(self.out.with_time_prefix(&line, &self.clock));
         }
     }

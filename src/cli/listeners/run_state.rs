@@ -18,9 +18,9 @@ pub const SHOWN_REJECTS: u64 = 10;
 /// slower.
 const SPEED_WINDOW: Duration = Duration::from_secs(30);
 /// The shortest averaging window. At first the speed changes quickly, so the window is a third of the time so far.
-const FIRST_WINDOW: Duration = Duration::from_secs(10);
+const INITIAL_SPEED_WINDOW: Duration = Duration::from_secs(10);
 /// The largest factor by which the estimate of the remaining time expects a write to slow down.
-const MOST_SLOWDOWN: f64 = 1.4;
+const MAX_SLOWDOWN_FACTOR: f64 = 1.4;
 /// No speed is shown before this time.
 const MIN_SPEED_WINDOW: Duration = Duration::from_millis(500);
 /// The minimum time between two speed samples. Closer samples replace each other.
@@ -47,7 +47,7 @@ impl Speed {
         }
         self.samples.push_back((now, value));
         let (began, _) = *self.first.get_or_insert((now, value));
-        let window = (now.saturating_sub(began) / 3).clamp(FIRST_WINDOW, SPEED_WINDOW);
+        let window = (now.saturating_sub(began) / 3).clamp(INITIAL_SPEED_WINDOW, SPEED_WINDOW);
         // Keeps one sample that is older than the window: the window starts there.
         while self
             .samples
@@ -75,7 +75,7 @@ impl Speed {
         let slowdown = 1.0 + growth * (-share.ln() / (1.0 - share) - 1.0);
         slowdown
             .is_finite()
-            .then(|| slowdown.clamp(1.0, MOST_SLOWDOWN))
+            .then(|| slowdown.clamp(1.0, MAX_SLOWDOWN_FACTOR))
     }
 
     /// The growth per second up to `now`, which falls if nothing happens. `None` if there are too few samples.
@@ -276,7 +276,7 @@ impl RunState {
             self.waits_since
                 .get_or_insert(self.silent_since.unwrap_or(now));
         } else if let Some(since) = self.waits_since.take()
-            && now.saturating_sub(since) > FIRST_WINDOW
+            && now.saturating_sub(since) > INITIAL_SPEED_WINDOW
             && self.doing.is_none()
         {
             // The time of a long outage says nothing about the speed after it.

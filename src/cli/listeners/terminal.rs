@@ -78,7 +78,7 @@ impl Terminal {
         }
     }
 
-    fn begin(&self, total: Option<u64>) {
+    fn start_bar(&self, total: Option<u64>) {
         let mut drawn = self.bar.lock();
         self.remove(drawn.take());
         let bar = match total {
@@ -107,7 +107,7 @@ impl Terminal {
         };
         let drawn = self.bar.lock().as_ref().map(ProgressBar::length);
         if drawn.map_or(is_work, |length| length != total) {
-            self.begin(total);
+            self.start_bar(total);
         }
         if let Some(bar) = &*self.bar.lock() {
             bar.set_position(done);
@@ -215,7 +215,7 @@ impl Reporter for Terminal {
 impl Listener for Terminal {
     fn news(&self, news: &News) {
         self.run.lock().apply_news(news, self.clock.elapsed());
-        self.print(self.detail.news(news).as_slice());
+        self.print(self.detail.outage_text(news).as_slice());
     }
 
     fn clear(&self) {

@@ -27,7 +27,7 @@ impl Detail {
     pub(super) fn tell(self, event: &Event<'_>, run: &RunState, now: Duration) -> Vec<String> {
         match event {
             Event::Planned(plan) if self.verbosity > 0 => vec![render_plan(plan, self.paint)],
-            Event::Started { .. } if run.is_resumed => vec![self.resumed(run)],
+            Event::Started { .. } if run.is_resumed => vec![self.resume_line(run)],
             Event::Retry {
                 doing,
                 error,
@@ -61,13 +61,13 @@ impl Detail {
                         .to_owned(),
                 ]
             }
-            Event::Finished { .. } => self.finished(run, now),
+            Event::Finished { .. } => self.result_lines(run, now),
             event => self.batch(event).into_iter().collect(),
         }
     }
 
     /// The text about the start or the end of an outage.
-    pub(super) fn news(self, news: &News) -> Option<String> {
+    pub(super) fn outage_text(self, news: &News) -> Option<String> {
         match news {
             News::Outage {
                 cause,
@@ -88,7 +88,7 @@ impl Detail {
             News::Recovery { millis, retries } => Some(format!(
                 "{} after {} and {}",
                 self.paint.good("recovered:"),
-                account::span(*millis),
+                account::duration_text(*millis),
                 count::retries(*retries)
             )),
             News::LargeGroup { .. } | News::Done { .. } => None,
@@ -138,7 +138,7 @@ impl Detail {
         is_shown.then_some(text)
     }
 
-    fn resumed(self, run: &RunState) -> String {
+    fn resume_line(self, run: &RunState) -> String {
         format!(
             "resumed: {}, {} done",
             run.heading(),
@@ -146,8 +146,8 @@ impl Detail {
         )
     }
 
-    fn finished(self, run: &RunState, now: Duration) -> Vec<String> {
-        let mut lines: Vec<String> = more_rejects(run).into_iter().collect();
+    fn result_lines(self, run: &RunState, now: Duration) -> Vec<String> {
+        let mut lines: Vec<String> = unshown_rejects_line(run).into_iter().collect();
         if let (Some(kind), Some(summary)) = (run.kind, &run.summary_to_print()) {
             let (took, remarks) = run.account.clone().unwrap_or((run.took(now), Vec::new()));
             let mut objects = objects_of_result(summary.tally.accepted + run.unchanged, &run.kept);
@@ -176,7 +176,7 @@ impl Detail {
     /// reports.
     pub(super) fn final_lines(self, ending: &Ending<'_>, run: &RunState) -> Vec<String> {
         let unsaid = if run.summary.is_none() {
-            more_rejects(run)
+            unshown_rejects_line(run)
         } else {
             None
         };
@@ -206,7 +206,7 @@ fn describe_differences(differences: &[(String, String, String)]) -> String {
     render_table(&["", "first attempt", "this command"], rows, &[])
 }
 
-fn more_rejects(run: &RunState) -> Option<String> {
+fn unshown_rejects_line(run: &RunState) -> Option<String> {
     let more = run
         .rejects
         .checked_sub(SHOWN_REJECTS)

@@ -16,7 +16,7 @@ use crate::journal::history::{AttemptEnd, History};
 /// A stage is listed if it has taken this many milliseconds, or a hundredth of the job.
 const NOTABLE_STAGE_MILLIS: i64 = 1_000;
 
-pub fn span(millis: i64) -> String {
+pub fn duration_text(millis: i64) -> String {
     numbers::duration(Duration::from_millis(millis.max(0).unsigned_abs()))
 }
 
@@ -24,7 +24,7 @@ pub fn time(millis: i64) -> String {
     Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), numbers::time)
 }
 
-pub fn ended(ending: Option<&AttemptEnd>) -> String {
+pub fn ending_text(ending: Option<&AttemptEnd>) -> String {
     let Some(ending) = ending else {
         return "killed, or the machine stopped".to_owned();
     };
@@ -54,7 +54,7 @@ pub fn stages(history: &History) -> Vec<[String; 2]> {
         .into_iter()
         .filter(|(_, millis)| *millis >= least);
     notable
-        .map(|(name, millis)| [activity(&clean(&name)), span(millis)])
+        .map(|(name, millis)| [activity(&clean(&name)), duration_text(millis)])
         .collect()
 }
 
@@ -78,7 +78,7 @@ pub fn remarks(history: &History, kind: Option<JobKind>) -> Vec<String> {
 }
 
 /// Adds the attempts, outages and stages to the description of their job.
-pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
+pub fn add_history_fields(plan: &mut Plan, history: &History, is_running: bool) {
     for (name, value) in history.json_members_for_report(is_running) {
         plan.member(name, value);
     }
@@ -92,7 +92,7 @@ pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
         };
         let end = match &run.ending {
             None if is_running && at == history.runs.len() => "running".to_owned(),
-            ending => ended(ending.as_ref()),
+            ending => ending_text(ending.as_ref()),
         };
         let objects = counted(run.done.saturating_sub(run.kept), "object");
         plan.words(
@@ -100,7 +100,7 @@ pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
             format!(
                 "{}, {}, {objects}; {end}",
                 time(run.started),
-                span(run.duration_millis())
+                duration_text(run.duration_millis())
             ),
         );
         for it in &run.outages {
@@ -109,7 +109,7 @@ pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
                 format!(
                     "{}, {}, {}; {}",
                     time(it.time_of_day()),
-                    span(it.to - it.from),
+                    duration_text(it.to - it.from),
                     retries(it.retries),
                     it.describe_cause()
                 ),

@@ -19,7 +19,7 @@ use crate::printed;
 const MOST_NOTES: usize = 10;
 
 /// Replaces the lines in the description of a job, and adds the members of its history.
-pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
+pub fn build_job_overview(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     let Ok(state) = &listed.state else {
         return;
     };
@@ -39,7 +39,7 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     if history.runs.is_empty() {
         keep(plan, &["started", "stopped"]);
     }
-    account::describe(plan, &history, listed.is_running);
+    account::add_history_fields(plan, &history, listed.is_running);
     let identity = &state.spec.identity;
     match ExactKind::of(identity) {
         ExactKind::Copy | ExactKind::Sync => keep(plan, &["source"]),
@@ -92,7 +92,9 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
     )];
     parts.extend((tally.rejected > 0).then(|| format!("{} rejected", grouped(tally.rejected))));
     parts.extend(size_of_result(state.spec.identity.kind, tally.bytes));
-    parts.extend((!history.runs.is_empty()).then(|| account::span(history.running_time_millis())));
+    parts.extend(
+        (!history.runs.is_empty()).then(|| account::duration_text(history.running_time_millis())),
+    );
     parts.extend(account::remarks(history, Some(state.spec.identity.kind)));
     plan.words(
         if state.is_done { "result" } else { "so far" },

@@ -25,7 +25,7 @@ const CONTENT_SECURITY_POLICY: &str = concat!("default-src 'none';", "style-src 
 const STYLE: &str = include_str!("page.css");
 
 /// The data from which the HTML report of a job is rendered.
-pub struct Facts<'a> {
+pub struct ReportData<'a> {
     /// The job.
     pub state: &'a State,
     /// `report.json`; null if the job is not finished.
@@ -52,7 +52,7 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
         })?,
         None => Value::Null,
     };
-    let page = render(&Facts {
+    let page = render(&ReportData {
         state,
         report: &report,
         history: &history,
@@ -65,7 +65,7 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
 }
 
 /// The whole page.
-pub fn render(facts: &Facts<'_>) -> String {
+pub fn render(facts: &ReportData<'_>) -> String {
     let state = facts.state;
     let history = facts.history;
     let kind = RecordedJob::of(state).kind().noun();
@@ -127,7 +127,7 @@ fn capitalised(word: &str) -> String {
 }
 
 /// How the job ended, in words and with a sign, because colours alone are not seen by everybody.
-fn render_verdict(facts: &Facts<'_>) -> Markup {
+fn render_verdict(facts: &ReportData<'_>) -> Markup {
     let state = facts.state;
     let last = facts
         .history
@@ -164,7 +164,7 @@ fn render_verdict(facts: &Facts<'_>) -> Markup {
     }
 }
 
-fn render_figures(facts: &Facts<'_>) -> Markup {
+fn render_figures(facts: &ReportData<'_>) -> Markup {
     let state = facts.state;
     let history = facts.history;
     let tally = &state.tally;
@@ -178,7 +178,10 @@ fn render_figures(facts: &Facts<'_>) -> Markup {
     let mut figures = vec![
         ("objects", objects),
         ("rejected", grouped(tally.rejected)),
-        ("running time", account::span(history.running_time_millis())),
+        (
+            "running time",
+            account::duration_text(history.running_time_millis()),
+        ),
         ("attempts", grouped(history.attempt_count())),
         ("retries", grouped(history.retry_count())),
         ("repeated batches", grouped(state.repeats)),
@@ -306,7 +309,7 @@ mod tests {
     }
 
     fn page(state: &State, report: &Value, history: &History) -> String {
-        render(&Facts {
+        render(&ReportData {
             state,
             report,
             history,

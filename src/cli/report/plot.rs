@@ -42,13 +42,13 @@ const TICK_STEPS_MILLIS: [i64; 15] = [
 ];
 
 /// A run with its place on the time axis.
-struct Span<'a> {
+struct AttemptSpan<'a> {
     run: &'a AttemptRecord,
     left: f64,
     width: f64,
 }
 
-impl Span<'_> {
+impl AttemptSpan<'_> {
     /// The x coordinate of a time within this run.
     fn x(&self, millis: i64) -> f64 {
         let share = (millis - self.run.started) as f64 / self.run.duration_millis() as f64;
@@ -112,7 +112,7 @@ fn objects_at(run: &AttemptRecord, millis: f64) -> f64 {
     }
 }
 
-fn spans(runs: &[AttemptRecord]) -> Vec<Span<'_>> {
+fn spans(runs: &[AttemptRecord]) -> Vec<AttemptSpan<'_>> {
     let gaps = GAP_BETWEEN_RUNS * runs.len().saturating_sub(1) as f64;
     let room = (WIDTH - LEFT_MARGIN - RIGHT_MARGIN - gaps).max(MIN_RUN_WIDTH * runs.len() as f64);
     let total: f64 = runs.iter().map(|run| run.duration_millis() as f64).sum();
@@ -124,7 +124,7 @@ fn spans(runs: &[AttemptRecord]) -> Vec<Span<'_>> {
     let scale = room / widths.iter().sum::<f64>();
     let mut left = LEFT_MARGIN;
     let mut place = |(run, width): (_, f64)| {
-        let span = Span {
+        let span = AttemptSpan {
             run,
             left,
             width: width * scale,
@@ -142,7 +142,7 @@ fn round_up(value: f64) -> f64 {
 }
 
 /// The SVG path of the area below a step chart, with one step for each value.
-fn step_area_path(span: &Span<'_>, values: &[f64], top: f64, y: f64, height: f64) -> String {
+fn step_area_path(span: &AttemptSpan<'_>, values: &[f64], top: f64, y: f64, height: f64) -> String {
     let width = span.width / values.len().max(1) as f64;
     let bottom = y + height;
     let mut path = format!("M{:.1} {bottom:.1}", span.left);
@@ -165,7 +165,7 @@ struct Panel {
 }
 
 impl Panel {
-    fn render(&self, spans: &[Span<'_>]) -> Markup {
+    fn render(&self, spans: &[AttemptSpan<'_>]) -> Markup {
         let highest = self.values.iter().flatten().copied().fold(0.0, f64::max);
         let top = round_up(highest);
         let (y, height) = self.place;
@@ -196,13 +196,13 @@ pub fn timeline(history: &History) -> Markup {
     let rates = Panel {
         class: "rate",
         place: RATE_PANEL,
-        values: spans.iter().map(Span::rates).collect(),
+        values: spans.iter().map(AttemptSpan::rates).collect(),
         show: numbers::rate,
     };
     let memory = Panel {
         class: "memory",
         place: MEMORY_PANEL,
-        values: spans.iter().map(Span::peak_memory_per_bin).collect(),
+        values: spans.iter().map(AttemptSpan::peak_memory_per_bin).collect(),
         show: |bytes| numbers::bytes(bytes as u64),
     };
     let highest = rates.values.iter().flatten().copied().fold(0.0, f64::max);
@@ -231,7 +231,7 @@ pub fn timeline(history: &History) -> Markup {
     }
 }
 
-fn render_outages(span: &Span<'_>) -> Markup {
+fn render_outages(span: &AttemptSpan<'_>) -> Markup {
     let bottom = MEMORY_PANEL.0 + MEMORY_PANEL.1;
     html! {
         @for outage in &span.run.outages {
@@ -244,7 +244,7 @@ fn render_outages(span: &Span<'_>) -> Markup {
 }
 
 /// What the run did, as a strip below the plot.
-fn render_stage_strip(span: &Span<'_>) -> Markup {
+fn render_stage_strip(span: &AttemptSpan<'_>) -> Markup {
     let stages = &span.run.stages;
     let ends = stages.iter().skip(1).map(|(at, _)| *at);
     let ends = ends.chain([span.run.last]);
@@ -267,7 +267,7 @@ fn round_to_tenths(value: f64) -> f64 {
 }
 
 /// The marks of the time axis: the start of each run, and round times, as far as there is room.
-fn render_time_axis(spans: &[Span<'_>]) -> Markup {
+fn render_time_axis(spans: &[AttemptSpan<'_>]) -> Markup {
     let mut marks: Vec<(f64, String)> = Vec::new();
     let mut day = None;
     for span in spans {
@@ -307,7 +307,7 @@ fn render_time_axis(spans: &[Span<'_>]) -> Markup {
 }
 
 /// The time between two marks, so that their labels have room.
-fn time_between_marks(span: &Span<'_>) -> i64 {
+fn time_between_marks(span: &AttemptSpan<'_>) -> i64 {
     let least = span.run.duration_millis() as f64 * (TIME_LABEL_WIDTH + 10.0) / span.width;
     let step = TICK_STEPS_MILLIS
         .into_iter()

@@ -74,20 +74,20 @@ struct Attempt {
     earlier: History,
     gives_up: Option<i64>,
     /// What was announced about the current outage, until its end is announced.
-    told: Option<ToldOutage>,
+    told: Option<AnnouncedOutage>,
 }
 
 /// What the user was last told about an outage.
 #[derive(Clone, Copy)]
-struct ToldOutage {
+struct AnnouncedOutage {
     gives_up: Option<i64>,
     is_only_grpc: bool,
 }
 
-impl ToldOutage {
+impl AnnouncedOutage {
     /// True if the `present` state needs a line of its own: the limit that was told has passed and the job waits on, or
     /// REST has returned without gRPC.
-    fn is_outdated_by(self, present: ToldOutage, now: i64) -> bool {
+    fn is_outdated_by(self, present: AnnouncedOutage, now: i64) -> bool {
         let has_passed = self.gives_up.is_some_and(|it| it <= now);
         let waits_on = present.gives_up.is_none_or(|it| it - now > CLEANUP_MILLIS);
         has_passed && waits_on || present.is_only_grpc && !self.is_only_grpc
@@ -283,7 +283,7 @@ impl Recorder {
                 attempt.run.date_new_outage(silence, jump);
                 attempt.save(jobs, now);
                 let is_lasting = *tries > 1 || *delay >= SILENT_RETRY_WINDOW;
-                let present = ToldOutage {
+                let present = AnnouncedOutage {
                     gives_up: attempt.gives_up,
                     is_only_grpc: error.remedy() == Some(&Remedy::ResumeOverRest),
                 };

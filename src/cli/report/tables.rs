@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::cli::exit::ExitCode;
 use crate::cli::render::clean;
-use crate::cli::report::account::{self, ended, span};
+use crate::cli::report::account::{self, duration_text, ending_text};
 use crate::count::{counted, grouped};
 use crate::journal::history::{AttemptRecord, History, Outage};
 
@@ -61,12 +61,12 @@ impl Table<'_> {
 pub fn fields(fields: &[(String, String)]) -> Markup {
     html! {
         dl.fields {
-            @for (name, value) in fields { dt { (clean(name)) } dd { (short(value)) } }
+            @for (name, value) in fields { dt { (clean(name)) } dd { (truncated(value)) } }
         }
     }
 }
 
-fn short(text: &str) -> String {
+fn truncated(text: &str) -> String {
     let text = clean(text);
     match text.char_indices().nth(MAX_VALUE_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -76,7 +76,7 @@ fn short(text: &str) -> String {
 
 /// The text of a member of a JSON object; empty if it is missing.
 fn member_text(value: &Value, member: &str) -> String {
-    value[member].as_str().map(short).unwrap_or_default()
+    value[member].as_str().map(truncated).unwrap_or_default()
 }
 
 fn member_number(value: &Value, member: &str) -> u64 {
@@ -107,9 +107,9 @@ pub fn runs(history: &History) -> Markup {
     let row = |run: &AttemptRecord| {
         vec![
             format_time(run.started),
-            span(run.duration_millis()),
+            duration_text(run.duration_millis()),
             grouped(run.done.saturating_sub(run.kept)),
-            ended(run.ending.as_ref()),
+            ending_text(run.ending.as_ref()),
         ]
     };
     let shown = runs.iter().skip(runs.len().saturating_sub(MAX_ROWS));
@@ -152,7 +152,7 @@ pub fn outages(history: &History) -> Markup {
     let row = |outage: &&Outage| {
         vec![
             format_time(outage.time_of_day()),
-            span(outage.to - outage.from),
+            duration_text(outage.to - outage.from),
             grouped(outage.retries),
             clean(&outage.doing),
             clean(&outage.describe_cause()),

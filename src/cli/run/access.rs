@@ -52,7 +52,7 @@ impl Run {
         if !is_whole || args.access.with_access || archives.is_empty() {
             return Ok(());
         }
-        if let Some(restore) = restore_of_omitted(session, args, archives).await? {
+        if let Some(restore) = omitted_access_command(session, args, archives).await? {
             self.screen.warn_despite_quiet(&format!(
                 "the backup also has roles and users, which a restore without --with-access leaves \
                  out; to add them afterwards, run `{restore}`"
@@ -63,7 +63,7 @@ impl Run {
 }
 
 /// The command that adds the roles and users of the backup with these `archives`, if it has any.
-pub(super) async fn restore_of_omitted(
+pub(super) async fn omitted_access_command(
     session: &Session,
     args: &RestoreArgs,
     archives: Vec<Archive>,
@@ -78,7 +78,7 @@ pub(super) async fn restore_of_omitted(
 
 /// Carries out a restore of a run that excludes every collection, and so adds only roles and users. Returns `None` for
 /// any other restore.
-pub(super) async fn restore_if_alone(run: &Run, args: &RestoreArgs) -> Result<Option<Done>> {
+pub(super) async fn restore_if_access_only(run: &Run, args: &RestoreArgs) -> Result<Option<Done>> {
     let choice = &args.choice;
     let excludes_all = args.files.is_empty() && choice.exclude.iter().any(|it| it == "*");
     if !excludes_all {

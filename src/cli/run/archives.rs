@@ -9,7 +9,9 @@ use crate::catalog::{Entry, REJECTS};
 use crate::cli::flags::Command;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
-use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, USUAL_FOLDER, is_latest, is_path};
+use crate::cli::flags::restore::{
+    ChoiceFlags, DEFAULT_ARCHIVE_FOLDER, RestoreArgs, is_latest, is_path,
+};
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
     self, ArchiveChoice, ChosenArchives, Scope, Session, WantedState, run_on_blocking_thread,
@@ -50,7 +52,7 @@ impl Run {
         words: &[String],
         from: Option<&str>,
     ) -> Result<Vec<String>> {
-        self.find_archives_in(|| self.choosing_session(), words, from)
+        self.find_archives_in(|| self.session_for_selection(), words, from)
             .await
     }
 
@@ -130,8 +132,9 @@ impl Run {
             Command::Col(ColCommand::Verify(_)) => format!(
                 "to check the last archive of a collection, run `{}`; add --live to compare it \
                  with the collection",
-                PrintedCommand::of(Verb::Verify, format!("latest:{first}"))
-                    .with([Flag::From(from.unwrap_or(USUAL_FOLDER).to_owned())])
+                PrintedCommand::of(Verb::Verify, format!("latest:{first}")).with([Flag::From(
+                    from.unwrap_or(DEFAULT_ARCHIVE_FOLDER).to_owned()
+                )])
             ),
             _ => return None,
         };
@@ -170,7 +173,7 @@ impl Run {
     }
 
     /// Turns the collection names and the flags into a description of the archives to choose at `from`.
-    pub(super) async fn choice(
+    pub(super) async fn archive_choice(
         &self,
         names: &[String],
         args: &ChoiceFlags,
@@ -203,10 +206,10 @@ impl Run {
         options: &RestoreOptions,
         from: &str,
     ) -> Result<ChosenArchives> {
-        let mut choice = self.choice(&args.files, &args.choice, from).await?;
+        let mut choice = self.archive_choice(&args.files, &args.choice, from).await?;
         choice.flags_for_left_out =
             options.flags_for_other_collections(args.name_suffix.as_deref());
-        let session = self.choosing_session()?;
+        let session = self.session_for_selection()?;
         let from = destination(from)?;
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
@@ -231,7 +234,7 @@ impl Run {
 }
 
 /// The list of rejected objects of a backup: a hidden file next to the archive.
-fn rejects_beside(archive: &str) -> PathBuf {
+fn rejects_path_beside(archive: &str) -> PathBuf {
     let archive = Path::new(archive);
     let name = archive.file_name().unwrap_or_default().to_string_lossy();
     archive.with_file_name(REJECTS.name(&name))
@@ -246,7 +249,10 @@ impl Run {
         let state = StateDir::look(&state);
         let of_jobs = self.screen.jobs_with_rejects().into_iter();
         let in_folders = of_jobs.map(|job| state.folder(&job).join("rejects.jsonl"));
-        let beside: Vec<PathBuf> = archives.iter().map(|path| rejects_beside(path)).collect();
+        let beside: Vec<PathBuf> = archives
+            .iter()
+            .map(|path| rejects_path_beside(path))
+            .collect();
         let mut files: Vec<PathBuf> = in_folders.collect();
         if !files.is_empty() && beside.iter().any(|file| file.exists()) {
             files = beside;

@@ -27,8 +27,8 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     let encrypt_to = run.encrypt_to()?;
     let mut archive = args.archive.clone();
     match (differential, &encrypt_to) {
-        (Some(_), _) => refuse_document(&archive, "a differential archive")?,
-        (_, Some(_)) => refuse_document(&archive, "an encrypted archive")?,
+        (Some(_), _) => refuse_pipe_or_json(&archive, "a differential archive")?,
+        (_, Some(_)) => refuse_pipe_or_json(&archive, "an encrypted archive")?,
         _ => {}
     }
     let purpose = if args.block_writes {
@@ -63,7 +63,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         metrics.set_existing(existing);
     }
     let destination = open_destination(run, args, &archive, &session).await?;
-    drop_lone_tags(run, &mut archive);
+    drop_unused_keep_tags(run, &mut archive);
     // Two profiles that share a destination and a state directory would otherwise share their jobs and their locks.
     let address = ends.main.connection.address()?;
     if run.from_profile.table.is_some()
@@ -102,7 +102,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
             None
         };
         // Jobs that cannot be read do not change the result of this one; `status` reports them.
-        let _ = unfinished::name_other_backups(run, &address, failed_at);
+        let _ = unfinished::mention_other_backups(run, &address, failed_at);
     }
     if archive.is_piped() {
         run.delete_folder_unless_resumable(destination).await?;
@@ -198,7 +198,7 @@ fn apply_flags(
         verify: args.verify,
         skip_vectors: args.selection.skip_vectors,
         tenants: args.selection.tenants.clone(),
-        inactive: inactive(activates, args.skip_inactive),
+        inactive: inactive_tenant_policy(activates, args.skip_inactive),
         skips_offloaded: activates && (args.skip_inactive || args.activate_every.is_some()),
         activate_every,
         subset: args.selection.subset.subset(),
@@ -211,7 +211,7 @@ fn apply_flags(
         block_writes: args
             .block_writes
             .then_some(BlockedUntil::Read(args.block_writes_at_most)),
-        delivery: archive.is_piped().then(pipes::to_output),
+        delivery: archive.is_piped().then(pipes::delivery_to_stdout),
         keep_last: archive.keep_last,
         keep_tags: archive.keep_tags.clone(),
         keep_periods: run.from_profile.periods,
@@ -220,7 +220,7 @@ fn apply_flags(
 }
 
 /// Tags alone are no rule of retention for a backup, so they are dropped with a warning.
-fn drop_lone_tags(run: &Run, archive: &mut ArchiveFlags) {
+fn drop_unused_keep_tags(run: &Run, archive: &mut ArchiveFlags) {
     if archive.keep_last.is_some() || run.from_profile.periods != KeptPeriods::default() {
         return;
     }
@@ -255,7 +255,7 @@ fn differential_from_flags(flags: &DifferentialFlags) -> Option<Differential> {
     })
 }
 
-fn refuse_document(archive: &ArchiveFlags, what: &str) -> Result<()> {
+fn refuse_pipe_or_json(archive: &ArchiveFlags, what: &str) -> Result<()> {
     let hint = match archive.format {
         _ if archive.is_piped() => "pass a folder with --output",
         Some(FormatArg::Json) => "leave --format out, or pass --format jsonl or --format parquet",
@@ -265,7 +265,7 @@ fn refuse_document(archive: &ArchiveFlags, what: &str) -> Result<()> {
 }
 
 /// How inactive tenants are treated, according to `--activate-tenants` and `--skip-inactive`.
-pub(super) fn inactive(activate_tenants: bool, skip_inactive: bool) -> Inactive {
+pub(super) fn inactive_tenant_policy(activate_tenants: bool, skip_inactive: bool) -> Inactive {
     match (activate_tenants, skip_inactive) {
         (true, _) => Inactive::Activate,
         (false, true) => Inactive::Skip,

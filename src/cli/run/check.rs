@@ -8,11 +8,11 @@ use crate::cli::flags::check::CheckArgs;
 use crate::cli::flags::job::ResumeArgs;
 use crate::cli::render::clean;
 use crate::cli::run::archives::looks_like_archive;
-use crate::cli::run::backup::inactive;
+use crate::cli::run::backup::inactive_tenant_policy;
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::choose_collections;
-use crate::cli::run::{Done, Run, unfinished};
+use crate::cli::run::{Done, Run, unfinished_job_policy};
 use crate::commands::request::{CheckOptions, LeftOut, Work};
 use crate::commands::{self, CheckReport, Miss, Outcome, Server, Session};
 use crate::count::{counted, grouped};
@@ -58,7 +58,7 @@ fn with_hint_for_archive(error: Error, names: &[String]) -> Error {
 async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
     let mut session = limits.session_with_limits(&run.changing_session()?);
-    session.unfinished = unfinished(&ResumeArgs {
+    session.unfinished = unfinished_job_policy(&ResumeArgs {
         resume: args.resume,
         restart: args.restart,
         moved: args.moved,
@@ -142,7 +142,7 @@ async fn options(
     let options = |collection| CheckOptions {
         collection,
         tenants: args.tenants.clone(),
-        inactive: inactive(args.activate_tenants, args.skip_inactive),
+        inactive: inactive_tenant_policy(args.activate_tenants, args.skip_inactive),
     };
     let all = chosen.names.into_iter().map(options).collect();
     Ok((all, chosen.unmatched))

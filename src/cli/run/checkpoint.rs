@@ -51,7 +51,10 @@ impl JobPlace {
         let Some(checkpoint) = &self.0 else {
             return Ok(());
         };
-        let typed = line.command.place().and_then(|it| it.index_key.as_deref());
+        let typed = line
+            .command
+            .checkpoint_flags()
+            .and_then(|it| it.index_key.as_deref());
         let starts_jobs = !matches!(line.command, Command::Jobs(_) | Command::Status(_));
         commands::set_checkpoint_encryption_key(checkpoint, typed.or(of_profile), starts_jobs)
     }
@@ -90,7 +93,7 @@ impl JobPlace {
             return Ok(Vec::new());
         };
         self.1.lock().take().map_or(Ok(()), Err)?;
-        if let Some(tuning) = waiting::limits_from_start(line) {
+        if let Some(tuning) = waiting::tuning_before_job(line) {
             let policy = Policy {
                 patience: tuning.patience(),
                 ..Policy::default()

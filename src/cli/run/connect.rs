@@ -56,7 +56,7 @@ impl Connected {
 
     /// Lets hints say where to set the gRPC address for one server of a copy that is resumed by its id. The commands of
     /// `jobs` take no address for a job with two servers.
-    pub fn advise_repeated_copy(&mut self, recorded: Option<&Reached>, flag: &str) {
+    pub fn advise_grpc_of_copy(&mut self, recorded: Option<&Reached>, flag: &str) {
         let is_of_profile = |it: &&Reached| {
             it.profile
                 .clone()
@@ -134,7 +134,7 @@ fn connected(settings: Settings, environment: &Environment) -> Result<Connected>
 
 /// The connection to one of two ends. If a profile is given in front of the name, or `--target-url`, it
 /// decides the server and its key; other flags and the environment are about another server and are ignored.
-pub(super) struct Named<'a> {
+pub(super) struct NamedServer<'a> {
     /// The profile in front of the name.
     pub profile: Option<&'a str>,
     /// The flags about the server of the second end; without any for the first.
@@ -144,7 +144,7 @@ pub(super) struct Named<'a> {
     pub purpose: Purpose,
 }
 
-impl Named<'_> {
+impl NamedServer<'_> {
     pub fn connect(&self, globals: &Globals, environment: &Environment) -> Result<Connected> {
         let mut globals = globals.clone();
         let mut environment = environment.clone();
@@ -262,7 +262,7 @@ pub(super) fn settings(
     })
 }
 
-fn places(globals: &Globals, environment: &Environment) -> Result<Sourced<PathBuf>> {
+fn state_dir_with_origin(globals: &Globals, environment: &Environment) -> Result<Sourced<PathBuf>> {
     let origin = match globals.variables.get("state-dir") {
         Some(variable) => Origin::Environment(variable.clone()),
         None => Origin::Flag("state-dir"),
@@ -272,12 +272,12 @@ fn places(globals: &Globals, environment: &Environment) -> Result<Sourced<PathBu
 
 /// The state directory.
 pub(super) fn state_dir(globals: &Globals, environment: &Environment) -> Result<PathBuf> {
-    places(globals, environment).map(|found| found.value)
+    state_dir_with_origin(globals, environment).map(|found| found.value)
 }
 
 /// The state directory, if a flag or a variable has chosen it. Another shell finds the default by itself.
 pub(super) fn chosen_state_dir(globals: &Globals, environment: &Environment) -> Option<PathBuf> {
-    let found = places(globals, environment).ok()?;
+    let found = state_dir_with_origin(globals, environment).ok()?;
     (found.origin != Origin::Default)
         .then(|| std::path::absolute(&found.value).unwrap_or(found.value))
 }
@@ -296,7 +296,10 @@ pub(super) fn show(
     profile: &ProfileSettings,
 ) -> Result<Vec<Vec<String>>> {
     let settings = settings(globals, environment, Purpose::Read, None)?;
-    let mut rows = config::settings_rows(&settings, places(globals, environment).ok().as_ref());
+    let mut rows = config::settings_rows(
+        &settings,
+        state_dir_with_origin(globals, environment).ok().as_ref(),
+    );
     if let Some(name) = settings.profile.map(|profile| profile.value) {
         if profile.append_only {
             let origin = Origin::Profile(name.clone()).to_string();

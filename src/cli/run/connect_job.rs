@@ -49,8 +49,8 @@ pub(super) fn connect(
         },
     };
     match (&job.reached, &job.address) {
-        (Some(reached), _) => run.reach(reached)?,
-        (None, Some(address)) => run.reach_address(address)?,
+        (Some(reached), _) => run.use_recorded_connection(reached)?,
+        (None, Some(address)) => run.use_legacy_address(address)?,
         (None, None) => {}
     }
     connect::connect(&run.globals, &run.environment, purpose, Some(&run.job))
@@ -63,26 +63,26 @@ struct Reconnection {
 }
 
 impl Reconnection {
-    fn reach(&mut self, reached: &Reached) -> Result<()> {
+    fn use_recorded_connection(&mut self, reached: &Reached) -> Result<()> {
         // Checked before the flags from the environment are removed.
         let allowed = KeyScope::at(&self.environment, &reached.url)?;
         let headers_of_environment = self.forget_variables();
-        self.keep_profile(reached)?;
-        let is_moved = self.keep_address(reached)?;
+        self.use_recorded_profile(reached)?;
+        let is_moved = self.use_recorded_address(reached)?;
         if self.globals.connection.ca_cert.is_none() {
             self.globals.connection.ca_cert.clone_from(&reached.ca_cert);
             self.job.flags.insert("ca-cert");
         }
         let mut variable = None;
         if !is_moved {
-            variable = self.keep_key(reached, &allowed)?;
+            variable = self.use_recorded_key(reached, &allowed)?;
             let usable = if allowed.environment {
                 headers_of_environment
             } else {
                 None
             };
-            self.keep_headers(reached, usable.unwrap_or_default())?;
-            self.keep_client_certificate(reached);
+            self.use_recorded_headers(reached, usable.unwrap_or_default())?;
+            self.use_recorded_certificate(reached);
         }
         let is_of_server = |name: &str| name.starts_with("WEAVIATE_") || name.starts_with("WCD_");
         self.environment = self
@@ -114,7 +114,7 @@ impl Reconnection {
         headers
     }
 
-    fn keep_profile(&mut self, reached: &Reached) -> Result<()> {
+    fn use_recorded_profile(&mut self, reached: &Reached) -> Result<()> {
         let args = &mut self.globals.connection;
         if let Some(typed) = args
             .profile
@@ -142,7 +142,7 @@ impl Reconnection {
 
     /// Uses the job's recorded addresses unless others are typed. Returns true if the user typed the address of another
     /// server.
-    fn keep_address(&mut self, reached: &Reached) -> Result<bool> {
+    fn use_recorded_address(&mut self, reached: &Reached) -> Result<bool> {
         let args = &mut self.globals.connection;
         let is_moved = match &args.url {
             None => {
@@ -161,7 +161,11 @@ impl Reconnection {
 
     /// Uses the job's recorded source of the API key, unless a key or token file is typed. Returns the variable with
     /// the key, if the key comes from the environment.
-    fn keep_key(&mut self, reached: &Reached, allowed: &KeyScope) -> Result<Option<String>> {
+    fn use_recorded_key(
+        &mut self,
+        reached: &Reached,
+        allowed: &KeyScope,
+    ) -> Result<Option<String>> {
         let args = &mut self.globals.connection;
         if args.api_key_file.is_some() || args.token_file.is_some() {
             return Ok(None);
@@ -181,7 +185,7 @@ impl Reconnection {
                     _ => allowed.environment,
                 };
                 if self.environment.get(name).is_none() || !is_allowed {
-                    return Err(self.no_key(name, &reached.url));
+                    return Err(self.missing_key_error(name, &reached.url));
                 }
                 return Ok(Some(name.clone()));
             }
@@ -191,7 +195,7 @@ impl Reconnection {
         Ok(None)
     }
 
-    fn no_key(&self, name: &str, url: &str) -> Error {
+    fn missing_key_error(&self, name: &str, url: &str) -> Error {
         let why = match self.environment.get(name) {
             None => "which is not set",
             Some(_) => "which now belongs to another server",
@@ -205,7 +209,11 @@ impl Reconnection {
         ))
     }
 
-    fn keep_headers(&mut self, reached: &Reached, of_environment: Vec<HeaderArg>) -> Result<()> {
+    fn use_recorded_headers(
+        &mut self,
+        reached: &Reached,
+        of_environment: Vec<HeaderArg>,
+    ) -> Result<()> {
         let mut known = self.globals.connection.headers.clone();
         let mut names = Vec::new();
         for typed in &known {
@@ -239,7 +247,7 @@ impl Reconnection {
         Ok(())
     }
 
-    fn keep_client_certificate(&mut self, reached: &Reached) {
+    fn use_recorded_certificate(&mut self, reached: &Reached) {
         let args = &mut self.globals.connection;
         if args.client_cert.is_none() && args.client_key.is_none() {
             args.client_cert.clone_from(&reached.client_cert);
@@ -249,7 +257,7 @@ impl Reconnection {
     }
 
     /// Chooses the server for a job of an earlier version, which recorded only its address.
-    fn reach_address(&mut self, address: &str) -> Result<()> {
+    fn use_legacy_address(&mut self, address: &str) -> Result<()> {
         let args = &mut self.globals.connection;
         let variable = self.globals.variables.get("url").map(String::as_str);
         if args.url.is_some() && variable.is_none() {

@@ -33,8 +33,8 @@ pub(super) struct Lines {
 pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
     let flags = [
         run.profile_flags(),
-        run.repeated("transport timeout"),
-        run.repeated_paths("state_dir"),
+        run.flags_to_repeat("transport timeout"),
+        run.path_flags_to_repeat("state_dir"),
         run.insecure_flag(),
     ]
     .concat();
@@ -68,13 +68,13 @@ pub(super) fn warn_of_shell_dependency(run: &Run, needed: &str) {
 /// The `NAME=VALUE` assignments that a crontab line needs, each followed by a space.
 fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
     let environment = &run.environment;
-    let of_shell = |name| Some((name, env_file::unless_from_file(environment, name)?));
+    let of_shell = |name| Some((name, env_file::variable_from_shell(environment, name)?));
     let mut all = Vec::new();
     for (name, value) in DIRECTORY_VARIABLES.into_iter().filter_map(of_shell) {
         all.push((name, value.to_owned()));
     }
     for (name, value) in CERTIFICATE_VARIABLES.into_iter().filter_map(of_shell) {
-        all.push((name, joined(absolute_paths(value))));
+        all.push((name, join_path_list(absolute_paths(value))));
     }
     for (name, value) in PROXY_VARIABLES.split(' ').filter_map(of_shell) {
         if value.contains('@') {
@@ -96,7 +96,7 @@ fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
     if let Some(folders) = environment.get("PATH")
         && commands.iter().any(|it| it.is_some())
     {
-        all.push(("PATH", joined(absolute_paths(folders))));
+        all.push(("PATH", join_path_list(absolute_paths(folders))));
     }
     let assignment = |(name, value): (&str, String)| format!("{name}={} ", quoted(&value));
     all.into_iter().map(assignment).collect()
@@ -113,7 +113,7 @@ fn absolute_paths(list: &str) -> Vec<PathBuf> {
     paths
 }
 
-fn joined(paths: Vec<PathBuf>) -> String {
+fn join_path_list(paths: Vec<PathBuf>) -> String {
     Vec::from_iter(paths.iter().map(|it| it.to_string_lossy())).join(":")
 }
 

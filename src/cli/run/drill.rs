@@ -34,7 +34,7 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
         force_schema: args.force_schema,
         replication_factor: args.replication_factor.map(NonZeroU32::get),
     };
-    let session = run.choosing_session()?;
+    let session = run.session_for_selection()?;
     let mut from = destination(&args.scope.from)?;
     let mut names = args.scope.collections.clone();
     let mut cluster = args.scope.cluster_label.clone();
@@ -114,7 +114,7 @@ impl Run {
     /// Prints one row for each collection, and sets its metrics.
     pub(super) fn show_drilled(&self, results: &[DrillResult]) -> Result<()> {
         if let Some(metrics) = self.screen.metrics() {
-            results.iter().for_each(|it| metrics.drilled(&it.mark));
+            results.iter().for_each(|it| metrics.record_drill(&it.mark));
         }
         let output = &self.line.output;
         if output.json {
@@ -158,7 +158,7 @@ fn cells(DrillResult { mark, objects, .. }: &DrillResult) -> Vec<String> {
         grouped(*objects),
         took.map_or_else(dash, numbers::duration),
         mark.recall.map_or_else(dash, |it| format!("{it:.3}")),
-        result(mark).to_owned(),
+        result_label(mark).to_owned(),
     ]
 }
 
@@ -166,14 +166,14 @@ fn result_as_json(result: &DrillResult) -> Value {
     let vectors = result.vectors.iter().map(|it| {
         json!({"name": it.vector, "distance": it.distance, "searches": it.searched.len(), "recall": it.recall})
     });
-    let mut line = members(Some(&result.mark));
+    let mut line = mark_as_json(Some(&result.mark));
     line["collection"] = result.mark.collection.as_str().into();
     line["objects"] = result.objects.into();
     line["vectors"] = vectors.collect();
     line
 }
 
-fn result(mark: &DrillMark) -> &'static str {
+fn result_label(mark: &DrillMark) -> &'static str {
     match mark.exit_code {
         0 => "passed",
         3 => "incomplete",
@@ -182,12 +182,12 @@ fn result(mark: &DrillMark) -> &'static str {
 }
 
 /// A drill in the JSON of any command.
-pub(super) fn members(mark: Option<&DrillMark>) -> Value {
+pub(super) fn mark_as_json(mark: Option<&DrillMark>) -> Value {
     let members = |mark: &DrillMark| {
         json!({
             "archive": mark.archive,
             "drilled": mark.time.to_string(),
-            "result": result(mark),
+            "result": result_label(mark),
             "restore_seconds": mark.restore_seconds,
             "recall": mark.recall,
         })
@@ -196,8 +196,8 @@ pub(super) fn members(mark: Option<&DrillMark>) -> Value {
 }
 
 /// A drill in the table of another command, such as `passed 2026-02-01`.
-pub(super) fn cell(mark: Option<&DrillMark>) -> String {
-    let words = |it: &DrillMark| format!("{} {}", result(it), it.time.strftime("%Y-%m-%d"));
+pub(super) fn mark_cell(mark: Option<&DrillMark>) -> String {
+    let words = |it: &DrillMark| format!("{} {}", result_label(it), it.time.strftime("%Y-%m-%d"));
     mark.map_or("-".to_owned(), words)
 }
 
@@ -240,16 +240,19 @@ impl RequiredDrills {
         Ok(RequiredDrills { max_age, drills })
     }
 
-    pub fn heading(&self) -> &'static [&'static str] {
+    pub fn column_headings(&self) -> &'static [&'static str] {
         self.max_age.map_or(&[], |_| &["drill"])
     }
 
     pub fn values(&self, found: &CheckedCollection) -> Vec<Value> {
-        Vec::from_iter(self.max_age.map(|_| members(self.drills.last_of(found))))
+        Vec::from_iter(
+            self.max_age
+                .map(|_| mark_as_json(self.drills.last_of(found))),
+        )
     }
 
     pub fn cells(&self, found: &CheckedCollection) -> Vec<String> {
-        Vec::from_iter(self.max_age.map(|_| cell(self.drills.last_of(found))))
+        Vec::from_iter(self.max_age.map(|_| mark_cell(self.drills.last_of(found))))
     }
 
     /// Fails unless the last drill of every collection has passed, recently enough.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::Run;
 use crate::cli::config::address::Address;
-use crate::cli::config::backups::{BackupTable, RULES, flag_of};
+use crate::cli::config::backups::{BackupTable, RETENTION_KEYS, flag_of};
 use crate::cli::config::profile::ProfileSettings;
 use crate::cli::config::{existing_profile, named_profile, places};
 use crate::cli::flags::backups::destination;
@@ -24,15 +24,15 @@ use crate::commands::request::KeptPeriods;
 use crate::error::{Error, Kind, Result};
 use crate::weaviate::Connection;
 
-const BACKUP: &str = "col backup";
-const STATUS: &str = "status";
+const BACKUP_COMMAND: &str = "col backup";
+const STATUS_COMMAND: &str = "status";
 
 /// The flags that limit a backup to a part of its collections.
 const PARTIAL_BACKUP_FLAGS: &str = "tenant where ids property skip-vectors schema-only partition";
 
 /// What the profile's backup table adds to a command besides flags.
 #[derive(Default)]
-pub(super) struct FromProfile {
+pub(super) struct ProfileAdditions {
     /// The table, if the command uses its destination.
     pub table: Option<BackupTable>,
     /// True if a backup goes to the destination of the table, and the user has not typed it.
@@ -52,12 +52,12 @@ pub(super) struct FromProfile {
 pub(super) fn parse(
     words: &[OsString],
     environment: &Environment,
-    added: &mut FromProfile,
+    added: &mut ProfileAdditions,
 ) -> Result<CommandLine, Refusal> {
     let as_typed = || CommandLine::parse(words.to_vec(), environment);
     // Without such a table, a command that needs no server does not depend on the file.
     let text = places::config_file(environment).and_then(|path| environment.read(&path).ok());
-    let text = text.filter(|text| mentions_table(text));
+    let text = text.filter(|text| mentions_backup_table(text));
     let Some(mut draft) = text.and_then(|_| Draft::of(words, environment)) else {
         return as_typed();
     };
@@ -71,7 +71,7 @@ pub(super) fn parse(
 }
 
 /// True if the text of config.toml seems to have a backup table, even if the text cannot be parsed.
-fn mentions_table(text: &str) -> bool {
+fn mentions_backup_table(text: &str) -> bool {
     let names_it = |line: &str| {
         let (key, value) = line.split_once('=').unwrap_or((line, ""));
         key.contains("backup") || value.contains('{') && value.contains("backup")
@@ -81,12 +81,12 @@ fn mentions_table(text: &str) -> bool {
         .any(names_it)
 }
 
-impl FromProfile {
+impl ProfileAdditions {
     fn complete(&mut self, draft: &mut Draft<'_>, environment: &Environment) -> Result<()> {
         let path = draft.path.clone();
         let is_concerned = match path.as_str() {
-            BACKUP => draft.value("output").as_deref() != Some("-"),
-            STATUS | "jobs prune" => true,
+            BACKUP_COMMAND => draft.value("output").as_deref() != Some("-"),
+            STATUS_COMMAND | "jobs prune" => true,
             "col restore" | "col verify" | "col create" => {
                 is_by_collection(draft) || names_ids(draft)
             }
@@ -100,7 +100,7 @@ impl FromProfile {
             return Ok(());
         }
         let is_complete_backup =
-            path == BACKUP && (draft.is_typed("all") || !draft.names().is_empty());
+            path == BACKUP_COMMAND && (draft.is_typed("all") || !draft.names().is_empty());
         let profile = match existing_profile(draft.value("profile").as_deref(), environment) {
             // It reports the mistake when it connects, and then runs its hooks.
             Err(_) if is_complete_backup => return Ok(()),
@@ -109,19 +109,23 @@ impl FromProfile {
         let Some(table) = &profile.backup else {
             return Ok(());
         };
-        if [BACKUP, STATUS].contains(&path.as_str())
-            && let Some(why) = other_server(draft, &profile, environment)?
+        if [BACKUP_COMMAND, STATUS_COMMAND].contains(&path.as_str())
+            && let Some(why) = server_mismatch_message(draft, &profile, environment)?
         {
             if is_complete_backup || draft.has("from") {
                 return Ok(());
             }
-            return Err(Error::new(Kind::Usage, why).with_hint(if path == STATUS {
+            return Err(Error::new(Kind::Usage, why).with_hint(if path == STATUS_COMMAND {
                 "pass the --profile of that server, or --from with the destination of its archives"
             } else {
                 "pass the --profile of that server, or name the collections and the destination"
             }));
         }
-        let given = draft.value(if path == BACKUP { "output" } else { "from" });
+        let given = draft.value(if path == BACKUP_COMMAND {
+            "output"
+        } else {
+            "from"
+        });
         let is_own = given.is_none_or(|it| {
             normalised_destination(&it) == table.text("output").and_then(normalised_destination)
         });
@@ -133,9 +137,11 @@ impl FromProfile {
                 .ok()
         });
         match path.as_str() {
-            BACKUP => self.complete_backup(draft, table, profile.append_only, environment)?,
-            "jobs prune" => add(draft, table, "keep_jobs"),
-            _ if is_own => complete_reader(draft, table),
+            BACKUP_COMMAND => {
+                self.complete_backup(draft, table, profile.append_only, environment)?
+            }
+            "jobs prune" => add_flags_from_table(draft, table, "keep_jobs"),
+            _ if is_own => complete_archive_command(draft, table),
             _ => {}
         }
         Ok(())
@@ -159,24 +165,24 @@ impl FromProfile {
         self.is_output_implied = self.table.is_some() && !draft.is_typed("output");
         let is_whole = !PARTIAL_BACKUP_FLAGS.split(' ').any(|flag| draft.has(flag));
         add_tenant_treatment(draft, table);
-        add(
+        add_flags_from_table(
             draft,
             table,
             "output cluster_label format verify resume resume_within",
         );
         if draft.names().is_empty() {
             self.are_names_implied = true;
-            add(draft, table, "exclude");
+            add_flags_from_table(draft, table, "exclude");
             match table.words("collections") {
                 [] => draft.add("all", &[true.to_string()]),
                 _ if draft.has("all") => {}
                 names => draft.add_names(names),
             }
             if is_whole {
-                add(draft, table, "with_access");
+                add_flags_from_table(draft, table, "with_access");
             }
             if is_whole && self.table.is_some() {
-                add(draft, table, "metrics_file");
+                add_flags_from_table(draft, table, "metrics_file");
             }
         }
         if self.table.is_some() && draft.has("keep-last") {
@@ -186,10 +192,10 @@ impl FromProfile {
             return Ok(());
         }
         if draft.value("format").as_deref() != Some("json") {
-            add(draft, table, "differential");
+            add_flags_from_table(draft, table, "differential");
         }
         if draft.has("differential") {
-            add(draft, table, "full_every");
+            add_flags_from_table(draft, table, "full_every");
         }
         self.keep_jobs = setting(table, "keep_jobs", environment, values::duration)?;
         if !table.has_retention() || is_append_only || draft.has("append-only") {
@@ -202,11 +208,11 @@ impl FromProfile {
                 if !draft.has("keep-last") {
                     add_kept_tags(draft, table);
                 }
-                add(draft, table, "keep_last");
+                add_flags_from_table(draft, table, "keep_last");
                 self.periods = periods_to_keep(table, environment)?;
                 let within = setting_text(table, "keep_within", environment);
                 self.loud_warnings
-                    .extend(within.and_then(retention_time::warning));
+                    .extend(within.and_then(retention_time::ambiguous_unit_warning));
                 return Ok(());
             }
         };
@@ -233,30 +239,32 @@ impl Run {
 
 /// Adds how a backup treats inactive tenants. In the table, `activate_every` wins over the two older keys.
 fn add_tenant_treatment(draft: &mut Draft<'_>, table: &BackupTable) {
-    add(draft, table, "activate_every");
+    add_flags_from_table(draft, table, "activate_every");
     if draft.value("activate-every").is_some() || table.text("activate_every").is_some() {
         return;
     }
     // Who asks to skip inactive tenants does not want the profile to activate them.
     if !draft.has("skip-inactive") || table.is_on("skip_inactive") {
-        add(draft, table, "activate_tenants");
+        add_flags_from_table(draft, table, "activate_tenants");
     }
-    add(draft, table, "skip_inactive");
+    add_flags_from_table(draft, table, "skip_inactive");
 }
 
 /// Completes a command that looks for archives.
-fn complete_reader(draft: &mut Draft<'_>, table: &BackupTable) {
+fn complete_archive_command(draft: &mut Draft<'_>, table: &BackupTable) {
     draft.add("from", table.words("output"));
     match draft.path.as_str() {
-        "col restore" if is_by_collection(draft) => add(draft, table, "cluster_label"),
+        "col restore" if is_by_collection(draft) => {
+            add_flags_from_table(draft, table, "cluster_label")
+        }
         "backups rm" => add_kept_tags(draft, table),
-        STATUS | "backups check" | "backups drill" | "backups prune" => {
-            add(draft, table, "cluster_label max_age max_drill_age max_lag");
+        STATUS_COMMAND | "backups check" | "backups drill" | "backups prune" => {
+            add_flags_from_table(draft, table, "cluster_label max_age max_drill_age max_lag");
             add_kept_tags(draft, table);
-            add(draft, table, RULES);
+            add_flags_from_table(draft, table, RETENTION_KEYS);
             // What is retired must be typed.
             if draft.names().is_empty() && !draft.has("retire") {
-                add(draft, table, "exclude");
+                add_flags_from_table(draft, table, "exclude");
                 draft.add_names(table.words("collections"));
             }
         }
@@ -264,7 +272,7 @@ fn complete_reader(draft: &mut Draft<'_>, table: &BackupTable) {
     }
 }
 
-fn add(draft: &mut Draft<'_>, table: &BackupTable, keys: &str) {
+fn add_flags_from_table(draft: &mut Draft<'_>, table: &BackupTable, keys: &str) {
     keys.split(' ')
         .for_each(|key| draft.add(&flag_of(key), table.words(key)));
 }
@@ -298,7 +306,7 @@ fn normalised_destination(typed: &str) -> Option<String> {
 }
 
 /// The message that a flag or a variable names another server than the profile; `None` if none does.
-fn other_server(
+fn server_mismatch_message(
     draft: &Draft<'_>,
     profile: &ProfileSettings,
     environment: &Environment,

@@ -9,7 +9,7 @@ use toml_edit::Array;
 use super::{Done, Run, connect, cron};
 use crate::archive::encryption::{encrypt_for, keyring};
 use crate::cli::config::address::Address;
-use crate::cli::config::backups::RULES;
+use crate::cli::config::backups::RETENTION_KEYS;
 use crate::cli::config::edit::ProfileEdit;
 use crate::cli::config::profile::ProfileSettings;
 use crate::cli::config::{DEFAULT_PROFILE, Origin, Purpose, Settings, existing_profile};
@@ -24,7 +24,7 @@ use crate::journal::KeyFrom;
 use crate::storage;
 use crate::weaviate::Connection;
 
-const BACKUP: Option<&str> = Some("backup");
+const BACKUP_TABLE: Option<&str> = Some("backup");
 
 pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let name = run
@@ -55,13 +55,13 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let output = choose_output(run, args, &before, &input)?;
     set_server(&mut edit, &settings)?;
     set_keys(&mut edit, run)?;
-    edit.set(BACKUP, "output", &output)?;
+    edit.set(BACKUP_TABLE, "output", &output)?;
     let is_append_only = args.append_only || before.append_only;
     if args.append_only {
         edit.set(None, "append_only", true)?;
     }
     if let Some(label) = &args.cluster_label {
-        edit.set(BACKUP, "cluster_label", label)?;
+        edit.set(BACKUP_TABLE, "cluster_label", label)?;
     }
 
     let place = Path::new(&output);
@@ -77,7 +77,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     }
     let written = existing_profile(Some(name), &edit.applied_to(&run.environment))?;
     edit.save()?;
-    if storage::is_remote(place) && run.environment.get(env_file::USED).is_none() {
+    if storage::is_remote(place) && run.environment.get(env_file::USED_PATH_VARIABLE).is_none() {
         cron::warn_of_shell_dependency(run, "the credentials of the object store");
     }
     if is_append_only {
@@ -159,7 +159,7 @@ async fn try_backup(
 fn print_saved_profile(run: &Run, name: &str, path: &Path, written: ProfileSettings) -> Result<()> {
     let cron::Lines { status, backup } = cron::lines(run, &written)?;
     let table = written.backup.unwrap_or_default();
-    let rules = RULES
+    let rules = RETENTION_KEYS
         .split(' ')
         .filter_map(|key| Some(format!(", {key} = {}", table.text(key)?)));
     let rules = rules.collect::<String>();
@@ -311,21 +311,21 @@ fn set_keys(edit: &mut ProfileEdit, run: &Run) -> Result<()> {
 }
 
 fn set_safe_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
-    edit.set(BACKUP, "format", "jsonl")?;
+    edit.set(BACKUP_TABLE, "format", "jsonl")?;
     for key in ["activate_tenants", "verify", "resume"] {
-        edit.set(BACKUP, key, true)?;
+        edit.set(BACKUP_TABLE, key, true)?;
     }
-    edit.set(BACKUP, "with_access", with_access)?;
+    edit.set(BACKUP_TABLE, "with_access", with_access)?;
     for (key, count) in [
         ("keep_last", 7_i64),
         ("keep_daily", 7),
         ("keep_weekly", 4),
         ("keep_monthly", 6),
     ] {
-        edit.set(BACKUP, key, count)?;
+        edit.set(BACKUP_TABLE, key, count)?;
     }
-    edit.set(BACKUP, "max_age", "26h")?;
-    edit.set(BACKUP, "keep_jobs", "30d")
+    edit.set(BACKUP_TABLE, "max_age", "26h")?;
+    edit.set(BACKUP_TABLE, "keep_jobs", "30d")
 }
 
 /// The connection with which a new profile is tried. Refuses a secret that later commands would lack, because the
@@ -351,7 +351,7 @@ fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> 
             return Err(refused(format!("the key in `{key}` is not stored"))
                 .with_hint("write it into a file, and pass --api-key-file"));
         };
-        let is_of_shell = |name| env_file::unless_from_file(&run.environment, name).is_some();
+        let is_of_shell = |name| env_file::variable_from_shell(&run.environment, name).is_some();
         if is_of_shell(key.as_str()) || is_of_shell(address) {
             cron::warn_of_shell_dependency(run, &format!("`{key}` and `{address}`"));
         }
@@ -367,7 +367,7 @@ fn try_keys(run: &Run) -> Result<String> {
         Some(to) if keyring::open(&encrypt_for(&to.keys, b"trial")?).is_some() => {
             "archives are encrypted, and the private key opens them"
         }
-        Some(_) if run.line.given("decrypt_with").is_none() => {
+        Some(_) if run.line.given_values("decrypt_with").is_none() => {
             "archives are encrypted; a restore needs --decrypt-with"
         }
         Some(_) => {

@@ -32,7 +32,7 @@ pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
     match command {
         JobsCommand::Ls(args) => list(run, args),
         JobsCommand::Show(args) => show(run, args),
-        JobsCommand::Watch(args) => super::monitor::watch::watch(run, args, members).await,
+        JobsCommand::Watch(args) => super::monitor::watch::watch(run, args, job_as_json).await,
         JobsCommand::Resume(args) => resume(run, args).await,
         JobsCommand::Cancel(args) => cancel(run, args).await,
         JobsCommand::Prune(args) => prune(run, args),
@@ -48,7 +48,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     runs.retain(|it| !args.unfinished || it.status(&all) == RunStatus::Unfinished);
     if run.line.output.json {
         for job in jobs {
-            run.screen.data_of("job", String::new, members(job))?;
+            run.screen.data_of("job", String::new, job_as_json(job))?;
         }
         for it in &runs {
             run.print_plan("run", &commands::describe_run(&state, it, &all)?)?;
@@ -76,7 +76,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
         optional: if terminal.is_some() { &[7, 6] } else { &[] },
         wanted_name: 12,
     };
-    let heading = run.screen.with_zone(&HEADING);
+    let heading = run.screen.headings_with_time_zone(&HEADING);
     run.screen
         .table(&table.render(&heading, rows, terminal.unwrap_or(PIPED_WIDTH)))?;
     Ok(Done::default())
@@ -129,7 +129,7 @@ fn row(jobs: &StateDir, listed: &Listed, is_narrow: bool) -> Vec<String> {
             .map_or_else(dash, |code| code.to_string());
         row[6] = state.started_at().map_or_else(|_| dash(), format_to_minute);
         if !history.runs.is_empty() {
-            row[7] = account::span(history.running_time_millis());
+            row[7] = account::duration_text(history.running_time_millis());
         }
     }
     row
@@ -149,7 +149,7 @@ fn row_of_run(jobs: &StateDir, run: &RunState, all: &JobList) -> Result<Vec<Stri
     ])
 }
 
-pub(super) fn members(listed: &Listed) -> Value {
+pub(super) fn job_as_json(listed: &Listed) -> Value {
     let status = commands::status(listed);
     match &listed.state {
         Err(error) => {
@@ -190,7 +190,7 @@ fn show(run: &Run, args: &JobArgs) -> Result<Done> {
         .get(&id)
         .ok_or_else(|| Error::new(Kind::NotFound, format!("job {id} was deleted meanwhile")))?;
     let mut plan = commands::describe_job(&state, listed)?;
-    overview::arrange(&mut plan, &state, listed);
+    overview::build_job_overview(&mut plan, &state, listed);
     plan.member("job", id.as_str());
     run.print_plan("job", &plan)?;
     Ok(Done::default())
@@ -220,7 +220,7 @@ fn reconnect(
     let Some((source, purpose_of_source)) = source else {
         let only = connect(main, purpose)?;
         run.pass_on_recorded_server(&only.reached);
-        return Ok(Connections::to(run.told(only)));
+        return Ok(Connections::to(run.announce_connection(only)));
     };
     let mut from = connect(source, purpose_of_source)?;
     let mut to = connect(main, purpose)?;
@@ -229,12 +229,12 @@ fn reconnect(
     } else {
         "--target-grpc-url"
     };
-    from.advise_repeated_copy(source.reached.as_ref(), "--grpc-url");
-    to.advise_repeated_copy(main.reached.as_ref(), flag);
+    from.advise_grpc_of_copy(source.reached.as_ref(), "--grpc-url");
+    to.advise_grpc_of_copy(main.reached.as_ref(), flag);
     run.pass_on_recorded_server(&to.reached);
     Ok(Connections {
-        source: Some(run.told(from)),
-        main: run.told(to),
+        source: Some(run.announce_connection(from)),
+        main: run.announce_connection(to),
     })
 }
 
@@ -252,7 +252,7 @@ fn reconnect_for(run: &Run, recorded: &RecordedCommand) -> Result<Connections> {
     Ok(ends)
 }
 
-fn later_session(run: &Run, flags: &LaterRunFlags, restart: bool) -> Result<Session> {
+fn session_for_later_run(run: &Run, flags: &LaterRunFlags, restart: bool) -> Result<Session> {
     let wish = ResumeArgs {
         resume: !restart,
         restart,
@@ -273,7 +273,7 @@ async fn run_again(
     request.limits = run.limits(&flags.job, request.limits.clone())?;
     request.limits.resume_within = flags.resume_within.unwrap_or(request.limits.resume_within);
     let runner = run.runner(session, ends, request)?;
-    run.done(
+    run.conclude_request(
         session,
         &recorded.request,
         runner.run_recorded(&recorded).await,
@@ -281,7 +281,7 @@ async fn run_again(
 }
 
 async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
-    let session = later_session(run, &args.later, args.restart)?;
+    let session = session_for_later_run(run, &args.later, args.restart)?;
     let mut recorded = JobOrRun::find(&session.state, args.id.as_deref().unwrap_or_default())?
         .command_to_resume(&session.state)?;
     let ends = reconnect_for(run, &recorded)?;
@@ -355,7 +355,7 @@ fn with_restart_command(error: Error, command: &PrintedCommand) -> Error {
 
 /// `jobs finish`, with the request and the connection that the tasks have recorded.
 async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
-    let session = later_session(run, &args.later, false)?;
+    let session = session_for_later_run(run, &args.later, false)?;
     let Some(job) = named::newest(&session.state)? else {
         let message = format!(
             "no task has started a job with the run id `{}`",

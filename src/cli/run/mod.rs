@@ -65,7 +65,7 @@ use crate::journal::{Obligation, StateDir};
 use crate::printed;
 use checkpoint::JobPlace;
 use connect::Connected;
-use from_profile::FromProfile;
+use from_profile::ProfileAdditions;
 use leftovers::Leftovers;
 use monitor::Monitor;
 use surroundings::Resumed;
@@ -99,9 +99,9 @@ pub fn run() -> ExitCode {
     }
     crate::disk::allow_many_files();
     let prepared =
-        signals::survive_large_files().and_then(|()| env_file::apply(&words, &environment));
+        signals::survive_file_size_limit().and_then(|()| env_file::apply(&words, &environment));
     super::spool::start();
-    let mut from_profile = FromProfile::default();
+    let mut from_profile = ProfileAdditions::default();
     let parsed = match prepared {
         Ok(()) => from_profile::parse(&words, &environment, &mut from_profile),
         Err(error) => Err(Refusal::Usage(error)),
@@ -109,7 +109,7 @@ pub fn run() -> ExitCode {
     let mut place = JobPlace::default();
     let recalled = parsed.and_then(|line| {
         place = JobPlace::open(&line, &environment).map_err(Refusal::Usage)?;
-        let (words, line) = unfinished::complete(&words, line, &place, &environment);
+        let (words, line) = unfinished::fill_in_unfinished_job(&words, line, &place, &environment);
         surroundings::apply_recorded_surroundings(&words, line, &place, &mut environment)
     });
     let code = match recalled {
@@ -144,7 +144,7 @@ fn print_text(text: &str, code: ExitCode) -> ExitCode {
 fn run_line(
     line: CommandLine,
     environment: Environment,
-    from_profile: FromProfile,
+    from_profile: ProfileAdditions,
     resumed: Resumed,
     place: JobPlace,
 ) -> ExitCode {
@@ -193,7 +193,7 @@ fn run_line(
     };
     let ticks = screen.clone().start_ticks();
     let leftovers = run.leftovers();
-    let mut done = signals::announced_on(&screen, leftovers.clone(), || {
+    let mut done = signals::with_signals_announced(&screen, leftovers.clone(), || {
         let done = runtime.block_on(run.command_or_signal());
         // Everything important is durable by now, so running tasks are dropped.
         crate::sync::shut_down(runtime);
@@ -238,7 +238,7 @@ fn print_opening_warnings(
     screen: &Screen,
     line: &CommandLine,
     environment: &Environment,
-    from_profile: &FromProfile,
+    from_profile: &ProfileAdditions,
     resumed: &Resumed,
 ) {
     if let Some(variable) = line.globals.variables.get("dry-run")
@@ -246,7 +246,7 @@ fn print_opening_warnings(
     {
         screen.note(&format!("this is a dry run, because `{variable}` is set"));
     }
-    let unknown = suggestions::about_variables(environment);
+    let unknown = suggestions::misspelt_variable_warnings(environment);
     for warning in unknown
         .iter()
         .chain(&from_profile.warnings)
@@ -276,7 +276,7 @@ fn read_profile(
 /// One run of the program.
 pub(super) struct Run {
     line: CommandLine,
-    from_profile: FromProfile,
+    from_profile: ProfileAdditions,
     environment: Environment,
     screen: Arc<Screen>,
     resumed: Resumed,
@@ -292,7 +292,7 @@ impl Run {
     async fn command_or_signal(&self) -> Result<Done> {
         tokio::select! {
             done = self.command() => done,
-            () = signals::grace_ended() => Err(self.given_up()),
+            () = signals::grace_ended() => Err(self.grace_expired_error()),
         }
     }
 
@@ -313,7 +313,7 @@ impl Run {
         })
     }
 
-    fn given_up(&self) -> Error {
+    fn grace_expired_error(&self) -> Error {
         let error = Error::new(
             Kind::Interrupted,
             "interrupted: the job could not finish its current step within --grace",
@@ -376,10 +376,10 @@ impl Run {
     fn connect(&self, purpose: Purpose) -> Result<Connected> {
         let connected = connect::connect(&self.line.globals, &self.environment, purpose, None)?;
         printed::set_server_address(&connected.connection.url);
-        Ok(self.told(connected))
+        Ok(self.announce_connection(connected))
     }
 
-    fn told(&self, connected: Connected) -> Connected {
+    fn announce_connection(&self, connected: Connected) -> Connected {
         self.screen.name_origin(&connected.origin);
         self.screen
             .names
@@ -419,7 +419,7 @@ impl Run {
         if tuning.report.is_some() {
             self.screen.record(&session.state);
         }
-        session.unfinished = unfinished(resume);
+        session.unfinished = unfinished_job_policy(resume);
         session.is_moved = resume.moved;
         session.policy.patience = tuning.patience();
         Ok(session)
@@ -457,7 +457,7 @@ impl Run {
     }
 }
 
-fn unfinished(resume: &ResumeArgs) -> Unfinished {
+fn unfinished_job_policy(resume: &ResumeArgs) -> Unfinished {
     match (resume.resume, resume.restart) {
         (true, _) => Unfinished::Resume,
         (false, true) => Unfinished::Restart,

@@ -12,16 +12,18 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// What messages call the archive on standard input.
-const INPUT: &str = "standard input";
+const STDIN_NAME: &str = "standard input";
 
 impl Run {
     /// Passes a copy of the archive on standard input to `work`. Messages do not name the copy.
-    pub(super) async fn with_input(
+    pub(super) async fn with_stdin_archive(
         &self,
         work: impl AsyncFnOnce(String) -> Result<Done>,
     ) -> Result<Done> {
         let path = self.read_input().await?;
-        self.screen.names.add(&path.display().to_string(), INPUT);
+        self.screen
+            .names
+            .add(&path.display().to_string(), STDIN_NAME);
         let done = work(path.display().to_string()).await;
         let folder = path.parent().unwrap_or(&path).to_owned();
         if let Err(error) = self.delete_folder_unless_resumable(folder).await {
@@ -100,7 +102,7 @@ impl Run {
 }
 
 /// Writes an archive to standard output.
-pub(super) fn to_output() -> Delivery {
+pub(super) fn delivery_to_stdout() -> Delivery {
     Delivery::by(|bytes| {
         let mut output = std::io::stdout().lock();
         output.write_all(bytes)?;

@@ -92,7 +92,7 @@ impl Run {
     }
 
     pub(super) fn limits_with_tuning(&self, tuning: &TuningArgs, mut limits: Limits) -> Limits {
-        let is_given = |id| self.line.given(id).is_some();
+        let is_given = |id| self.line.given_values(id).is_some();
         let typed = tuning.tuning();
         limits.tuning.batch_size = typed.batch_size.or(limits.tuning.batch_size);
         limits.tuning.workers = typed.workers.or(limits.tuning.workers);
@@ -120,7 +120,7 @@ impl Run {
         ends.check_protected(&request.work.required_access())?;
         request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
-        self.done(session, &request, runner.run(&request).await)
+        self.conclude_request(session, &request, runner.run(&request).await)
     }
 
     /// A runner that prints on the screen and asks at the terminal. Adds to the request what a resume needs.
@@ -151,7 +151,7 @@ impl Run {
     }
 
     /// Says what retention has deleted and what drills have found, and returns the result of the command.
-    pub(super) fn done(
+    pub(super) fn conclude_request(
         &self,
         session: &Session,
         request: &Request,
@@ -166,11 +166,11 @@ impl Run {
             if let Some((metrics, path)) = self.screen.metrics().zip(path)
                 && let Ok(outline) = read_archive_outline(path)
             {
-                metrics.made(name, &outline);
+                metrics.record_if_differential(name, &outline);
             }
         }
         for (plan, pruned) in &outcomes.pruned {
-            self.show_needed(plan);
+            self.show_temporarily_kept(plan);
             self.show_pruned(pruned, plan.verdicts.len(), false)?;
         }
         self.show_drilled(&outcomes.drilled)?;
@@ -215,7 +215,7 @@ pub(super) struct Asker {
 impl Asker {
     /// Asks for the name of a collection whose data is deleted.
     pub async fn destroy(&self, plan: &Plan, name: &str) -> Result<()> {
-        let plan = self.screen.before_question(plan);
+        let plan = self.screen.plan_for_prompt(plan);
         let name = name.to_owned();
         self.ask(!self.answers.force, move |confirmer| {
             confirmer.destroy(&plan, &name)
@@ -225,7 +225,7 @@ impl Asker {
 
     /// Asks for a yes; `flag` confirms in advance.
     pub async fn agree(&self, plan: &Plan, question: String, flag: &'static str) -> Result<()> {
-        let plan = self.screen.before_question(plan);
+        let plan = self.screen.plan_for_prompt(plan);
         self.ask(true, move |confirmer| {
             confirmer.agree(&plan, &question, flag)
         })
@@ -255,7 +255,7 @@ impl Asker {
             Input::stdin(),
             self.screen.stderr().clone(),
         );
-        self.screen.set_asking(waits);
+        self.screen.set_prompt_open(waits);
         let asked = tokio::task::spawn_blocking(move || question(confirmer));
         tokio::select! {
             () = self.stop.asked(), if waits => {
@@ -265,7 +265,7 @@ impl Asker {
                     .with_kept("nothing was changed"))
             }
             answer = asked => {
-                self.screen.set_asking(false);
+                self.screen.set_prompt_open(false);
                 answer.map_err(|cause| {
                     Error::new(Kind::Failed, "cannot ask for confirmation").with_cause(cause)
                 })?

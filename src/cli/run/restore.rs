@@ -15,7 +15,7 @@ use crate::cli::flags::receiver::DefinitionFlags;
 use crate::cli::flags::restore::{RestoreArgs, is_latest, renames};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
-use crate::cli::run::access::{refuse_piped_access, restore_if_alone};
+use crate::cli::run::access::{refuse_piped_access, restore_if_access_only};
 use crate::cli::run::clear::BackupFirst;
 use crate::cli::usage::refused;
 use crate::commands::request::LeftOut;
@@ -32,7 +32,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if let Some(job) = &args.retry_rejects {
         return jobs::retry_rejects(run, args, job).await;
     }
-    if let Some(done) = restore_if_alone(run, args).await? {
+    if let Some(done) = restore_if_access_only(run, args).await? {
         return Ok(done);
     }
     if args.files != ["-"] {
@@ -40,7 +40,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     }
     refuse_piped_access(args.access.with_access)?;
     run.refuse_pipe_with_checkpoint()?;
-    run.with_input(async |file| {
+    run.with_stdin_archive(async |file| {
         let args = RestoreArgs {
             files: vec![file],
             ..args.clone()
@@ -167,7 +167,7 @@ pub(super) fn request_of(
     // The order in which the archives are named is no part of the job.
     commands::sort_by_absolute_path(&mut requests, |options| &options.archive)?;
     if args.choice.from.is_some() {
-        requests.iter().for_each(|it| name_archive(run, it));
+        requests.iter().for_each(|it| announce_archive(run, it));
     }
     let mut request = Request::restore(requests).limits(run.limits(&args.job, Limits::default())?);
     request.is_forced = args.force;
@@ -179,7 +179,7 @@ pub(super) fn request_of(
 
 /// Prints which archive is restored and when it was made. Prints nothing for a file of another program, which has no
 /// such time.
-fn name_archive(run: &Run, request: &RestoreOptions) {
+fn announce_archive(run: &Run, request: &RestoreOptions) {
     if let Some(archive) = request.opened.as_ref().filter(|it| it.is_ours()) {
         let path = request.archive.display();
         let time = numbers::time(archive.header().started);
@@ -191,7 +191,7 @@ fn name_archive(run: &Run, request: &RestoreOptions) {
 /// The options that depend on neither an archive nor the server.
 pub(super) fn options_of(run: &Run, args: &RestoreArgs) -> Result<RestoreOptions> {
     let definitions = match &args.schema {
-        Some(file) => commands::definitions_in(&run.choosing_session()?, file)?,
+        Some(file) => commands::definitions_in(&run.session_for_selection()?, file)?,
         None => Vec::new(),
     };
     Ok(RestoreOptions {
@@ -292,7 +292,7 @@ async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives>
     points.extend(replacements.iter().cloned());
     if !replacements.is_empty() {
         commands::substitute_user_chosen_archives(
-            &run.choosing_session()?,
+            &run.session_for_selection()?,
             paths.iter_mut().collect(),
             &replacements,
         )?;
@@ -308,7 +308,7 @@ async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives>
     let Some(from) = from else {
         return Ok(chosen);
     };
-    let session = run.choosing_session()?;
+    let session = run.session_for_selection()?;
     let from = destination(from)?;
     commands::run_on_blocking_thread(move || {
         chosen.note_older_copies(&session, &from, &latest)?;

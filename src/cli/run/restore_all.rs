@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::access::restore_of_omitted;
+use super::access::omitted_access_command;
 use super::request::Connections;
 use super::restore::{options_of, request_of, requests_for};
 use super::{Done, Run, same_selection};
@@ -103,7 +103,7 @@ fn build_restore_all_request(
         .iter()
         .map(|it| format!(" --exclude {it}"))
         .collect();
-    let at = String::from_iter(run.repeated("at").iter().map(ToString::to_string));
+    let at = String::from_iter(run.flags_to_repeat("at").iter().map(ToString::to_string));
     Ok(RestoreAllRequest {
         source: place.trim_end_matches('/').to_owned()
             + &label.map(|it| format!(" ({it})")).unwrap_or_default(),
@@ -141,7 +141,7 @@ async fn archives_of_unfinished_job(
         run.replacement_archive_paths(&args.choice.use_archive, Some(from))
             .await?,
     );
-    let session = run.choosing_session()?;
+    let session = run.session_for_selection()?;
     commands::substitute_user_chosen_archives(&session, paths.iter_mut().collect(), &replacements)
         .map_err(|error| {
             let id = &earlier.job.job;
@@ -219,7 +219,7 @@ async fn triage(
             Kind::Mismatch,
             "the collections are restored already, but without roles and users",
         );
-        let hint = match restore_of_omitted(session, args, without_access).await? {
+        let hint = match omitted_access_command(session, args, without_access).await? {
             Some(restore) => format!("to add these, run `{restore}`"),
             None => "the backups have no roles and users, so leave --with-access out".to_owned(),
         };

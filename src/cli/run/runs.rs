@@ -41,8 +41,11 @@ pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done>
             wanted_name: usize::MAX,
         };
         let width = run.screen.table_width().unwrap_or(usize::MAX);
-        run.screen
-            .table(&table.render(&run.screen.with_zone(&HEADING), rows, width))?;
+        run.screen.table(&table.render(
+            &run.screen.headings_with_time_zone(&HEADING),
+            rows,
+            width,
+        ))?;
     }
     Ok(Done::default())
 }

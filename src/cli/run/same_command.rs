@@ -14,13 +14,16 @@ use crate::printed::{self, Flag, PlaceFlags, ServerFlags, quoted};
 pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, place: &JobPlace) {
     let shown = |path: &Path| path.to_string_lossy().into_owned();
     let given = |id: &str| {
-        let values = line.given(id).into_iter().flatten();
+        let values = line.given_values(id).into_iter().flatten();
         values.map(|it| it.to_string_lossy().into_owned())
     };
     let mut jobs = Vec::new();
     if let Some(checkpoint) = &place.0 {
         // A job records its variables and its keys, but these are needed to read that record.
-        let key = line.command.place().and_then(|it| it.index_key.as_deref());
+        let key = line
+            .command
+            .checkpoint_flags()
+            .and_then(|it| it.index_key.as_deref());
         jobs.push(Flag::Checkpoint(shown(checkpoint.path_or_url())));
         jobs.extend(key.map(|it| Flag::Repeated("index-key".to_owned(), printed::absolute(it))));
         jobs.extend(env_file_flag(environment));
@@ -54,7 +57,7 @@ pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, plac
 }
 
 fn env_file_flag(environment: &Environment) -> Option<Flag> {
-    let file = environment.get(env_file::USED)?;
+    let file = environment.get(env_file::USED_PATH_VARIABLE)?;
     Some(Flag::Repeated("env-file".to_owned(), file.to_owned()))
 }
 
@@ -102,7 +105,7 @@ impl Run {
         let typed = std::env::args_os().skip(1);
         let mut words = without_secrets(typed.map(|word| word.to_string_lossy().into_owned()));
         // The program has started itself again without this flag.
-        if let Some(path) = self.environment.get(env_file::USED) {
+        if let Some(path) = self.environment.get(env_file::USED_PATH_VARIABLE) {
             words.push(format!("--env-file {}", quoted(path)));
         }
         if let Command::Col(ColCommand::Restore(args)) = &self.line.command
@@ -117,18 +120,24 @@ impl Run {
     }
 
     fn typed_server(&self) -> ServerFlags {
-        let files = self.repeated_paths("api_key_file token_file ca_cert client_cert client_key");
+        let files =
+            self.path_flags_to_repeat("api_key_file token_file ca_cert client_cert client_key");
         let of_target =
             "target_api_key_file target_token_file target_client_cert target_client_key";
         ServerFlags {
             profile: self.profile_flags(),
-            connection: [self.repeated("url grpc_url"), files, self.insecure_flag()].concat(),
-            target: [
-                self.repeated("target_grpc_url"),
-                self.repeated_paths(of_target),
+            connection: [
+                self.flags_to_repeat("url grpc_url"),
+                files,
+                self.insecure_flag(),
             ]
             .concat(),
-            keys: self.repeated_paths("decrypt_with passphrase_file"),
+            target: [
+                self.flags_to_repeat("target_grpc_url"),
+                self.path_flags_to_repeat(of_target),
+            ]
+            .concat(),
+            keys: self.path_flags_to_repeat("decrypt_with passphrase_file"),
         }
     }
 
@@ -140,25 +149,25 @@ impl Run {
 
     /// The flags with which a printed command gets the settings of this one.
     pub(super) fn profile_flags(&self) -> Vec<Flag> {
-        let profile = self.repeated("profile").into_iter();
+        let profile = self.flags_to_repeat("profile").into_iter();
         profile.chain(env_file_flag(&self.environment)).collect()
     }
 
     /// The flags among `ids` that this command has, for use in a printed command. `ids` are the names of their struct
     /// fields.
-    pub(super) fn repeated(&self, ids: &str) -> Vec<Flag> {
-        self.repeated_as(ids, str::to_owned)
+    pub(super) fn flags_to_repeat(&self, ids: &str) -> Vec<Flag> {
+        self.flags_to_repeat_as(ids, str::to_owned)
     }
 
-    /// Like [`Self::repeated`], for flags whose values are paths.
-    pub(super) fn repeated_paths(&self, ids: &str) -> Vec<Flag> {
-        self.repeated_as(ids, |path| printed::absolute(path.as_ref()))
+    /// Like [`Self::flags_to_repeat`], for flags whose values are paths.
+    pub(super) fn path_flags_to_repeat(&self, ids: &str) -> Vec<Flag> {
+        self.flags_to_repeat_as(ids, |path| printed::absolute(path.as_ref()))
     }
 
-    fn repeated_as(&self, ids: &str, shown: fn(&str) -> String) -> Vec<Flag> {
+    fn flags_to_repeat_as(&self, ids: &str, shown: fn(&str) -> String) -> Vec<Flag> {
         let flags = |id: &str| {
             let name = id.replace('_', "-");
-            let values = self.line.given(id).into_iter().flatten();
+            let values = self.line.given_values(id).into_iter().flatten();
             values.map(move |it| Flag::Repeated(name.clone(), shown(&it.to_string_lossy())))
         };
         ids.split(' ').flat_map(flags).collect()

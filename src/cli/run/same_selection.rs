@@ -158,7 +158,7 @@ async fn choose_silently(
         let found = run.find_archives_in(|| Ok(session), &args.files, Some(from));
         return Ok(found.await?.into_iter().map(PathBuf::from).collect());
     }
-    let choice = run.choice(&args.files, &args.choice, from).await?;
+    let choice = run.archive_choice(&args.files, &args.choice, from).await?;
     let from = destination(from)?;
     let chosen =
         run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice)).await?;

@@ -29,7 +29,7 @@ const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(500);
 /// How long output may take after a second signal or the end of the grace period.
 const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The engine stops within --grace by itself; all other tasks are dropped this much later.
-const AFTER_GRACE: Duration = Duration::from_secs(1);
+const EXTRA_TIME_AFTER_GRACE: Duration = Duration::from_secs(1);
 
 /// What the signals of this process act on. A second signal keeps the lock until the process has exited.
 static SIGNALS: Mutex<Signals> = Mutex::new(Signals {
@@ -149,7 +149,7 @@ fn second_signal_code(number: Number, since_first: Duration) -> Option<ExitCode>
 }
 
 /// Runs a `command` during which signals are announced on the `screen`.
-pub(super) fn announced_on<T>(
+pub(super) fn with_signals_announced<T>(
     screen: &Arc<Screen>,
     leftovers: Option<Leftovers>,
     command: impl FnOnce() -> T,
@@ -179,7 +179,7 @@ pub(super) fn new_stop(grace: Option<Duration>) -> Result<Stop> {
 pub(super) async fn grace_ended() {
     STOPPED.notified().await;
     let grace = SIGNALS.lock().grace;
-    tokio::time::sleep(grace.saturating_add(AFTER_GRACE)).await;
+    tokio::time::sleep(grace.saturating_add(EXTRA_TIME_AFTER_GRACE)).await;
 }
 
 /// Returns when the first signal arrives from now on, unless it is SIGHUP: a hook or a ping needs no terminal.
@@ -222,7 +222,7 @@ pub(super) fn wait_for_output(code: ExitCode) -> ExitCode {
 }
 
 /// Makes a write fail if a file reaches the file size limit. By default, SIGXFSZ would kill the process.
-pub(super) fn survive_large_files() -> Result<()> {
+pub(super) fn survive_file_size_limit() -> Result<()> {
     let runtime = Builder::new_current_thread().enable_io().build();
     let runtime = runtime.doing(|| "cannot listen for signals".to_owned())?;
     let _entered = runtime.enter();

@@ -18,7 +18,7 @@ use crate::model::Selector;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// The number of problems, and of facts, that each topic has on the screen.
-const MOST_SHOWN: usize = 2;
+const MAX_FINDINGS_PER_TOPIC: usize = 2;
 
 pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
     let connected = run.connect(Purpose::Read)?;
@@ -104,7 +104,7 @@ fn remedy_flags(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -
             .filter(|it| Some(it.as_str()) != table.text("cluster_label"))
             .map(Flag::ClusterLabel),
         backup,
-        output: Vec::from_iter(output.chain(run.repeated_paths("state_dir checkpoint"))),
+        output: Vec::from_iter(output.chain(run.path_flags_to_repeat("state_dir checkpoint"))),
         offloaded,
     }
 }
@@ -121,7 +121,7 @@ impl Run {
                 .entry((finding.topic, finding.is_problem))
                 .or_insert(0);
             *count += 1;
-            if *count > MOST_SHOWN && !shows_all && !finding.is_always_shown {
+            if *count > MAX_FINDINGS_PER_TOPIC && !shows_all && !finding.is_always_shown {
                 *hidden.entry(finding.topic).or_insert(0) += 1;
                 continue;
             }

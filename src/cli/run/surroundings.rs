@@ -24,17 +24,17 @@ use crate::error::Result;
 use crate::journal::StateDir;
 
 /// The recorded flags about the connection, by the names of their members. The job's state has the others.
-const CONNECTION_FLAGS: [&str; 4] = ["timeout", "transport", "wait_for_server", INSECURE];
-const INSECURE: &str = "insecure_skip_verify";
-const OF_LOG: [&str; 2] = ["log_file", "log_format"];
+const CONNECTION_FLAGS: [&str; 4] = ["timeout", "transport", "wait_for_server", INSECURE_FLAG];
+const INSECURE_FLAG: &str = "insecure_skip_verify";
+const LOG_FLAGS: [&str; 2] = ["log_file", "log_format"];
 /// The flags that name files with secrets. Only the paths are recorded.
 const KEY_FILE_FLAGS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key"];
-const PATHS: [&str; 2] = ["log_file", "metrics_file"];
-const HOOKS: [&str; 2] = ["on_success", "on_failure"];
+const PATH_FLAGS: [&str; 2] = ["log_file", "metrics_file"];
+const HOOK_FLAGS: [&str; 2] = ["on_success", "on_failure"];
 /// With the paths of keys, the only flags that a checkpoint has. The request has the limits.
 const CHECKPOINT_FLAGS: [&str; 5] = ["timeout", "transport", "wait_for_server", "grace", "report"];
 /// The flag `--ping-url`, whose value is not recorded, because the path of the URL is a secret.
-const PING: &str = "ping_url";
+const PING_FLAG: &str = "ping_url";
 
 /// The part of a command line that is no part of its request.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -74,12 +74,12 @@ impl Surroundings {
         let of_tuning = tuning.get_arguments().map(|arg| arg.get_id().as_str());
         let ids = of_tuning
             .chain(CONNECTION_FLAGS)
-            .chain(OF_LOG)
+            .chain(LOG_FLAGS)
             .chain(KEY_FILE_FLAGS)
-            .filter(|id| *id != PING);
+            .filter(|id| *id != PING_FLAG);
         let values = |id: &str| {
             let text = |value: OsString| {
-                let absolute = (PATHS.contains(&id) || KEY_FILE_FLAGS.contains(&id))
+                let absolute = (PATH_FLAGS.contains(&id) || KEY_FILE_FLAGS.contains(&id))
                     .then(|| std::path::absolute(&value).ok());
                 absolute
                     .flatten()
@@ -89,7 +89,7 @@ impl Surroundings {
             };
             Some((
                 id.to_owned(),
-                line.given(id)?
+                line.given_values(id)?
                     .into_iter()
                     .map(text)
                     .collect::<Option<_>>()?,
@@ -108,9 +108,11 @@ impl Surroundings {
                 .clone()
                 .or(std::env::current_dir().ok())
                 .filter(is_text),
-            env_file: environment.get(env_file::USED).map(PathBuf::from),
+            env_file: environment
+                .get(env_file::USED_PATH_VARIABLE)
+                .map(PathBuf::from),
             config_home: config.and_then(|file| Some(file.parent()?.parent()?.to_owned())),
-            has_ping: resumed.has_ping || line.given(PING).is_some(),
+            has_ping: resumed.has_ping || line.given_values(PING_FLAG).is_some(),
             selection: selection_hash(line).or(resumed.selection.clone()),
         }
     }
@@ -140,7 +142,7 @@ pub(super) fn apply_recorded_surroundings(
     place: &JobPlace,
     environment: &mut Environment,
 ) -> Result<(CommandLine, Resumed), Refusal> {
-    let is_resume = line.command.later_run().is_some();
+    let is_resume = line.command.later_run_flags().is_some();
     let Ok(Some(recorded)) = named_job(&line, place, environment) else {
         return Ok((line, Resumed::default()));
     };
@@ -158,10 +160,9 @@ pub(super) fn apply_recorded_surroundings(
     if !recorded.is_trusted {
         resumed.warnings.push(format!(
             "the folder of job {id} belongs to another user, or others may write to it; its recorded hooks, metrics, log and --env-file are not used" ));
-        for hook in HOOKS
-            .into_iter()
-            .filter(|it| is_resume && found.flags.contains_key(*it) && line.given(it).is_none())
-        {
+        for hook in HOOK_FLAGS.into_iter().filter(|it| {
+            is_resume && found.flags.contains_key(*it) && line.given_values(it).is_none()
+        }) {
             resumed.warnings.push(format!(
                 "the hook --{} of job {id} is skipped; pass it again to run it",
                 flag(hook)
@@ -184,7 +185,7 @@ pub(super) fn apply_recorded_surroundings(
         ]
         .concat()
     };
-    let unread_file = if environment.get(env_file::USED).is_none() {
+    let unread_file = if environment.get(env_file::USED_PATH_VARIABLE).is_none() {
         found.env_file
     } else {
         None
@@ -193,7 +194,7 @@ pub(super) fn apply_recorded_surroundings(
         Some(path) if path.exists() => {
             let words = with_flags(words, vec![format!("--env-file={}", path.display())]);
             let bare = line.command.bare_resume().to_variable();
-            env_file::apply_and_set(&words, environment, bare).map_err(Refusal::Usage)?;
+            env_file::apply_with_variables(&words, environment, bare).map_err(Refusal::Usage)?;
         }
         Some(path) => resumed.warnings.push(format!(
             "job {id} was started with --env-file `{}`, which is missing",
@@ -207,13 +208,14 @@ pub(super) fn apply_recorded_surroundings(
             .clone()
             .with("XDG_CONFIG_HOME", &home.to_string_lossy());
     }
-    let is_typed =
-        |id: &str| line.given(id).is_some() && !line.globals.variables.contains_key(&flag(id));
+    let is_typed = |id: &str| {
+        line.given_values(id).is_some() && !line.globals.variables.contains_key(&flag(id))
+    };
     let mut flags = Vec::new();
     for (id, values) in &found.flags {
         let applies = is_resume || CONNECTION_FLAGS.contains(&id.as_str());
         // The certificate of another server is verified.
-        if !applies || is_typed(id) || id == INSECURE && is_typed("url") {
+        if !applies || is_typed(id) || id == INSECURE_FLAG && is_typed("url") {
             continue;
         }
         if let Some(name) = found.variables.get(id) {
@@ -223,17 +225,17 @@ pub(super) fn apply_recorded_surroundings(
             continue;
         }
         flags.extend(values.iter().map(|value| match value.as_str() {
-            "true" if !HOOKS.contains(&id.as_str()) => format!("--{}", flag(id)),
+            "true" if !HOOK_FLAGS.contains(&id.as_str()) => format!("--{}", flag(id)),
             value => format!("--{}={value}", flag(id)),
         }));
     }
-    resumed.directory = if HOOKS.into_iter().any(is_typed) {
+    resumed.directory = if HOOK_FLAGS.into_iter().any(is_typed) {
         None
     } else {
         found.directory
     };
     resumed.has_ping = found.has_ping;
-    if is_resume && found.has_ping && line.given(PING).is_none() {
+    if is_resume && found.has_ping && line.given_values(PING_FLAG).is_none() {
         resumed.warnings.push(format!(
             "job {id} was started with --ping-url, whose address is not stored; pass it again, or no ping is sent"
         ));
@@ -304,7 +306,12 @@ pub(super) fn selection_hash(line: &CommandLine) -> Option<String> {
     .map(Vec::clone);
     lists.iter_mut().for_each(|it| it.sort());
     // The time counts as it was typed, because an age means another one in each attempt.
-    let point = (choice.all, choice.latest, &choice.run, line.given("at"));
+    let point = (
+        choice.all,
+        choice.latest,
+        &choice.run,
+        line.given_values("at"),
+    );
     let all = serde_json::json!([
         place.trim_end_matches('/'),
         lists,

@@ -104,7 +104,7 @@ const FEWEST_DEMO_OBJECTS: usize = 10_000;
 
 pub(super) async fn demo(run: &Run, args: &DemoArgs) -> Result<Done> {
     // A debug build is much slower, so by default it takes as few objects as it can.
-    let objects = if cfg!(debug_assertions) && run.line.given("objects").is_none() {
+    let objects = if cfg!(debug_assertions) && run.line.given_values("objects").is_none() {
         FEWEST_DEMO_OBJECTS
     } else {
         args.objects

@@ -29,7 +29,7 @@ use crate::printed::{self, PrintedCommand, Verb};
 
 /// Turns a command without a job into `jobs resume ID` or `jobs show ID`, if there is no doubt about the job. Other lines
 /// stay as they are.
-pub(super) fn complete(
+pub(super) fn fill_in_unfinished_job(
     words: &[OsString],
     mut line: CommandLine,
     place: &JobPlace,
@@ -41,7 +41,7 @@ pub(super) fn complete(
     // If the jobs cannot be read, the list reports it.
     let completed = || {
         let is_show = matches!(line.command, Command::Jobs(JobsCommand::Show(_)));
-        if matches!(line.command, Command::Jobs(_)) && !may_guess(&line) {
+        if matches!(line.command, Command::Jobs(_)) && !may_guess_job(&line) {
             return None;
         }
         place.fetch_early(&line).ok().filter(Vec::is_empty)?;
@@ -67,7 +67,7 @@ pub(super) fn complete(
         let mut completed = CommandLine::parse(words.clone(), environment).ok()?;
         completed.command.set_bare_resume(BareResume {
             is_typed: !matches!(line.command, Command::Jobs(_)),
-            adds_verify: line.given("verify").is_some(),
+            adds_verify: line.given_values("verify").is_some(),
         });
         Some((job, words, completed))
     };
@@ -85,7 +85,7 @@ pub(super) fn complete(
 
 /// True if this `jobs` command may choose a job by itself, because a person has typed it. A script that has lost its id
 /// must fail, and so must a command that discards work or answers a question in advance.
-fn may_guess(line: &CommandLine) -> bool {
+fn may_guess_job(line: &CommandLine) -> bool {
     let is_risky =
         matches!(&line.command, Command::Jobs(JobsCommand::Resume(it)) if it.restart || it.force);
     std::io::stdin().is_terminal() && !line.output.json && !line.output.no_input && !is_risky
@@ -134,7 +134,11 @@ fn explain(why: NotContinued, kind: Option<JobKind>, server: &Address) -> String
 
 /// Names the unfinished backups of this server that a backup with `--resume` has not continued, such as those into
 /// another folder. `failed_at` is its destination if it has failed: its error speaks for the jobs there.
-pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&str>) -> Result<()> {
+pub(super) fn mention_other_backups(
+    run: &Run,
+    address: &str,
+    failed_at: Option<&str>,
+) -> Result<()> {
     let jobs = run.jobs()?;
     for job in unfinished::resumable_backups(&jobs, &Address::parse(address)?)? {
         let identity = &job.spec.identity;
@@ -152,7 +156,7 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
 
 /// The flags of a backup or a restore that `jobs resume` honours although it has no such flags itself.
 fn flags_implied_by_resume(line: &CommandLine, job: &State) -> &'static [&'static str] {
-    let output = line.given("output").and_then(|words| {
+    let output = line.given_values("output").and_then(|words| {
         commands::absolute_path(&destination(words.first()?.to_str()?).ok()?).ok()
     });
     if output.as_ref() == Some(&job.spec.identity.target) {
@@ -163,7 +167,7 @@ fn flags_implied_by_resume(line: &CommandLine, job: &State) -> &'static [&'stati
 }
 
 /// A flag of this backup or restore that `jobs resume` does not have.
-fn other_flag(line: &CommandLine, job: &State) -> Option<String> {
+fn flag_beyond_bare_resume(line: &CommandLine, job: &State) -> Option<String> {
     let program = flags::command();
     let resume = program.find_subcommand("jobs")?.find_subcommand("resume")?;
     let typed = program
@@ -171,7 +175,7 @@ fn other_flag(line: &CommandLine, job: &State) -> Option<String> {
         .find_subcommand(line.command.kind_to_resume()?.to_string())?;
     let given = typed
         .get_arguments()
-        .filter(|it| line.given(it.get_id().as_str()).is_some());
+        .filter(|it| line.given_values(it.get_id().as_str()).is_some());
     let is_other = |flag: &&str| {
         !flags_implied_by_resume(line, job).contains(flag)
             && resume.get_arguments().all(|it| it.get_long() != Some(flag))
@@ -244,7 +248,7 @@ pub(super) fn list(run: &Run) -> Result<Done> {
         offered.extend(listed.state.iter().map(|it| (verb, it.job.clone())));
         if run.line.output.json {
             run.screen
-                .data_of("job", String::new, jobs::members(listed))?;
+                .data_of("job", String::new, jobs::job_as_json(listed))?;
         }
     }
     for it in RunState::between_jobs(&jobs, &all, kind)? {
@@ -259,7 +263,7 @@ pub(super) fn list(run: &Run) -> Result<Done> {
     }
     let error = if kind.is_none() && lines.is_empty() {
         "missing argument: <ID>; there is no unfinished job".to_owned()
-    } else if kind.is_some() || verb == Verb::ResumeJob && may_guess(&run.line) {
+    } else if kind.is_some() || verb == Verb::ResumeJob && may_guess_job(&run.line) {
         why_not_continued(run, &jobs)?
     } else {
         "missing argument: <ID>".to_owned()
@@ -288,7 +292,7 @@ fn why_not_continued(run: &Run, jobs: &StateDir) -> Result<String> {
         Ok(job) => job,
         Err(why) => return Ok(why),
     };
-    Ok(match other_flag(&run.line, &job) {
+    Ok(match flag_beyond_bare_resume(&run.line, &job) {
         Some(flag) => format!(
             "job {} is not continued, because --{flag} needs the whole first command; `jobs resume` continues it without that flag",
             job.job

@@ -13,7 +13,7 @@ use crate::commands::{FIRST_LOOK, Session};
 use crate::error::Result;
 
 /// True if the command will ask for a confirmation at a terminal.
-fn will_ask(line: &CommandLine) -> bool {
+fn will_prompt(line: &CommandLine) -> bool {
     let Command::Col(command) = &line.command else {
         return false;
     };
@@ -29,8 +29,8 @@ fn will_ask(line: &CommandLine) -> bool {
 }
 
 /// The limits of the command's job, if they apply from its first request on.
-pub(super) fn limits_from_start(line: &CommandLine) -> Option<&TuningArgs> {
-    let is_watched = line.command.is_dry_run() || will_ask(line);
+pub(super) fn tuning_before_job(line: &CommandLine) -> Option<&TuningArgs> {
+    let is_watched = line.command.is_dry_run() || will_prompt(line);
     if is_watched {
         None
     } else {
@@ -40,9 +40,9 @@ pub(super) fn limits_from_start(line: &CommandLine) -> Option<&TuningArgs> {
 
 impl Run {
     /// A session for listing and choosing the archives of the command; a signal stops it at once.
-    pub(super) fn choosing_session(&self) -> Result<Session> {
+    pub(super) fn session_for_selection(&self) -> Result<Session> {
         let mut session = self.read_only_session()?;
-        if let Some(tuning) = limits_from_start(&self.line) {
+        if let Some(tuning) = tuning_before_job(&self.line) {
             session.policy.patience = tuning.patience();
         }
         Ok(session)
@@ -50,7 +50,7 @@ impl Run {
 
     /// If a question will be asked, reports an unreachable server within seconds.
     pub(super) fn fail_fast_if_interactive(&self, session: &mut Session) {
-        if will_ask(&self.line) {
+        if will_prompt(&self.line) {
             session.policy.first_contact = Some(FIRST_LOOK);
         }
     }

@@ -19,7 +19,7 @@ impl Failures {
         let Some((name, reason)) = parts.filter(|(name, _)| !name.contains('`')) else {
             return Some(warning.to_owned());
         };
-        if self.is_reason(name, reason) {
+        if self.has_same_reason(name, reason) {
             self.names.push(name.to_owned());
             return None;
         }
@@ -40,7 +40,7 @@ impl Failures {
     fn is_repeated_by(&self, error: Option<&Error>) -> bool {
         error.map(Error::message).is_some_and(|message| {
             let mut names = message.split('`').skip(1).step_by(2).chain([""]);
-            names.any(|name| self.is_reason(name, message))
+            names.any(|name| self.has_same_reason(name, message))
         })
     }
 
@@ -60,7 +60,7 @@ impl Failures {
         })
     }
 
-    fn is_reason(&self, name: &str, reason: &str) -> bool {
+    fn has_same_reason(&self, name: &str, reason: &str) -> bool {
         self.names.first().is_some_and(|first| {
             let renamed = self
                 .reason

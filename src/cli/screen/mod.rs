@@ -247,7 +247,7 @@ impl Screen {
     }
 
     /// The plan in the form that is shown before a confirmation prompt.
-    pub(crate) fn before_question(&self, plan: &Plan) -> Plan {
+    pub(crate) fn plan_for_prompt(&self, plan: &Plan) -> Plan {
         let mut plan = self.with_origin(plan);
         if self.settings.verbosity == 0 {
             plan.fields
@@ -257,7 +257,7 @@ impl Screen {
     }
 
     /// Records whether a question waits for its answer. A signal then has no requests to wait for.
-    pub(crate) fn set_asking(&self, is_asking: bool) {
+    pub(crate) fn set_prompt_open(&self, is_asking: bool) {
         self.is_asking.store(is_asking, Ordering::SeqCst);
     }
 
@@ -306,7 +306,7 @@ impl Screen {
     }
 
     /// The heading of a table with the zone of its times, on a terminal. Scripts get the released heading.
-    pub(crate) fn with_zone<'a>(&self, heading: &[&'a str]) -> Vec<&'a str> {
+    pub(crate) fn headings_with_time_zone<'a>(&self, heading: &[&'a str]) -> Vec<&'a str> {
         let is_time = |name| name == "started" && self.folds_tables();
         heading
             .iter()

@@ -11,8 +11,8 @@ use crate::event::Plan;
 /// Up to this number of plans are printed in full.
 const MAX_FULL_PLANS: usize = 2;
 /// The plan field with the number of objects, which the one-line form of a plan shows.
-const OBJECTS: &str = "objects";
-const SIZE: &str = "size estimate";
+const OBJECTS_FIELD: &str = "objects";
+const SIZE_FIELD: &str = "size estimate";
 /// The fields that no decision depends on.
 const DETAIL_FIELDS: [&str; 3] = ["properties", "vectors", "requests"];
 
@@ -34,7 +34,7 @@ pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
     if plans.len() <= MAX_FULL_PLANS {
         return plans.iter().map(|it| render_plan(it, paint)).collect();
     }
-    let usual = usual_fields(plans);
+    let usual = common_fields(plans);
     let mut lines: Vec<String> = plans
         .iter()
         .map(|it| render_plan(&shortened(it, &usual), paint))
@@ -44,7 +44,9 @@ pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
         shared.fields = usual;
         lines.push(render_plan(&shared, paint));
     }
-    let counts = plans.iter().map(|it| it.members.get(OBJECTS)?.as_u64());
+    let counts = plans
+        .iter()
+        .map(|it| it.members.get(OBJECTS_FIELD)?.as_u64());
     let objects: Option<u64> = counts.sum();
     let objects = objects.map(|it| format!(", {}", counted(it, "object")));
     lines.push(format!(
@@ -55,16 +57,16 @@ pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
     lines
 }
 
-fn is_listed(name: &str) -> bool {
-    name != OBJECTS && name != SIZE && !DETAIL_FIELDS.contains(&name)
+fn is_listed_field(name: &str) -> bool {
+    name != OBJECTS_FIELD && name != SIZE_FIELD && !DETAIL_FIELDS.contains(&name)
 }
 
 /// The fields whose name is in every plan, and whose value is in more than half of them.
-fn usual_fields(plans: &[Plan]) -> Vec<Field> {
+fn common_fields(plans: &[Plan]) -> Vec<Field> {
     let mut counts: BTreeMap<&Field, usize> = BTreeMap::new();
     let mut usual = Vec::new();
     let fields = plans.iter().flat_map(|it| &it.fields);
-    for field in fields.filter(|(name, _)| is_listed(name)) {
+    for field in fields.filter(|(name, _)| is_listed_field(name)) {
         let count = counts.entry(field).or_default();
         *count += 1;
         if *count == plans.len() / 2 + 1 && plans.iter().all(|it| value(it, &field.0).is_some()) {
@@ -80,17 +82,21 @@ fn value<'a>(plan: &'a Plan, name: &str) -> Option<&'a str> {
 }
 
 fn shortened(plan: &Plan, usual: &[Field]) -> Plan {
-    let objects = value(plan, OBJECTS).map(|words| match words.replace(',', "").parse() {
+    let objects = value(plan, OBJECTS_FIELD).map(|words| match words.replace(',', "").parse() {
         Ok(count) => counted(count, "object"),
         Err(_) => format!("objects: {}", clean(words)),
     });
-    let amounts = Vec::from_iter(objects.into_iter().chain(value(plan, SIZE).map(clean)));
+    let amounts = Vec::from_iter(
+        objects
+            .into_iter()
+            .chain(value(plan, SIZE_FIELD).map(clean)),
+    );
     let mut short = Plan::new(if amounts.is_empty() {
         plan.title.clone()
     } else {
         format!("{}: {}", plan.title, amounts.join(", "))
     });
-    let own = plan.fields.iter().filter(|(name, _)| is_listed(name));
+    let own = plan.fields.iter().filter(|(name, _)| is_listed_field(name));
     short.fields = own.filter(|it| !usual.contains(it)).cloned().collect();
     short
 }

@@ -47,7 +47,7 @@ pub(super) fn first_command(line: &str) -> Option<CommandInText<'_>> {
         if !PROGRAMS.iter().any(|it| rest.starts_with(it)) {
             return None;
         }
-        let (command, after) = rest.split_once(unquoted('`'))?;
+        let (command, after) = rest.split_once(matches_outside_quotes('`'))?;
         let found = CommandInText {
             before: &line[..start],
             command,
@@ -83,7 +83,7 @@ pub(super) fn lay_out(command: &str, indent: usize, width: usize) -> String {
 /// The words of a command. A flag and its value are one item, if they fit into `room` columns.
 fn arguments(command: &str, room: usize) -> Vec<String> {
     let mut arguments: Vec<String> = Vec::new();
-    for word in command.split(unquoted(' ')) {
+    for word in command.split(matches_outside_quotes(' ')) {
         if let Some(flag) = arguments.last_mut()
             && flag.starts_with('-')
             && !word.starts_with('-')
@@ -100,7 +100,7 @@ fn arguments(command: &str, room: usize) -> Vec<String> {
 
 /// A pattern that matches `wanted` where a shell sees it neither quoted nor escaped. It must read a command from its
 /// start.
-fn unquoted(wanted: char) -> impl FnMut(char) -> bool {
+fn matches_outside_quotes(wanted: char) -> impl FnMut(char) -> bool {
     let mut open_quote = None;
     let mut is_escaped = false;
     move |letter| {

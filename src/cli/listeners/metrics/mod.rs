@@ -97,7 +97,7 @@ impl Metrics {
         let file = file.and_then(|path| TextFile::open(path).map_err(|it| failures.push(it)).ok());
         let numbers = Arc::new(Numbers::new(file.as_ref().map(TextFile::label)));
         if let Some(file) = &file {
-            numbers.keep_times(&file.read(), |_| false);
+            numbers.carry_over_from_file(&file.read(), |_| false);
         }
         let server = listen.map(|address| Server::start(address, numbers.clone()));
         let server = server.and_then(|started| started.map_err(|it| failures.push(it)).ok());
@@ -142,38 +142,38 @@ impl Metrics {
         let Work::Backup(all) = work else {
             return Ok(());
         };
-        for backup in all.iter().filter(|backup| is_whole(backup)) {
+        for backup in all.iter().filter(|backup| covers_whole_collection(backup)) {
             let labels = numbers::kind_labels(&kind, backup.collection.as_str());
-            self.numbers.attempted(&labels, time);
+            self.numbers.record_first_attempt(&labels, time);
         }
         // A run that is killed every night never reaches its end.
         self.record(&mut JobMetrics::default())
     }
 
     /// Records the result of a drill. The file is written at the end of the run.
-    pub(crate) fn drilled(&self, mark: &DrillMark) {
+    pub(crate) fn record_drill(&self, mark: &DrillMark) {
         let labels = numbers::kind_labels(DRILL, &mark.collection);
         self.numbers
-            .measured(&labels, mark.restore_seconds, mark.recall);
+            .record_drill_measurements(&labels, mark.restore_seconds, mark.recall);
         if mark.is_passed() {
-            self.numbers.succeeded(&labels, mark.time.as_second());
+            self.numbers.record_success(&labels, mark.time.as_second());
         }
     }
 
     /// Records what a new archive of a collection has saved, if it is a differential.
-    pub(crate) fn made(&self, collection: &str, outline: &Outline) {
+    pub(crate) fn record_if_differential(&self, collection: &str, outline: &Outline) {
         if let Some((base, changes)) = outline.features.base.as_ref().zip(outline.changes) {
             let labels = numbers::kind_labels(&JobKind::Backup.to_string(), collection);
-            self.numbers.made_differential(&labels, base, &changes);
+            self.numbers.record_differential(&labels, base, &changes);
         }
     }
 
     /// Records the success of the last job, and writes the file.
     fn record(&self, current: &mut JobMetrics) -> Result<()> {
         if let Some((labels, time)) = current.success.take() {
-            self.numbers.succeeded(&labels, time);
+            self.numbers.record_success(&labels, time);
             if current.is_unproven {
-                self.numbers.was_unproven(&labels, time);
+                self.numbers.record_unproven_success(&labels, time);
             }
         }
         let Some(file) = &self.file else {
@@ -182,7 +182,7 @@ impl Metrics {
         // Another run may have written the file in the meantime.
         let collections = self.collections.lock();
         self.numbers
-            .keep_times(&file.read(), |name| collections.is_deleted(name));
+            .carry_over_from_file(&file.read(), |name| collections.is_deleted(name));
         for labels in &collections.standbys {
             self.numbers
                 .measure_lag(labels, self.clock.time().as_second());
@@ -192,7 +192,7 @@ impl Metrics {
 }
 
 /// True if the backup covers its whole collection. A partial backup never counts as a success.
-fn is_whole(backup: &BackupOptions) -> bool {
+fn covers_whole_collection(backup: &BackupOptions) -> bool {
     let selects_parts =
         backup.schema_only || backup.skip_vectors || !backup.subset.properties.is_empty();
     !selects_parts && backup.tenants.is_empty() && !backup.subset.selects_objects()
@@ -244,7 +244,7 @@ impl Reporter for Metrics {
                     self.numbers.commit_took(&current.labels, took);
                 }
             }
-            Event::Retry { error, .. } => self.numbers.retried(&current.labels, error),
+            Event::Retry { error, .. } => self.numbers.count_retry(&current.labels, error),
             Event::Finished { summary, .. } => {
                 self.numbers.count(&current.labels, &summary.tally);
                 let labels = std::mem::take(&mut current.labels);
@@ -255,7 +255,8 @@ impl Reporter for Metrics {
                 if summary.verdict == Verdict::Complete {
                     let collections = self.collections.lock();
                     for labels in &collections.standbys {
-                        self.numbers.was_synced(labels, collections.sync_started);
+                        self.numbers
+                            .record_standby_sync(labels, collections.sync_started);
                     }
                 }
             }

@@ -23,20 +23,21 @@ const LAST_SUCCESS_METRIC: &str = "elysiactl_last_success_timestamp_seconds";
 /// The metric with the time of the last success whose read of replicas was not proven. It is read back from the file.
 const LAST_UNPROVEN_METRIC: &str = "elysiactl_last_unproven_timestamp_seconds";
 /// The metric with the time when a collection was first selected. It is read back from the file.
-const FIRST_ATTEMPT: &str = "elysiactl_first_attempt_timestamp_seconds";
+const FIRST_ATTEMPT_METRIC: &str = "elysiactl_first_attempt_timestamp_seconds";
 /// The metric with the start of a standby's last complete sync. It is read back from the file.
 const STANDBY_SYNCED_METRIC: &str = "elysiactl_standby_synced_timestamp_seconds";
 /// The metric with the restore time of the last drill. It is read back from the file.
-const DRILL_SECONDS: &str = "elysiactl_drill_restore_seconds";
-const DRILL_RECALL: &str = "elysiactl_drill_recall_ratio";
+const DRILL_SECONDS_METRIC: &str = "elysiactl_drill_restore_seconds";
+const DRILL_RECALL_METRIC: &str = "elysiactl_drill_recall_ratio";
 
-type Fractions = Family<Labels, Gauge<f64, AtomicU64>>;
+type FloatGauges = Family<Labels, Gauge<f64, AtomicU64>>;
 
 /// The upper limits of the buckets, in seconds.
-const BATCH_SECONDS: [f64; 12] = [
+const BATCH_SECONDS_BUCKETS: [f64; 12] = [
     0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0,
 ];
-const COMMIT_SECONDS: [f64; 10] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0];
+const COMMIT_SECONDS_BUCKETS: [f64; 10] =
+    [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0];
 
 /// All metrics of this process.
 pub(super) struct Numbers {
@@ -50,8 +51,8 @@ pub(super) struct Numbers {
     successes: Family<Labels, Gauge>,
     unproven: Family<Labels, Gauge>,
     first_attempts: Family<Labels, Gauge>,
-    drill_seconds: Fractions,
-    drill_recalls: Fractions,
+    drill_seconds: FloatGauges,
+    drill_recalls: FloatGauges,
     differential_objects: Family<Labels, Gauge>,
     saved_bytes: Family<Labels, Gauge>,
     synced: Family<Labels, Gauge>,
@@ -100,8 +101,8 @@ impl Numbers {
             rejects: Family::default(),
             bytes: Family::default(),
             retries: Family::default(),
-            batch_seconds: Family::new_with_constructor(|| Histogram::new(BATCH_SECONDS)),
-            commit_seconds: Family::new_with_constructor(|| Histogram::new(COMMIT_SECONDS)),
+            batch_seconds: Family::new_with_constructor(|| Histogram::new(BATCH_SECONDS_BUCKETS)),
+            commit_seconds: Family::new_with_constructor(|| Histogram::new(COMMIT_SECONDS_BUCKETS)),
             successes: Family::default(),
             unproven: Family::default(),
             first_attempts: Family::default(),
@@ -161,17 +162,17 @@ impl Numbers {
             self.unproven.clone(),
         );
         registry.register(
-            FIRST_ATTEMPT,
+            FIRST_ATTEMPT_METRIC,
             "When a backup first selected a collection, in Unix time",
             self.first_attempts.clone(),
         );
         registry.register(
-            DRILL_SECONDS,
+            DRILL_SECONDS_METRIC,
             "Time that the last drill needed until the collection could be searched",
             self.drill_seconds.clone(),
         );
         registry.register(
-            DRILL_RECALL,
+            DRILL_RECALL_METRIC,
             "The lowest recall@10 among the vectors of a collection in its last drill",
             self.drill_recalls.clone(),
         );
@@ -226,7 +227,7 @@ impl Numbers {
         counter.inc_by(objects.saturating_sub(counter.get()));
     }
 
-    pub fn retried(&self, labels: &Labels, error: &Error) {
+    pub fn count_retry(&self, labels: &Labels, error: &Error) {
         let reason = match error.reaction() {
             Reaction::TimedOut { .. } => "timeout",
             Reaction::Suspect => "server_error",
@@ -252,16 +253,16 @@ impl Numbers {
     }
 
     /// Records a success, unless a later one is known.
-    pub fn succeeded(&self, labels: &Labels, time: i64) {
+    pub fn record_success(&self, labels: &Labels, time: i64) {
         keep_later(&self.successes, &labels_without_job_id(labels), time);
     }
 
     /// Records that a success is unproven, unless a later one is known.
-    pub fn was_unproven(&self, labels: &Labels, time: i64) {
+    pub fn record_unproven_success(&self, labels: &Labels, time: i64) {
         keep_later(&self.unproven, &labels_without_job_id(labels), time);
     }
 
-    pub fn made_differential(&self, labels: &Labels, base: &Base, changes: &Changes) {
+    pub fn record_differential(&self, labels: &Labels, base: &Base, changes: &Changes) {
         for (state, count) in [
             ("stored", changes.stored),
             ("deleted", changes.deleted),
@@ -277,7 +278,7 @@ impl Numbers {
     }
 
     /// Records the start of a complete sync, unless a later one is known.
-    pub fn was_synced(&self, labels: &Labels, time: i64) {
+    pub fn record_standby_sync(&self, labels: &Labels, time: i64) {
         keep_later(&self.synced, labels, time);
     }
 
@@ -292,7 +293,7 @@ impl Numbers {
     }
 
     /// Records an attempt, unless an earlier one is known.
-    pub fn attempted(&self, labels: &Labels, time: i64) {
+    pub fn record_first_attempt(&self, labels: &Labels, time: i64) {
         let gauge = self.first_attempts.get_or_create(labels);
         if gauge.get() == 0 || time < gauge.get() {
             gauge.set(time);
@@ -300,7 +301,12 @@ impl Numbers {
     }
 
     /// Records what a drill has measured.
-    pub fn measured(&self, labels: &Labels, seconds: Option<f64>, recall: Option<f64>) {
+    pub fn record_drill_measurements(
+        &self,
+        labels: &Labels,
+        seconds: Option<f64>,
+        recall: Option<f64>,
+    ) {
         for (family, value) in [
             (&self.drill_seconds, seconds),
             (&self.drill_recalls, recall),
@@ -312,7 +318,7 @@ impl Numbers {
     }
 
     /// Takes over the times in the text of an earlier run, except those of backups of deleted collections.
-    pub fn keep_times(&self, text: &str, is_deleted: impl Fn(&str) -> bool) {
+    pub fn carry_over_from_file(&self, text: &str, is_deleted: impl Fn(&str) -> bool) {
         for line in text.lines().filter_map(Sample::parse) {
             let labels = kind_labels(line.kind, line.collection);
             if line.kind == JobKind::Backup.to_string() && is_deleted(line.collection) {
@@ -320,22 +326,26 @@ impl Numbers {
                 self.unproven.remove(&labels);
                 self.first_attempts.remove(&labels);
             } else if line.metric == LAST_SUCCESS_METRIC {
-                self.succeeded(&labels, line.value as i64);
+                self.record_success(&labels, line.value as i64);
             } else if line.metric == LAST_UNPROVEN_METRIC {
-                self.was_unproven(&labels, line.value as i64);
+                self.record_unproven_success(&labels, line.value as i64);
             } else if line.metric == STANDBY_SYNCED_METRIC {
-                self.was_synced(&labels, line.value as i64);
-            } else if line.metric == FIRST_ATTEMPT {
-                self.attempted(&labels, line.value as i64);
-            } else if line.metric == DRILL_SECONDS && self.drill_seconds.get(&labels).is_none() {
-                self.measured(&labels, Some(line.value), None);
-            } else if line.metric == DRILL_RECALL && self.drill_recalls.get(&labels).is_none() {
-                self.measured(&labels, None, Some(line.value));
+                self.record_standby_sync(&labels, line.value as i64);
+            } else if line.metric == FIRST_ATTEMPT_METRIC {
+                self.record_first_attempt(&labels, line.value as i64);
+            } else if line.metric == DRILL_SECONDS_METRIC
+                && self.drill_seconds.get(&labels).is_none()
+            {
+                self.record_drill_measurements(&labels, Some(line.value), None);
+            } else if line.metric == DRILL_RECALL_METRIC
+                && self.drill_recalls.get(&labels).is_none()
+            {
+                self.record_drill_measurements(&labels, None, Some(line.value));
             }
         }
     }
 
-    fn measure(&self) {
+    fn measure_memory(&self) {
         if let Some(memory) = Memory::now() {
             self.memory.set(memory.resident as i64);
             self.peak_memory.set(memory.peak as i64);
@@ -344,7 +354,7 @@ impl Numbers {
 
     /// All metrics in the OpenMetrics format.
     pub fn open_metrics(&self) -> String {
-        self.measure();
+        self.measure_memory();
         let mut text = String::new();
         // Writing into a string cannot fail.
         let _ = text::encode(&mut text, &self.registry);
@@ -353,7 +363,7 @@ impl Numbers {
 
     /// All metrics in the older text format, because node_exporter reads no other one.
     pub fn text(&self) -> String {
-        self.measure();
+        self.measure_memory();
         let mut text = String::new();
         let _ = prometheus_text::encode(&mut text, &self.registry);
         text
@@ -391,9 +401,9 @@ mod tests {
     fn earlier_file() -> String {
         let numbers = Numbers::new(Some("a".to_owned()));
         let labels = kind_labels("backup", "A");
-        numbers.succeeded(&labels, 5);
-        numbers.was_synced(&labels, 5);
-        numbers.measured(&labels, Some(1.5), Some(0.5));
+        numbers.record_success(&labels, 5);
+        numbers.record_standby_sync(&labels, 5);
+        numbers.record_drill_measurements(&labels, Some(1.5), Some(0.5));
         let text = numbers.text();
         let lines = text.lines().filter(|line| line.contains("collection="));
         lines.collect::<Vec<_>>().join("\n")
@@ -402,7 +412,7 @@ mod tests {
     fn keep(text: &str) -> bool {
         let numbers = Numbers::new(None);
         let labels = kind_labels("backup", "A");
-        numbers.keep_times(text, |collection| collection == "B");
+        numbers.carry_over_from_file(text, |collection| collection == "B");
         numbers.measure_lag(&labels, 7);
         numbers.successes.get(&labels).is_some()
     }

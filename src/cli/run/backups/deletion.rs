@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::rows::{HEADING, NUMBERS, archive_as_json, archive_row_cells};
+use super::rows::{HEADING, NUMERIC_COLUMNS, archive_as_json, archive_row_cells};
 use super::scope;
 use crate::catalog::Policy;
 use crate::cli::flags::backups::{BackupsPruneArgs, BackupsRmArgs, destination};
@@ -22,14 +22,16 @@ use crate::event::Plan;
 use crate::journal::StateDir;
 
 /// The maximum number of archives that a question names.
-const MOST_NAMED: usize = 20;
+const MAX_NAMED_ARCHIVES: usize = 20;
 
 pub(super) async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     if !args.accept_loss.is_empty() {
         return accept_losses(run, args).await;
     }
-    let times = run.line.given("keep_within").into_iter().flatten();
-    for warning in times.filter_map(|it| retention_time::warning(&it.to_string_lossy())) {
+    let times = run.line.given_values("keep_within").into_iter().flatten();
+    for warning in
+        times.filter_map(|it| retention_time::ambiguous_unit_warning(&it.to_string_lossy()))
+    {
         run.screen.warn_despite_quiet(&warning);
     }
     // The jobs are only read, and their disk may be the one that is full.
@@ -45,7 +47,7 @@ pub(super) async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     };
     let plan = plan_deletion(&session, &request, args.retire).await?;
     if args.deletion.dry_run {
-        return show_fates(run, &plan);
+        return show_prune_verdicts(run, &plan);
     }
     confirm_and_delete(run, &session, request, plan, args.deletion.force)
         .await
@@ -71,7 +73,7 @@ pub(super) async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
     })
     .await?;
     if args.deletion.dry_run {
-        return show_fates(run, &plan);
+        return show_prune_verdicts(run, &plan);
     }
     let pruned = confirm_and_delete(run, &session, request, plan, args.deletion.force).await?;
     if pruned.deleted.is_empty() && pruned.by_others == 0 {
@@ -99,7 +101,7 @@ async fn confirm_and_delete(
             .agree(&question, wanted, "--force")
             .await?;
     }
-    run.show_needed(&plan);
+    run.show_temporarily_kept(&plan);
     let judged = plan.verdicts.len();
     let pruned = delete_planned(session, request, plan).await?;
     run.show_pruned(&pruned, judged, true)?;
@@ -150,7 +152,7 @@ async fn delete_planned(
         .await
 }
 
-fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
+fn show_prune_verdicts(run: &Run, plan: &PrunePlan) -> Result<Done> {
     let deleted = plan.deleted().count();
     if run.line.output.json {
         for verdict in &plan.verdicts {
@@ -173,9 +175,9 @@ fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
         let mut heading = HEADING;
         heading[6] = "fate";
         run.screen.table(&render_table(
-            &run.screen.with_zone(&heading),
+            &run.screen.headings_with_time_zone(&heading),
             rows,
-            &NUMBERS,
+            &NUMERIC_COLUMNS,
         ))?;
     }
     run.screen.note(&format!(
@@ -200,7 +202,7 @@ fn action_and_reasons(verdict: &Verdict) -> (&'static str, Vec<String>) {
 
 fn plan_to_confirm(request: &PruneRequest, plan: &PrunePlan) -> Plan {
     let mut question = Plan::new(format!("delete archives in `{}`", request.from.display()));
-    for archived in plan.deleted().take(MOST_NAMED) {
+    for archived in plan.deleted().take(MAX_NAMED_ARCHIVES) {
         let entry = &archived.entry;
         let what = format!(
             "{} of {}, {}, {}",
@@ -211,7 +213,7 @@ fn plan_to_confirm(request: &PruneRequest, plan: &PrunePlan) -> Plan {
         );
         question.words(&entry.id, what);
     }
-    let more = plan.deleted().count().saturating_sub(MOST_NAMED);
+    let more = plan.deleted().count().saturating_sub(MAX_NAMED_ARCHIVES);
     if more > 0 {
         question.words("…", format!("and {more} more; --dry-run lists all"));
     }
@@ -220,7 +222,7 @@ fn plan_to_confirm(request: &PruneRequest, plan: &PrunePlan) -> Plan {
 
 impl Run {
     /// Says which archives are kept only for now.
-    pub(in crate::cli::run) fn show_needed(&self, plan: &PrunePlan) {
+    pub(in crate::cli::run) fn show_temporarily_kept(&self, plan: &PrunePlan) {
         for verdict in &plan.verdicts {
             if let Fate::Needed(by) = &verdict.fate {
                 let file = &verdict.archived.entry.file;

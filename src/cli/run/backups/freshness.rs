@@ -29,7 +29,7 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     };
     let check = move || commands::check_freshness_of_collections(&session, &from, &scope, age, now);
     let found = run_on_blocking_thread(check).await?;
-    let row = |it| [fresh_row(it, now), drills.values(it)].concat();
+    let row = |it| [freshness_values(it, now), drills.values(it)].concat();
     let rows = found.iter().map(row).collect();
     let heading = [
         "collection",
@@ -41,11 +41,15 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         "missed_by_run",
     ];
     if run.line.output.json {
-        run.print_rows("freshness", &[&heading, drills.heading()].concat(), rows)?;
+        run.print_rows(
+            "freshness",
+            &[&heading, drills.column_headings()].concat(),
+            rows,
+        )?;
     } else {
         let rows = found
             .iter()
-            .map(|it| [fresh_cells(it, now), drills.cells(it)].concat());
+            .map(|it| [freshness_cells(it, now), drills.cells(it)].concat());
         let heading = [
             "collection",
             "last complete archive",
@@ -53,7 +57,7 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
             "status",
             "cluster",
         ];
-        let heading = [&heading, drills.heading()].concat();
+        let heading = [&heading, drills.column_headings()].concat();
         let rows = Vec::from_iter(rows);
         let optional = uniform_columns(&rows, &[4]);
         let table = NarrowTable {
@@ -97,7 +101,7 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     ))
 }
 
-fn fresh_row(checked: &CheckedCollection, now: Timestamp) -> Vec<Value> {
+fn freshness_values(checked: &CheckedCollection, now: Timestamp) -> Vec<Value> {
     let it = &checked.freshness;
     let entry = it.last.as_ref().map(|last| &last.entry);
     let age = entry.map(|entry| now.duration_since(entry.timestamp).as_secs());
@@ -112,7 +116,7 @@ fn fresh_row(checked: &CheckedCollection, now: Timestamp) -> Vec<Value> {
     ]
 }
 
-fn fresh_cells(checked: &CheckedCollection, now: Timestamp) -> Vec<String> {
+fn freshness_cells(checked: &CheckedCollection, now: Timestamp) -> Vec<String> {
     let it = &checked.freshness;
     let entry = it.last.as_ref().map(|last| &last.entry);
     let dash = || "-".to_owned();

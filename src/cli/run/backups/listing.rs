@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::rows::{HEADING, NUMBERS, archive_as_json, archive_row_cells, contents_label};
+use super::rows::{HEADING, NUMERIC_COLUMNS, archive_as_json, archive_row_cells, contents_label};
 use super::scope;
 use crate::archive::Outline;
 use crate::cli::flags::backups::{BackupsLsArgs, BackupsShowArgs, destination};
@@ -51,7 +51,7 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
                 archive_as_json(archived),
                 &listing.outline_of_archive(archived),
             );
-            members["drill"] = drill::members(drills.of_archive(archived));
+            members["drill"] = drill::mark_as_json(drills.of_archive(archived));
             if archived.entry.has_left_out_tenants() {
                 members["restore_point_objects"] =
                     listing.objects_in_restore_point(archived).into();
@@ -89,13 +89,13 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
             Some(objects) => grouped(objects),
             None => format!("{} + unknown", cells[4]),
         };
-        let drill = [drill::cell(drills.of_archive(archived))];
+        let drill = [drill::mark_cell(drills.of_archive(archived))];
         [&cells, &drill[..drilled], &labels(archived)[..columns]].concat()
     });
     run.screen.table(&render_table(
-        &run.screen.with_zone(&heading),
+        &run.screen.headings_with_time_zone(&heading),
         rows,
-        &NUMBERS,
+        &NUMERIC_COLUMNS,
     ))?;
     Ok(Done::default())
 }

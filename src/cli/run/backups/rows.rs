@@ -19,7 +19,7 @@ pub(super) const HEADING: [&str; 7] = [
 ];
 
 /// The columns with numbers.
-pub(super) const NUMBERS: [usize; 2] = [4, 5];
+pub(super) const NUMERIC_COLUMNS: [usize; 2] = [4, 5];
 
 /// The row of an archive; the last column depends on the command.
 pub(super) fn archive_row_cells(archived: &Archived, last: &str) -> Vec<String> {

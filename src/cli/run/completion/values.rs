@@ -87,7 +87,7 @@ fn add_completions_recursively(command: Command, path: &str, line: &Arc<Line>) -
         let arg = arg.hide(is_hidden);
         match argument_kind(path, arg.get_id().as_str()) {
             Some(kind) => arg.add(ArgValueCompleter::new(Values(kind, line.clone()))),
-            None => with_paths(arg),
+            None => with_path_completion(arg),
         }
     });
     command.mut_subcommands(|next| {
@@ -96,7 +96,7 @@ fn add_completions_recursively(command: Command, path: &str, line: &Arc<Line>) -
     })
 }
 
-fn with_paths(arg: Arg) -> Arg {
+fn with_path_completion(arg: Arg) -> Arg {
     let name = arg.get_value_names().and_then(|names| names.first());
     match name.map(|name| name.as_str()) {
         Some("DIR" | "DEST") => arg.value_hint(ValueHint::DirPath),
@@ -120,7 +120,9 @@ impl ValueCompleter for Values {
         let (send, receive) = mpsc::channel();
         // Nobody waits for the thread: the program ends after the answer.
         std::thread::spawn(move || send.send(line.values(kind).unwrap_or_default()));
-        let values = receive.recv_timeout(self.1.limit()).unwrap_or_default();
+        let values = receive
+            .recv_timeout(self.1.server_timeout())
+            .unwrap_or_default();
         let typed = current.to_string_lossy();
         let fitting = values
             .into_iter()
@@ -138,7 +140,7 @@ impl ValueCompleter for Values {
 }
 
 impl Line {
-    fn limit(&self) -> Duration {
+    fn server_timeout(&self) -> Duration {
         let other = self.environment.get(TIMEOUT_VARIABLE);
         let other = other.and_then(|limit| humantime::parse_duration(limit).ok());
         other.unwrap_or(SERVER_TIMEOUT)

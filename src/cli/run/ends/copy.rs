@@ -3,7 +3,7 @@
 use crate::api::{CopyOptions, Limits, Request};
 use crate::cli::config::Purpose;
 use crate::cli::flags::copy::CopyArgs;
-use crate::cli::run::backup::inactive;
+use crate::cli::run::backup::inactive_tenant_policy;
 use crate::cli::run::ends::names::{self, Names};
 use crate::cli::run::ends::{SecondEnd, Servers};
 use crate::cli::run::replicas::replace_nodes;
@@ -74,7 +74,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
 fn options(args: &CopyArgs, names: Names, reshape: Reshape) -> CopyOptions {
     CopyOptions {
         tenants: args.selection.tenants.clone(),
-        inactive: inactive(args.activate_tenants, args.skip_inactive),
+        inactive: inactive_tenant_policy(args.activate_tenants, args.skip_inactive),
         subset: args.selection.subset.subset(),
         skip_vectors: args.selection.skip_vectors,
         revectorize: args.definition.revectorize,

@@ -9,7 +9,7 @@ use crate::cli::config::{Purpose, named_profile};
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::compare::{DiffArgs, VerifyArgs};
-use crate::cli::flags::restore::{USUAL_FOLDER, is_path};
+use crate::cli::flags::restore::{DEFAULT_ARCHIVE_FOLDER, is_path};
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
 use crate::cli::run::archives::hint_for_latest;
@@ -111,7 +111,7 @@ pub(in crate::cli::run) async fn verify_live(
         target: &TargetArgs::default(),
     };
     servers.check_flags(&[&written])?;
-    let live = end(&servers, &written, None)?;
+    let live = open_side(&servers, &written, None)?;
     let mut session = run.comparing_session()?;
     session.policy.first_contact = None;
     session.policy.patience = match args.retry_for {
@@ -150,8 +150,8 @@ async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
     servers.check_flags(&[&one, &two])?;
     let first = one.profile().map(|profile| (profile, args.one.as_str()));
     let request = DiffRequest {
-        one: end(&servers, &one, None)?,
-        two: end(
+        one: open_side(&servers, &one, None)?,
+        two: open_side(
             &servers,
             &two,
             Some(SecondEnd {
@@ -170,7 +170,10 @@ async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
 async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<TypedEnd> {
     let is_latest = word.starts_with("latest:")
         && matches!(named_profile(Some("latest"), &run.environment), Ok(None));
-    let from = args.from.as_deref().or(is_latest.then_some(USUAL_FOLDER));
+    let from = args
+        .from
+        .as_deref()
+        .or(is_latest.then_some(DEFAULT_ARCHIVE_FOLDER));
     if let Some(from) = from
         && !is_path(word)
     {
@@ -186,7 +189,11 @@ async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<Ty
     TypedEnd::parse(word)
 }
 
-fn end(servers: &Servers<'_>, written: &TypedEnd, second: Option<SecondEnd<'_>>) -> Result<End> {
+fn open_side(
+    servers: &Servers<'_>,
+    written: &TypedEnd,
+    second: Option<SecondEnd<'_>>,
+) -> Result<End> {
     let name = match written {
         TypedEnd::Archive(path) => return Ok(End::Archive(path.clone())),
         TypedEnd::Collection { name, .. } => name.clone(),
@@ -222,10 +229,10 @@ impl Run {
                 difference_as_json(difference),
             )?;
         }
-        let fields = fields(found, code);
+        let fields = summary_fields(found, code);
         let text = || render_fields(&fields);
         self.screen
-            .data_of("comparison", text, totals(found, code))?;
+            .data_of("comparison", text, totals_as_json(found, code))?;
         Ok(ExitCode(code))
     }
 }
@@ -246,12 +253,12 @@ fn difference_as_json(difference: &Difference) -> Value {
             part_count,
         } => json!({
             "what": "object", "id": key.id.to_string(), "tenant": key.tenant.name(), "change": change.name(),
-            "parts": parts.iter().map(part_members).collect::<Vec<Value>>(), "part_count": part_count,
+            "parts": parts.iter().map(part_as_json).collect::<Vec<Value>>(), "part_count": part_count,
         }),
     }
 }
 
-fn part_members(part: &Part) -> Value {
+fn part_as_json(part: &Part) -> Value {
     match part {
         Part::Property { name, one, two } => json!({"property": name, "a": one, "b": two}),
         Part::VectorForm { name, one, two } => json!({"vector": name, "a": one, "b": two}),
@@ -275,7 +282,7 @@ fn verdict(code: u8) -> &'static str {
     }
 }
 
-fn fields(found: &Comparison, code: u8) -> Vec<(String, String)> {
+fn summary_fields(found: &Comparison, code: u8) -> Vec<(String, String)> {
     let counts = &found.counts;
     let mut fields = vec![
         ("A".to_owned(), found.one.title.clone()),
@@ -306,7 +313,7 @@ fn fields(found: &Comparison, code: u8) -> Vec<(String, String)> {
     fields
 }
 
-fn totals(found: &Comparison, code: u8) -> Value {
+fn totals_as_json(found: &Comparison, code: u8) -> Value {
     let counts = &found.counts;
     let end = |end: &commands::EndTally| json!({"title": end.title, "objects": end.objects, "digest": end.digest.to_string()});
     json!({

@@ -9,7 +9,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::Run;
-use super::connect::{self, Connected, Named};
+use super::connect::{self, Connected, NamedServer};
 use crate::cli::config::Purpose;
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
@@ -118,7 +118,7 @@ impl Servers<'_> {
     ) -> Result<Connected> {
         let is_second = second.is_some();
         let no_flags = TargetArgs::default();
-        let named = Named {
+        let named = NamedServer {
             profile: written.profile(),
             target: if is_second { self.target } else { &no_flags },
             headers: second.as_ref().map_or(&[][..], |it| it.headers),

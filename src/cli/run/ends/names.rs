@@ -79,7 +79,7 @@ pub(super) async fn collections_to_copy(
                 alias: None,
             }]
         }
-        _ => group(session, source, args).await?,
+        _ => select_copy_group(session, source, args).await?,
     };
     if all.len() > 1 && args.selection.subset.subset().ids.is_some() {
         return Err(
@@ -93,7 +93,11 @@ pub(super) async fn collections_to_copy(
     Ok(all)
 }
 
-async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Result<Vec<Names>> {
+async fn select_copy_group(
+    session: &Session,
+    source: &Connection,
+    args: &CopyArgs,
+) -> Result<Vec<Names>> {
     let patterns: Vec<String> = args
         .ends
         .iter()
@@ -120,7 +124,7 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
         };
         let old = CollectionName::parse(old.trim())?;
         if !sources.contains(&old) {
-            return Err(not_a_source("--name", &old));
+            return Err(not_a_source_error("--name", &old));
         }
         if renames.insert(old.clone(), new.trim().to_owned()).is_some() {
             return Err(refused(format!("--name renames `{old}` twice")));
@@ -172,7 +176,7 @@ fn add_alias(all: &mut [Names], typed: &str) -> Result<()> {
         )));
     }
     let names = all.iter_mut().find(|names| names.source == source);
-    let names = names.ok_or_else(|| not_a_source("--switch-alias", &source))?;
+    let names = names.ok_or_else(|| not_a_source_error("--switch-alias", &source))?;
     match names.alias.replace(alias) {
         None => Ok(()),
         Some(_) => Err(refused(format!(
@@ -181,7 +185,7 @@ fn add_alias(all: &mut [Names], typed: &str) -> Result<()> {
     }
 }
 
-fn not_a_source(flag: &str, name: &CollectionName) -> Error {
+fn not_a_source_error(flag: &str, name: &CollectionName) -> Error {
     refused(format!(
         "{flag}: collection `{name}` is not a source of this copy"
     ))

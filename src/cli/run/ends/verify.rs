@@ -15,7 +15,7 @@ use crate::event::Plan;
 pub(in crate::cli::run) async fn verify(run: &Run, args: &VerifyArgs) -> Result<Done> {
     if args.files == ["-"] {
         return run
-            .with_input(async |file| verify_all(run, args, &[file]).await)
+            .with_stdin_archive(async |file| verify_all(run, args, &[file]).await)
             .await;
     }
     let files = run.find_archives(&args.files, args.from.as_deref()).await?;

@@ -33,7 +33,7 @@ const SECRET_NAMES: [&str; 6] = [
 ];
 /// Variables for the flags of this run that a hook must not see: they may contain secrets, or would start hooks again.
 const VARIABLES_HIDDEN_FROM_HOOKS: [&str; 9] = [
-    env_file::USED,
+    env_file::USED_PATH_VARIABLE,
     BareResume::VARIABLE,
     "ELYSIACTL_HEADER",
     "ELYSIACTL_PING_URL",

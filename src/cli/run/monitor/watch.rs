@@ -270,7 +270,7 @@ impl<'a> View<'a> {
         let progress = match attempt.and_then(|it| Some((it, it.stages.last()?.0))) {
             // The stage may have begun before this command.
             Some((attempt, began)) if state.is_uncounted() => {
-                format!("for {}", account::span(attempt.last - began))
+                format!("for {}", account::duration_text(attempt.last - began))
             }
             _ => progress_of(state, self.began.elapsed()),
         };
