@@ -21,7 +21,7 @@ pub(crate) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    /// Parses a command line that may be incomplete; `None` if it asks for help.
+    /// Parses a command line that may be incomplete; `None` if it asks for help or the version.
     pub fn of(words: &[OsString], environment: &'a Environment) -> Option<Self> {
         let mut program = super::command().ignore_errors(true);
         program.build();

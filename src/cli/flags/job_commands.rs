@@ -71,7 +71,8 @@ pub(crate) struct JobArgs {
     pub place: CheckpointFlags,
 }
 
-/// Records that a `jobs resume` stands for a backup or a restore with only `--resume`. No argument can express that.
+/// What the user typed, when `col backup --resume` or `col restore --resume` without names was rewritten to `jobs
+/// resume ID`. No argument of `jobs resume` can express that.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BareResume {
     /// True if the user has typed such a command, and so has named no job.

@@ -135,7 +135,8 @@ impl Command {
         }
     }
 
-    /// The bare `--resume` that this `jobs resume` stands for.
+    /// Whether this `jobs resume` was typed as a backup or a restore with only `--resume`, and whether that had
+    /// `--verify`. Both are false for any other command.
     pub fn bare_resume(&self) -> BareResume {
         match self {
             Self::Jobs(JobsCommand::Resume(args)) => args.bare,
@@ -176,7 +177,7 @@ impl Command {
         }
     }
 
-    /// The flags for metrics, hooks and pings; `None` if the command runs no job.
+    /// The flags for metrics, hooks and pings; `None` for a dry run and for a command that runs no job.
     pub fn monitoring(&self) -> Option<MonitoringArgs> {
         match self {
             _ if self.is_dry_run() || self.lacks_job() => None,

@@ -81,7 +81,8 @@ pub trait Listener: Reporter {
     /// Clears the progress bar, so that other text can be printed.
     fn clear(&self) {}
 
-    /// Receives news from the job's history, such as the start or the end of an outage.
+    /// Tells the listener that a server outage has begun or ended, that the next job has many collections, or how long
+    /// a finished job took in all its attempts.
     #[doc(hidden)]
     fn news(&self, _: &News) {}
 

@@ -66,7 +66,7 @@ impl Detail {
         }
     }
 
-    /// The text about the start or the end of an outage.
+    /// The `outage:` or `recovered:` message for the start or the end of a server outage; `None` for other [`News`].
     pub(super) fn outage_text(self, news: &News) -> Option<String> {
         match news {
             News::Outage {

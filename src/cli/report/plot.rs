@@ -135,7 +135,7 @@ fn spans(runs: &[AttemptRecord]) -> Vec<AttemptSpan<'_>> {
     runs.iter().zip(widths).map(&mut place).collect()
 }
 
-/// Rounds up to one significant digit.
+/// Rounds up to one significant digit, and to at least 1.
 fn round_up(value: f64) -> f64 {
     let ten = 10f64.powf(value.max(1.0).log10().floor());
     (value.max(1.0) / ten).ceil() * ten

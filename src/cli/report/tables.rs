@@ -74,7 +74,7 @@ fn truncated(text: &str) -> String {
     }
 }
 
-/// The text of a member of a JSON object; empty if it is missing.
+/// The text of a member of a JSON object, cleaned and truncated; empty if the member is missing or no string.
 fn member_text(value: &Value, member: &str) -> String {
     value[member].as_str().map(truncated).unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use crate::error::{Error, Kind};
 #[derive(Default)]
 pub(super) struct Failures {
     names: Vec<String>,
-    /// The error message of the first failed collection.
+    /// The error message of the first collection in `names`.
     reason: String,
 }
 

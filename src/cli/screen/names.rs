@@ -45,12 +45,12 @@ impl Names {
         });
     }
 
-    /// Replaces the temporary paths in `text` by the names that the user knows.
+    /// Replaces the temporary paths in `text` by the names that the user knows, and adapts its hints to the server.
     pub fn in_text<'a>(&self, text: &'a str) -> Cow<'a, str> {
         self.in_text_about(text, text)
     }
 
-    /// Replaces the temporary paths in `error` by the names that the user knows.
+    /// Replaces the temporary paths in `error` by the names that the user knows, and adapts its hints to the server.
     pub fn in_error(&self, error: Error) -> Error {
         let message = error.message().to_owned();
         error.map_texts(|text| self.in_text_about(text, &message).into_owned())

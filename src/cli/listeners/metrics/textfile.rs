@@ -18,7 +18,7 @@ pub(super) struct TextFile {
 
 impl TextFile {
     /// Prepares to write the metrics to `path`. Fails with [`Kind::Usage`] if the folder is not writable, or if the
-    /// file has another content.
+    /// file is unreadable or holds anything but metrics of elysiactl.
     pub fn open(path: &Path) -> Result<Self> {
         let refused = |error: Error| error.with_kind(Kind::Usage);
         let folder = match path.parent() {
@@ -44,7 +44,7 @@ impl TextFile {
         })
     }
 
-    /// The file's name as a label value: without its extension, and without the characters that need escaping.
+    /// The file's name as a label value: without its extension, and with `_` for each character that needs escaping.
     pub fn label(&self) -> String {
         let name = self.path.file_stem().unwrap_or_default().to_string_lossy();
         name.replace(['"', '\\', '\n'], "_")
