@@ -19,7 +19,7 @@ use crate::weaviate::http::reply::{Reply, parse_retry_after};
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::search_page::{Scratch, SearchPage};
 use crate::weaviate::references::with_name;
-use crate::weaviate::wire::protobuf::Add;
+use crate::weaviate::wire::protobuf::AddFields;
 use crate::weaviate::write::outcomes::{outcomes_from_grpc_reply, outcomes_from_rest_reply};
 use crate::weaviate::write::reasons::reason_of;
 use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
@@ -67,7 +67,7 @@ fn lists() -> Vec<Vec<u8>> {
 
 fn read_list(input: &[u8]) -> bool {
     let body = Bytes::copy_from_slice(input);
-    let alone = ListedPage::of_one(body.clone(), &Tenant::NONE);
+    let alone = ListedPage::parse_single_object(body.clone(), &Tenant::NONE);
     let keys = [Key {
         tenant: Tenant::NONE,
         id: ObjectId::from_u128(7),

@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 use crate::error::{Error, Kind, Result};
 use crate::pipe::Buffers;
 use crate::proxy::Proxy;
-use crate::weaviate::http::abandoned::Abandoned;
+use crate::weaviate::http::abandoned::AbandonedRequests;
 use crate::weaviate::http::connection::{Connection, Patience};
 use crate::weaviate::http::throttle::Throttle;
 
@@ -30,23 +30,23 @@ use compression::Link;
 use connection::SharedConnection;
 use exchange::Call;
 #[cfg(test)]
-pub(super) use exchange::answer_of_proxy;
+pub(super) use exchange::status_from_proxy_reply;
 use network::Network;
-pub(super) use pending::{Next, Pending};
+pub(super) use pending::{NextRequestBuilder, Pending};
 use tunnel::Tunnel;
 
 /// The server's default limit on the size of a message, for servers that do not report theirs.
-const MESSAGE_LIMIT: u64 = 104_858_000;
+const DEFAULT_MESSAGE_LIMIT: u64 = 104_858_000;
 /// The maximum size of a message that is read, whatever limit the server reports. Replies over REST have the same
 /// limit.
-const LONGEST_MESSAGE: u64 = 256 << 20;
+const MAX_MESSAGE_BYTES: u64 = 256 << 20;
 /// Every server supports at least messages of this size, whatever limit it reports.
-const SHORTEST_LIMIT: u64 = 4 << 20;
+const MIN_MESSAGE_LIMIT: u64 = 4 << 20;
 
 /// The maximum size of a received message, for the limit that the server reported.
 fn max_reply_size(limit: Option<u64>) -> usize {
-    let limit = limit.unwrap_or(MESSAGE_LIMIT);
-    limit.clamp(SHORTEST_LIMIT, LONGEST_MESSAGE) as usize
+    let limit = limit.unwrap_or(DEFAULT_MESSAGE_LIMIT);
+    limit.clamp(MIN_MESSAGE_LIMIT, MAX_MESSAGE_BYTES) as usize
 }
 
 /// A connection to the server's gRPC port, created after its health was checked.
@@ -58,7 +58,7 @@ pub(super) struct Grpc {
     buffers: Buffers,
     link: Link,
     throttle: Arc<Throttle>,
-    abandoned: Arc<Abandoned>,
+    abandoned: Arc<AbandonedRequests>,
     network: Network,
     /// The proxy that is used, for display.
     proxy: Option<String>,
@@ -198,7 +198,7 @@ impl Grpc {
         &self,
         method: Method,
         pending: Pending,
-        next: Option<Next>,
+        next: Option<NextRequestBuilder>,
     ) -> Result<(Bytes, Option<Pending>), Status> {
         let line = pending.call().line;
         let answer = pending.reply(self.network.thread(), next).await;
@@ -295,7 +295,7 @@ mod tests {
             let client = Client::new(&connection, Role::Source).unwrap();
             let grpc = Grpc::new(&connection, &sandbox.grpc_url(), None).unwrap();
             let mut message = Vec::new();
-            crate::weaviate::wire::protobuf::Add::add_bytes(&mut message, 1, b"Article");
+            crate::weaviate::wire::protobuf::AddFields::add_bytes(&mut message, 1, b"Article");
             let before = sandbox.count_calls("Search");
             let found = client.call(&grpc, Method::Search, message.into()).await;
             assert_eq!(sandbox.count_calls("Search") - before, calls, "{in_file}");
@@ -310,9 +310,9 @@ mod tests {
     async fn the_longest_message_is_bounded_whatever_the_server_says() {
         let connection = Connection::to("http://localhost:1");
         for (told, limit) in [
-            (None, MESSAGE_LIMIT),
-            (Some(1_000), SHORTEST_LIMIT),
-            (Some(u64::MAX), LONGEST_MESSAGE),
+            (None, DEFAULT_MESSAGE_LIMIT),
+            (Some(1_000), MIN_MESSAGE_LIMIT),
+            (Some(u64::MAX), MAX_MESSAGE_BYTES),
         ] {
             let grpc = Grpc::new(&connection, "http://localhost:1", told).unwrap();
             assert_eq!(grpc.limit as u64, limit, "{told:?}");

@@ -1,14 +1,14 @@
 //! Checks that the table in `retries.md` matches the code.
 
-use super::grpc::{Grpc, answer_of_proxy};
+use super::grpc::{Grpc, status_from_proxy_reply};
 use crate::error::{Error, Reaction};
 use crate::weaviate::Role;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Connection;
-use crate::weaviate::wire::protobuf::Add;
+use crate::weaviate::wire::protobuf::AddFields;
 use crate::weaviate::write::outcomes::{Outcome, error_if_postponed, outcomes_from_grpc_reply};
 
-const TABLE: &str = include_str!("retries.md");
+const RETRY_TABLE: &str = include_str!("retries.md");
 
 /// The rows of the table in `retries.md`. The columns are: where, answer, reaction.
 fn rows() -> Vec<[&'static str; 3]> {
@@ -20,10 +20,10 @@ fn rows() -> Vec<[&'static str; 3]> {
             _ => panic!("not four cells: {line}"),
         }
     };
-    TABLE.lines().filter_map(cells).skip(1).collect()
+    RETRY_TABLE.lines().filter_map(cells).skip(1).collect()
 }
 
-fn becomes(error: &Error) -> &'static str {
+fn reaction_label(error: &Error) -> &'static str {
     match error.reaction() {
         Reaction::Permanent | Reaction::Forbidden => "final",
         Reaction::Transient { .. } => "retried",
@@ -49,11 +49,11 @@ fn code(name: &str) -> tonic::Code {
     }
 }
 
-fn of_object(reason: &str) -> &'static str {
+fn reaction_to_object_error(reason: &str) -> &'static str {
     let mut reply = Vec::new();
     reply.add_message(2, |failure| failure.add_bytes(2, reason.as_bytes()));
     match outcomes_from_grpc_reply(&reply, 2) {
-        Err(error) => becomes(&error),
+        Err(error) => reaction_label(&error),
         Ok(outcomes) => match &outcomes[0] {
             Outcome::Rejected(_) => "rejected",
             Outcome::Postponed(_) => {
@@ -75,16 +75,16 @@ fn the_table_of_retries_says_what_the_code_does() {
         let client = Client::new(&connection, Role::Target).unwrap();
         let (first, rest) = answer.split_once(' ').unwrap_or((answer, ""));
         let found = match *place {
-            "REST" => becomes(&client.judge_text(first.parse().unwrap(), rest)),
+            "REST" => reaction_label(&client.error_for_reply_text(first.parse().unwrap(), rest)),
             "gRPC" => {
                 let status = tonic::Status::new(code(first), rest);
-                becomes(&client.refusal(&grpc, &status))
+                reaction_label(&client.refusal(&grpc, &status))
             }
             "gRPC proxy" => {
-                let status = answer_of_proxy(first.parse().unwrap());
-                becomes(&client.refusal(&grpc, &status))
+                let status = status_from_proxy_reply(first.parse().unwrap());
+                reaction_label(&client.refusal(&grpc, &status))
             }
-            "object" => of_object(answer),
+            "object" => reaction_to_object_error(answer),
             other => panic!("no such place: {other}"),
         };
         assert_eq!(found, *expected, "{place}: {answer}");
@@ -106,7 +106,7 @@ fn every_status_that_is_retried_is_in_the_table() {
     let rows = rows();
     for status in 300..=599u16 {
         let client = Client::new(&connection, Role::Target).unwrap();
-        let found = becomes(&client.judge_text(status, ""));
+        let found = reaction_label(&client.error_for_reply_text(status, ""));
         let is_listed = rows
             .iter()
             .any(|row| row[0] == "REST" && row[1].starts_with(&status.to_string()));

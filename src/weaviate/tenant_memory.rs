@@ -57,20 +57,20 @@ struct RememberedList {
     shards: usize,
     /// True if a node has shown all shards although it was asked for one.
     ignores_shard_names: bool,
-    focus: Option<Focus>,
+    focus: Option<TenantFocus>,
 }
 
 /// The tenants of a collection that a job works on, and the last known states of all its tenants.
 #[derive(Default)]
-struct Focus {
+struct TenantFocus {
     tenants: BTreeSet<String>,
     /// The states of all tenants, sorted by name; empty until the server has sent the list.
     states: Vec<TenantState>,
 }
 
 impl TenantLists {
-    /// Adds these tenants to those that the job works on (the [`Focus`]), and creates the focus if the collection has
-    /// none.
+    /// Adds these tenants to those that the job works on (the [`TenantFocus`]), and creates the focus if the collection
+    /// has none.
     pub fn set_focus(&self, name: &CollectionName, tenants: impl Iterator<Item = String>) {
         let mut lists = self.0.lock();
         let list = lists.entry(name.clone()).or_default();
@@ -156,13 +156,13 @@ impl TenantLists {
     }
 
     /// Remembers that a node has shown all shards of a collection although it was asked for one.
-    pub fn note_ignored_name(&self, name: &CollectionName) {
+    pub fn note_shard_filter_ignored(&self, name: &CollectionName) {
         let mut lists = self.0.lock();
         lists.entry(name.clone()).or_default().ignores_shard_names = true;
     }
 
     /// The number of shards that the nodes show unless they are asked for one by its name; 0 if they ignore names.
-    pub fn avoidable_shards(&self, name: &CollectionName) -> usize {
+    pub fn shards_avoided_by_filter(&self, name: &CollectionName) -> usize {
         let lists = self.0.lock();
         let list = lists.get(name).filter(|it| !it.ignores_shard_names);
         list.map_or(0, |it| it.shards)

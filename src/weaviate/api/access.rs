@@ -19,7 +19,7 @@ use crate::weaviate::http::reply::Reply;
 /// A name that is unlikely to match any pattern in a permission but `*`.
 const UNMATCHED_NAME: &str = "ELYSIACTL_no_such_name";
 /// The built-in roles that the API can assign.
-const BUILT_IN: [&str; 2] = ["admin", "viewer"];
+const ASSIGNABLE_BUILT_IN_ROLES: [&str; 2] = ["admin", "viewer"];
 /// The built-in roles that only the server's environment assigns.
 const ENVIRONMENT_ROLES: [&str; 2] = ["root", "read-only"];
 
@@ -74,7 +74,7 @@ impl Client {
                 let groups = self.role_assignments(&name, "group").await?;
                 rules.assignments.extend(groups);
             }
-            if !BUILT_IN.contains(&name.as_str()) {
+            if !ASSIGNABLE_BUILT_IN_ROLES.contains(&name.as_str()) {
                 rules.roles.insert(name, permissions.unwrap_or_default());
             }
         }
@@ -167,13 +167,13 @@ impl Client {
         if reply.status == StatusCode::CONFLICT {
             return Ok(None);
         }
-        self.key_in("create a user", &reply).map(Some)
+        self.parse_api_key("create a user", &reply).map(Some)
     }
 
     /// Gives a user a new key; the old one no longer works.
     pub(crate) async fn rotate_key(&self, name: &str) -> Result<SecretString> {
         let path = format!("users/db/{}/rotate-key", encode_path_segment(name));
-        self.key_in("replace a key", &self.post(&path, &json!({})).await?)
+        self.parse_api_key("replace a key", &self.post(&path, &json!({})).await?)
     }
 
     pub(crate) async fn deactivate_user(&self, name: &str) -> Result<()> {
@@ -215,7 +215,7 @@ impl Client {
         }
     }
 
-    fn key_in(&self, doing: &str, reply: &Reply) -> Result<SecretString> {
+    fn parse_api_key(&self, doing: &str, reply: &Reply) -> Result<SecretString> {
         #[derive(Deserialize)]
         struct NewKey {
             apikey: String,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::error::Result;
 use crate::model::{CollectionName, ObjectId, Tenant};
-use crate::weaviate::wire::protobuf::{Add, Fields, Wire, malformed};
+use crate::weaviate::wire::protobuf::{AddFields, Fields, Wire, malformed};
 
 /// The objects of one tenant to be counted.
 pub(in crate::weaviate) struct CountRequest<'a> {
@@ -73,7 +73,7 @@ impl Ids {
 
 /// True if a count is plausible: false for more objects than any collection has. This prevents overflows when the
 /// counts of many tenants are added.
-pub(in crate::weaviate) fn is_credible(count: u64) -> bool {
+pub(in crate::weaviate) fn is_plausible_count(count: u64) -> bool {
     count < 1 << 44
 }
 
@@ -95,7 +95,7 @@ pub(in crate::weaviate) fn read_count(reply: &[u8]) -> Result<u64> {
     let count = count.ok_or_else(|| malformed("a count is missing"))?;
     // The count is an int64, so negative numbers have the highest bit set.
     i64::try_from(count).map_err(|_| malformed("a count is below zero"))?;
-    if is_credible(count) {
+    if is_plausible_count(count) {
         Ok(count)
     } else {
         Err(malformed("a count is larger than any collection"))

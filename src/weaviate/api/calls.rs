@@ -79,7 +79,7 @@ impl Client {
         }
         let reply = self.get("meta").await?;
         if reply.status == StatusCode::NOT_FOUND {
-            return Err(self.no_weaviate(&reply));
+            return Err(self.missing_route_error(&reply));
         }
         let meta: Meta = self.parse("return its version", &reply)?;
         *self.version.lock() = meta.version.as_str().into();
@@ -188,9 +188,9 @@ impl Client {
     /// Creates a collection and returns the definition that the server stored.
     pub async fn create(&self, definition: &Value) -> Result<Definition> {
         let reply = self.post("schema", definition).await?;
-        self.expect_accepted("create a collection", &reply, definition)?;
+        self.expect_schema_accepted("create a collection", &reply, definition)?;
         let stored = self.definition(&reply)?;
-        self.replicated.note_new(stored.name()?);
+        self.replicated.note_new_collection(stored.name()?);
         self.replicated.learn(&stored).map(|()| stored)
     }
 
@@ -205,7 +205,7 @@ impl Client {
     }
 
     /// Fails if the server has refused the definition, with a hint if one of its limits is the reason.
-    fn expect_accepted(&self, doing: &str, reply: &Reply, class: &Value) -> Result<()> {
+    fn expect_schema_accepted(&self, doing: &str, reply: &Reply, class: &Value) -> Result<()> {
         let accepted = self.expect_ok(doing, reply);
         accepted.map_err(|error| match hint_for_refusal(reply, class) {
             Some((option, hint)) => error.with_hint(hint).advising(&[option]),
@@ -216,7 +216,7 @@ impl Client {
     /// Changes the settings of a collection.
     pub async fn update(&self, name: &CollectionName, definition: &Value) -> Result<()> {
         let reply = self.put(&format!("schema/{name}"), definition).await?;
-        self.expect_accepted("change a collection", &reply, definition)?;
+        self.expect_schema_accepted("change a collection", &reply, definition)?;
         // The reply contains the definition. An empty reply with status 200 means that nothing changed.
         self.definition(&reply).map(drop)
     }
@@ -331,10 +331,11 @@ impl Client {
         of: &PageRequest<'_>,
         with_vectors: bool,
     ) -> Result<Bytes> {
-        self.list_with(Patience::Read, of, with_vectors).await
+        self.list_with_patience(Patience::Read, of, with_vectors)
+            .await
     }
 
-    pub(in crate::weaviate) async fn list_with(
+    pub(in crate::weaviate) async fn list_with_patience(
         &self,
         patience: Patience,
         of: &PageRequest<'_>,
@@ -345,7 +346,7 @@ impl Client {
             .await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),
-            StatusCode::NOT_FOUND => Err(self.collection_is_gone(of.collection)),
+            StatusCode::NOT_FOUND => Err(self.missing_collection_error(of.collection)),
             _ if reply
                 .server_message()
                 .contains("query maximum results exceeded") =>
@@ -361,11 +362,11 @@ impl Client {
     /// Stores a batch and returns the reply, which the caller must evaluate. If the whole batch is refused, the error
     /// asks to split it.
     pub(in crate::weaviate) async fn store(&self, body: Bytes) -> Result<Bytes> {
-        self.store_at(None, body).await
+        self.store_at_level(None, body).await
     }
 
     /// Like [`Client::store`], at this consistency level; `None` is the server's default.
-    pub(in crate::weaviate) async fn store_at(
+    pub(in crate::weaviate) async fn store_at_level(
         &self,
         level: Option<Level>,
         body: Bytes,

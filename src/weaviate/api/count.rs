@@ -17,13 +17,15 @@ use serde_json::{Value, json};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::sync::erased;
-use crate::weaviate::api::aggregate::{CountRequest, Ids, is_credible, read_count};
+use crate::weaviate::api::aggregate::{CountRequest, Ids, is_plausible_count, read_count};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::server_facts::{LISTED, NOT_LISTED, REPORTED};
+use crate::weaviate::http::client::server_facts::{
+    COUNT_BY_LISTING_REPORTED, COUNT_BY_LISTING_UNUSED, COUNT_BY_LISTING_USED,
+};
 use crate::weaviate::http::reply::Reply;
-use crate::weaviate::read::list_page::not_a_page;
+use crate::weaviate::read::list_page::invalid_page_error;
 
 /// The number of tenants in one GraphQL request. For a thousand tenants, GraphQL uses 200 ms of the server's CPU in
 /// 250 ms. Aggregate counts one tenant at a time and uses as much CPU in 300 to 500 ms (1.40).
@@ -32,9 +34,9 @@ const TENANTS_IN_QUERY: usize = 100;
 /// used. Within a query it loads them one after another, and each takes 3 to 10 ms of mostly waiting.
 const QUERIES_AT_ONCE: usize = 4;
 /// The number of parallel gRPC calls for the tenants of one request.
-const CALLS_AT_ONCE: usize = 4;
+const GRPC_CALLS_AT_ONCE: usize = 4;
 /// The page size for counting by listing.
-const LISTED_AT_ONCE: u32 = 1_000;
+const LISTING_PAGE_SIZE: u32 = 1_000;
 
 impl Client {
     /// The number of objects. If gRPC is confirmed, gRPC counts them. To check objects that were read over gRPC, use
@@ -42,7 +44,8 @@ impl Client {
     pub async fn count(&self, name: &CollectionName, tenant: &Tenant) -> Result<u64> {
         let count = erased(async move {
             self.look_for_maintenance(name, tenant).await?;
-            self.count_these(&self.all_objects(name, tenant)).await
+            self.count_by_any_method(&self.request_to_count_all(name, tenant))
+                .await
         });
         self.count_if_loaded(name, slice::from_ref(tenant), count)
             .await
@@ -50,7 +53,11 @@ impl Client {
 
     /// The request that counts all objects of a tenant. It has a filter while a node is in maintenance, to avoid that
     /// node. The server asks every replica for a count without a filter, and only one for a count with a filter (1.39).
-    fn all_objects<'a>(&self, name: &'a CollectionName, tenant: &'a Tenant) -> CountRequest<'a> {
+    fn request_to_count_all<'a>(
+        &self,
+        name: &'a CollectionName,
+        tenant: &'a Tenant,
+    ) -> CountRequest<'a> {
         let avoids_node = self.missing.is_in_maintenance.load(Ordering::Relaxed);
         let after = None;
         let until = ObjectId::MAX;
@@ -74,7 +81,7 @@ impl Client {
             tenant,
             ids: Some(Ids { after, until }),
         };
-        self.count_these(&range).await
+        self.count_by_any_method(&range).await
     }
 
     /// The total number of objects in these tenants, which must all be active; [`Tenant::NONE`] stands for a
@@ -101,23 +108,30 @@ impl Client {
 
     /// Returns true once, after objects had to be listed in order to count them, which takes much longer.
     pub fn has_news_of_listing(&self) -> bool {
-        self.count_methods.step(LISTED, REPORTED)
+        self.count_methods
+            .step(COUNT_BY_LISTING_USED, COUNT_BY_LISTING_REPORTED)
     }
 
     async fn count_each(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
         let mut counts = Vec::with_capacity(tenants.len());
         while let left @ [_, ..] = &tenants[counts.len()..] {
             // Another method may become available after the first tenants.
-            let some = erased(self.count_some(name, left));
+            let some = erased(self.count_leading_tenants(name, left));
             counts.extend(self.count_if_loaded(name, left, some).await?);
         }
         Ok(counts)
     }
 
     /// Counts at least the first of these tenants, and possibly more.
-    async fn count_some(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
+    async fn count_leading_tenants(
+        &self,
+        name: &CollectionName,
+        tenants: &[Tenant],
+    ) -> Result<Vec<u64>> {
         self.look_for_maintenance(name, &tenants[0]).await?;
-        let some = tenants.iter().map(|tenant| self.all_objects(name, tenant));
+        let some = tenants
+            .iter()
+            .map(|tenant| self.request_to_count_all(name, tenant));
         let some: Vec<CountRequest<'_>> = some.collect();
         if let Some(counts) = self.count_over_graphql(&some).await? {
             return Ok(counts);
@@ -126,10 +140,10 @@ impl Client {
         if let Some(counts) = self.aggregate_each(name, messages).await? {
             return Ok(counts);
         }
-        Ok(vec![self.count_these(&some[0]).await?])
+        Ok(vec![self.count_by_any_method(&some[0]).await?])
     }
 
-    async fn count_these(&self, of: &CountRequest<'_>) -> Result<u64> {
+    async fn count_by_any_method(&self, of: &CountRequest<'_>) -> Result<u64> {
         if let Some(count) = self.count_over_grpc(of.collection, of.message()).await? {
             return Ok(count);
         }
@@ -148,7 +162,8 @@ impl Client {
         let count = self.list_to_count(of).await?;
         // An empty collection cannot confirm gRPC, and its listing costs no more than a count.
         if count > 0 {
-            self.count_methods.step(NOT_LISTED, LISTED);
+            self.count_methods
+                .step(COUNT_BY_LISTING_UNUSED, COUNT_BY_LISTING_USED);
         }
         Ok(count)
     }
@@ -164,7 +179,7 @@ impl Client {
         if self.count_methods.has_no_aggregate.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        let asked = self.call_if_known(grpc, GrpcMethod::Aggregate, message);
+        let asked = self.call_if_supported(grpc, GrpcMethod::Aggregate, message);
         let Some(reply) = asked.await? else {
             self.count_methods
                 .has_no_aggregate
@@ -180,7 +195,7 @@ impl Client {
         messages: Vec<Bytes>,
     ) -> Result<Option<Vec<u64>>> {
         let counts = stream::iter(messages).map(|message| self.count_over_grpc(name, message));
-        let counts: Vec<Option<u64>> = counts.buffered(CALLS_AT_ONCE).try_collect().await?;
+        let counts: Vec<Option<u64>> = counts.buffered(GRPC_CALLS_AT_ONCE).try_collect().await?;
         Ok(counts.into_iter().collect())
     }
 
@@ -215,7 +230,7 @@ impl Client {
         let query = json!({"query": format!("{{Aggregate{{{}}}}}", fields.join(" "))});
         let reply = match self.graphql(&query).await {
             Err(error) if is_forbidden(&error) => None,
-            Ok(reply) if is_switched_off(&reply) => None,
+            Ok(reply) if is_graphql_disabled(&reply) => None,
             reply => Some(reply?),
         };
         let Some(reply) = reply else {
@@ -227,14 +242,14 @@ impl Client {
         let value: Value = self.parse("count objects", &reply)?;
         if let Some(message) = value.pointer("/errors/0/message").and_then(Value::as_str) {
             let name = each.first().map_or("", |of| of.collection.as_str());
-            let refused = self.cannot_count(name, message);
+            let refused = self.count_refused_error(name, message);
             return Err(self.recheck_error(refused).await);
         }
         let count = |at: usize| {
             let count = value.pointer(&format!("/data/Aggregate/t{at}/0/meta/count"));
             count
                 .and_then(Value::as_u64)
-                .filter(|count| is_credible(*count))
+                .filter(|count| is_plausible_count(*count))
         };
         let counts: Option<Vec<u64>> = (0..fields.len()).map(count).collect();
         let counts = counts.ok_or_else(|| self.unexpected("count objects", &reply))?;
@@ -277,7 +292,7 @@ fn is_forbidden(error: &Error) -> bool {
 }
 
 /// True if GraphQL was disabled by the operator, because of namespaces, or by a proxy.
-fn is_switched_off(reply: &Reply) -> bool {
+fn is_graphql_disabled(reply: &Reply) -> bool {
     match reply.status {
         StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED | StatusCode::GONE => true,
         StatusCode::UNPROCESSABLE_ENTITY => {
@@ -295,7 +310,7 @@ impl Client {
             None => (None, ObjectId::MAX),
         };
         let mut count = 0;
-        let mut limit = LISTED_AT_ONCE;
+        let mut limit = LISTING_PAGE_SIZE;
         loop {
             let request = PageRequest {
                 collection: of.collection,
@@ -313,7 +328,7 @@ impl Client {
             let mut ended = page.len() == 0;
             for key in page.keys() {
                 if after.is_some_and(|after| key.id <= after) {
-                    return Err(not_a_page("its ids are out of order"));
+                    return Err(invalid_page_error("its ids are out of order"));
                 }
                 after = Some(key.id);
                 ended |= key.id > until;

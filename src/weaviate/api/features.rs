@@ -209,9 +209,12 @@ impl Fitted {
                 has_changed |= feature.remove_if_unsupported(&owner, settings, &mut lacks);
             }
         }
-        if !Capability::MixedVectors.is_in(version) && has_both_vectors(&value) {
+        if !Capability::MixedVectors.is_in(version) && has_named_and_unnamed_vectors(&value) {
             let what = "named vectors beside the one without a name";
-            lacks.push((Loss::Data, sentence(what, "", Capability::MixedVectors)));
+            lacks.push((
+                Loss::Data,
+                describe_first_release(what, "", Capability::MixedVectors),
+            ));
         }
         let definition = if has_changed {
             Definition::parse(value.to_string())?
@@ -234,10 +237,13 @@ impl Feature {
             return false;
         };
         if self.means.is_some_and(|means| means(value)) {
-            lacks.push((self.loss, sentence(self.what, owner, self.needs)));
+            lacks.push((
+                self.loss,
+                describe_first_release(self.what, owner, self.needs),
+            ));
             return false;
         }
-        if self.is_extended() {
+        if self.extends_older_setting() {
             return false;
         }
         let (parent, name) = self.pointer.rsplit_once('/').unwrap_or_default();
@@ -246,7 +252,7 @@ impl Feature {
     }
 
     /// True if older servers know the setting, but not all of its values.
-    fn is_extended(&self) -> bool {
+    fn extends_older_setting(&self) -> bool {
         let is_same = |other: &Feature| (other.place, other.pointer) == (self.place, self.pointer);
         FEATURES
             .iter()
@@ -254,7 +260,7 @@ impl Feature {
     }
 }
 
-fn sentence(what: &str, owner: &str, needs: Capability) -> String {
+fn describe_first_release(what: &str, owner: &str, needs: Capability) -> String {
     format!("{what}{owner} came with Weaviate {}", needs.first_release())
 }
 
@@ -284,7 +290,7 @@ fn index_settings_of_types(
     is_wanted: impl Fn(&str) -> bool,
 ) -> Vec<(String, &mut Value)> {
     let mut found = Vec::new();
-    let kind = kind_of(class);
+    let kind = vector_index_type(class);
     for (name, member) in class.as_object_mut().into_iter().flatten() {
         match name.as_str() {
             "vectorIndexConfig" => found.push(Index {
@@ -294,7 +300,7 @@ fn index_settings_of_types(
             }),
             "vectorConfig" => {
                 for (name, vector) in member.as_object_mut().into_iter().flatten() {
-                    let kind = kind_of(vector);
+                    let kind = vector_index_type(vector);
                     let owner = format!(" (vector `{name}`)");
                     let config = vector.get_mut("vectorIndexConfig");
                     found.extend(config.map(|config| Index {
@@ -307,12 +313,12 @@ fn index_settings_of_types(
             _ => {}
         }
     }
-    let found = found.into_iter().flat_map(parts_of_dynamic);
+    let found = found.into_iter().flat_map(split_dynamic_index);
     let wanted = found.filter(|index| is_wanted(&index.kind));
     wanted.map(|index| (index.owner, index.config)).collect()
 }
 
-fn kind_of(vector: &Value) -> String {
+fn vector_index_type(vector: &Value) -> String {
     let kind = vector.get("vectorIndexType").and_then(Value::as_str);
     kind.unwrap_or("hnsw").to_owned()
 }
@@ -325,7 +331,7 @@ struct Index<'a> {
     config: &'a mut Value,
 }
 
-fn parts_of_dynamic(index: Index<'_>) -> Vec<Index<'_>> {
+fn split_dynamic_index(index: Index<'_>) -> Vec<Index<'_>> {
     if index.kind != "dynamic" {
         return vec![index];
     }
@@ -341,7 +347,7 @@ fn parts_of_dynamic(index: Index<'_>) -> Vec<Index<'_>> {
         .collect()
 }
 
-fn has_both_vectors(class: &Value) -> bool {
+fn has_named_and_unnamed_vectors(class: &Value) -> bool {
     let named = class.get("vectorConfig").and_then(Value::as_object);
     named.is_some_and(|named| !named.is_empty()) && class.get("vectorIndexType").is_some_and(is_set)
 }

@@ -13,7 +13,7 @@ use crate::error::{Remedy, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::shards::{READ_ONLY, SLOW_LISTING_THRESHOLD, ShardState, ShardStatus};
-use crate::weaviate::checks::mode::{END_MODE_HINT, READ_ONLY_MODES};
+use crate::weaviate::checks::mode::{END_READ_ONLY_MODE_HINT, READ_ONLY_MODES};
 use crate::weaviate::checks::replicas::UNAVAILABLE;
 use crate::weaviate::http::client::Client;
 
@@ -64,7 +64,7 @@ impl Client {
                 let message = format!("OPERATIONAL_MODE={mode} refuses all writes on {names}");
                 return Err(self
                     .refused(message)
-                    .with_remedy(Remedy::EndReadOnlyMode, END_MODE_HINT));
+                    .with_remedy(Remedy::EndReadOnlyMode, END_READ_ONLY_MODE_HINT));
             }
         }
         let mut all = Vec::from_iter(nodes.into_iter().filter_map(|it| it.shards).flatten());
@@ -89,23 +89,27 @@ impl Client {
         // Only the first list decides, which precedes the block. A later one may wait for a node that must not be missed.
         let is_late = began.elapsed() >= SLOW_LISTING_THRESHOLD;
         self.lists_nodes_late
-            .get_or_init(|| is_late && !nodes.iter().any(is_silent));
+            .get_or_init(|| is_late && !nodes.iter().any(is_unresponsive));
         if nodes.is_empty() {
             return Ok(None);
         }
         // The tenants come second, so that one which wakes between the two requests counts as writable.
         let tenants = self.list_all_tenants(name).await?;
         let factor = self.replication(name).map_or(1, |it| it.factor);
-        Ok(Some(judge_shards(&nodes, &tenants, factor)))
+        Ok(Some(shard_states_from_nodes(&nodes, &tenants, factor)))
     }
 }
 
-fn is_silent(node: &Node) -> bool {
+fn is_unresponsive(node: &Node) -> bool {
     node.status == "TIMEOUT" || node.status == UNAVAILABLE
 }
 
-fn judge_shards(nodes: &[Node], tenants: &[TenantState], factor: usize) -> Vec<ShardState> {
-    let may_lack_replicas = nodes.iter().any(is_silent);
+fn shard_states_from_nodes(
+    nodes: &[Node],
+    tenants: &[TenantState],
+    factor: usize,
+) -> Vec<ShardState> {
+    let may_lack_replicas = nodes.iter().any(is_unresponsive);
     // Whether each tenant is active, and its listed replicas.
     let mut shards: BTreeMap<&str, (bool, Vec<&Replica>)> = BTreeMap::new();
     for tenant in tenants {
@@ -171,7 +175,7 @@ mod tests {
             let nodes: Vec<Node> =
                 serde_json::from_value(words.split(' ').map(node).collect()).unwrap();
             let name = "t".to_owned();
-            let shards = judge_shards(&nodes, &[TenantState { name, status }], factor);
+            let shards = shard_states_from_nodes(&nodes, &[TenantState { name, status }], factor);
             assert_eq!(shards[0].status, expected, "{words} {status:?} {factor}");
         }
     }

@@ -54,7 +54,7 @@ impl PropertyRules {
             .retain(|_, rule| !matches!(rule, Rule::Reference));
     }
 
-    pub(in crate::weaviate) fn spell(&self, name: &str, json: &str) -> Result<Spelling> {
+    pub(in crate::weaviate) fn normalize_value(&self, name: &str, json: &str) -> Result<Spelling> {
         let Some(rule) = self.rules.get(name) else {
             return Ok(Spelling::AsRead);
         };
@@ -104,7 +104,10 @@ fn apply(rule: &Rule, value: &mut Value) {
     match (rule, value) {
         (rule, Value::Array(list)) => list.iter_mut().for_each(|element| apply(rule, element)),
         (Rule::Int, value @ Value::Number(_)) => {
-            if let Some(number) = value.as_i64().or_else(|| value.as_f64().and_then(int64)) {
+            if let Some(number) = value
+                .as_i64()
+                .or_else(|| value.as_f64().and_then(whole_number_as_int64))
+            {
                 *value = Value::from(number);
             }
         }
@@ -125,7 +128,7 @@ fn apply(rule: &Rule, value: &mut Value) {
 
 /// Converts a whole number to int64, including the two limits, which the server spells with more digits. `None` for a
 /// fraction, and for anything beyond the limits, which the server refuses.
-fn int64(number: f64) -> Option<i64> {
+fn whole_number_as_int64(number: f64) -> Option<i64> {
     let is_int = number.fract() == 0.0 && number.abs() <= -(i64::MIN as f64);
     is_int.then_some(number as i64)
 }
@@ -143,7 +146,7 @@ mod tests {
         )
         .unwrap();
         PropertyRules::of(&definition.properties().unwrap())
-            .spell(name, json)
+            .normalize_value(name, json)
             .unwrap()
     }
 

@@ -46,12 +46,12 @@ pub(super) fn hint_for_refusal(reply: &Reply, class: &Value) -> Option<(AdvisedO
         )),
         Err(_) => Some((
             AdvisedOption::ReplicationFactor,
-            hint_for_factor(&reply.server_message())?,
+            replication_factor_hint(&reply.server_message())?,
         )),
     }
 }
 
-fn hint_for_factor(said: &str) -> Option<String> {
+fn replication_factor_hint(said: &str) -> Option<String> {
     if said.contains("could not find enough weaviate nodes") {
         return Some("pass a --replication-factor that is at most the number of nodes".to_owned());
     }
@@ -118,7 +118,8 @@ mod tests {
             ("requires a minimum replication factor of 3: got 1", 3),
             ("caps replication at 1: got 3", 1),
         ] {
-            let hint = hint_for_factor(&format!("invalid replication factor: setup {limit}"));
+            let hint =
+                replication_factor_hint(&format!("invalid replication factor: setup {limit}"));
             assert_eq!(hint, Some(format!("pass --replication-factor {factor}")));
         }
     }

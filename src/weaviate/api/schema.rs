@@ -21,7 +21,7 @@ pub struct Creatable {
 /// Converts a definition that was read to one that can be created, with the automatic creation and activation of tenants
 /// turned off.
 pub fn creatable(definition: &Definition) -> Result<Creatable> {
-    to_creatable(definition, turn_off_automation)
+    to_creatable(definition, disable_auto_tenant_flags)
 }
 
 /// Like [`creatable`], with the final settings. Any later update of the definition would train PQ and SQ for good.
@@ -36,12 +36,12 @@ fn to_creatable(
 ) -> Result<Creatable> {
     let mut value = definition.value()?;
     let mut left_out = Vec::new();
-    settings::remove_unsent(&mut value);
+    settings::remove_unsendable_settings(&mut value);
     let class = with_vectorizer(&mut value)?;
     if definition.has_tenants()? {
         with_tenants(class);
     }
-    drop_dropped_vectors(class, &mut left_out);
+    remove_dropped_vectors(class, &mut left_out);
     let then_update = defer_named_vectors(class);
     Ok(Creatable {
         create: value,
@@ -61,7 +61,7 @@ pub(super) fn with_vectorizer(class: &mut Value) -> Result<&mut Map<String, Valu
     Ok(class)
 }
 
-fn turn_off_automation(class: &mut Map<String, Value>) {
+fn disable_auto_tenant_flags(class: &mut Map<String, Value>) {
     if let Some(config) = class
         .get_mut("multiTenancyConfig")
         .and_then(Value::as_object_mut)
@@ -76,16 +76,16 @@ fn turn_off_automation(class: &mut Map<String, Value>) {
 
 /// Removes named vectors whose index was dropped. The server returns them with the index type `none`, and refuses to
 /// create that.
-pub(super) fn drop_dropped_vectors(class: &mut Map<String, Value>, left_out: &mut Vec<String>) {
+pub(super) fn remove_dropped_vectors(class: &mut Map<String, Value>, left_out: &mut Vec<String>) {
     let Some(named) = class.get_mut("vectorConfig").and_then(Value::as_object_mut) else {
         return;
     };
     named.retain(|name, vector| {
-        let is_dropped = is_dropped(vector);
-        if is_dropped {
+        let is_index_dropped = is_index_dropped(vector);
+        if is_index_dropped {
             left_out.push(format!("the index of vector `{name}` was dropped at the source; its vectors are not restored"));
         }
-        !is_dropped
+        !is_index_dropped
     });
     // The server refuses an empty member. Without the member, the class gets an unnamed vector, which remains unused.
     if named.is_empty() {
@@ -93,7 +93,7 @@ pub(super) fn drop_dropped_vectors(class: &mut Map<String, Value>, left_out: &mu
     }
 }
 
-fn is_dropped(vector: &Value) -> bool {
+fn is_index_dropped(vector: &Value) -> bool {
     vector.get("vectorIndexType").and_then(Value::as_str) == Some("none")
 }
 
@@ -104,7 +104,7 @@ pub fn dropped_vectors(definition: &Definition) -> Result<Vec<String>> {
     let dropped = named
         .into_iter()
         .flatten()
-        .filter(|(_, vector)| is_dropped(vector));
+        .filter(|(_, vector)| is_index_dropped(vector));
     Ok(dropped.map(|(name, _)| name.clone()).collect())
 }
 
@@ -117,11 +117,11 @@ pub fn unindexed_vectors(definition: &Definition) -> Result<Vec<String>> {
     let all = named.map(|(name, vector)| (name.as_str(), vector));
     let unindexed = all
         .chain([("", &value)])
-        .filter(|(_, vector)| is_skipped(vector));
+        .filter(|(_, vector)| is_index_skipped(vector));
     Ok(unindexed.map(|(name, _)| name.to_owned()).collect())
 }
 
-fn is_skipped(vector: &Value) -> bool {
+fn is_index_skipped(vector: &Value) -> bool {
     let kind = vector.get("vectorIndexType").and_then(Value::as_str);
     let skip = vector.pointer("/vectorIndexConfig/skip");
     kind.is_none_or(|kind| kind == "hnsw") && skip == Some(&Value::Bool(true))
@@ -190,10 +190,13 @@ pub fn without_default_vectorizer(definition: &Definition) -> Result<Definition>
     let mut value = definition.value()?;
     let has_legacy = value
         .get("vectorIndexType")
-        .is_some_and(|kind| !is_void(kind));
+        .is_some_and(|kind| !is_unset_or_empty(kind));
     let named = value.get("vectorConfig").and_then(Value::as_object);
-    let has_named = named.is_some_and(|named| named.values().any(|vector| !is_dropped(vector)));
-    let names_one = value.get("vectorizer").is_some_and(|name| !is_void(name));
+    let has_named =
+        named.is_some_and(|named| named.values().any(|vector| !is_index_dropped(vector)));
+    let names_one = value
+        .get("vectorizer")
+        .is_some_and(|name| !is_unset_or_empty(name));
     if names_one || (has_named && !has_legacy) {
         return Ok(definition.clone());
     }
@@ -204,7 +207,7 @@ pub fn without_default_vectorizer(definition: &Definition) -> Result<Definition>
 }
 
 /// True if a setting has no value. In a definition, absent, null and empty mean the same.
-pub(super) fn is_void(value: &Value) -> bool {
+pub(super) fn is_unset_or_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Array(list) => list.is_empty(),

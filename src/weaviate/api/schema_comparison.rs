@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use crate::error::Result;
 use crate::model::{Definition, is_same_setting};
-use crate::weaviate::api::schema::{drop_dropped_vectors, is_void, with_vectorizer};
-use crate::weaviate::api::settings::{self, REPAIR_FLAG};
+use crate::weaviate::api::schema::{is_unset_or_empty, remove_dropped_vectors, with_vectorizer};
+use crate::weaviate::api::settings::{self, ASYNC_REPLICATION_FLAG};
 use crate::weaviate::capabilities::Release;
 
 /// A setting that differs between two definitions.
@@ -33,14 +33,15 @@ impl SettingDifference {
         releases: &[Release],
     ) -> Result<Option<SettingDifference>> {
         if one.replicas()?.min(two.replicas()?) < 2
-            || !settings::is_stored_by(REPAIR_FLAG, releases)
+            || !settings::is_stored_unchanged_by(ASYNC_REPLICATION_FLAG, releases)
         {
             return Ok(None);
         }
-        let [one, two] = [one.value()?, two.value()?].map(|it| it.pointer(REPAIR_FLAG).cloned());
+        let [one, two] =
+            [one.value()?, two.value()?].map(|it| it.pointer(ASYNC_REPLICATION_FLAG).cloned());
         let differing = one.zip(two).filter(|(one, two)| one != two);
         Ok(differing.map(|(one, two)| SettingDifference {
-            path: REPAIR_FLAG.to_owned(),
+            path: ASYNC_REPLICATION_FLAG.to_owned(),
             one,
             two,
         }))
@@ -181,9 +182,9 @@ fn all_differences(
 
 fn comparable_definition(definition: &Definition) -> Result<Value> {
     let mut value = definition.value()?;
-    settings::remove_uncompared(&mut value);
+    settings::remove_uncompared_settings(&mut value);
     // Callers report a dropped vector through `Creatable::left_out`.
-    drop_dropped_vectors(with_vectorizer(&mut value)?, &mut Vec::new());
+    remove_dropped_vectors(with_vectorizer(&mut value)?, &mut Vec::new());
     sort_by_name(value.get_mut("properties"));
     Ok(value)
 }
@@ -248,7 +249,7 @@ fn collect_differences(
                 );
             }
         }
-        _ if is_same_setting(one, two) || (is_void(one) && is_void(two)) => {}
+        _ if is_same_setting(one, two) || (is_unset_or_empty(one) && is_unset_or_empty(two)) => {}
         (zero, Value::Null) | (Value::Null, zero)
             if (*zero == false || zero.as_f64() == Some(0.0))
                 && settings::is_zero_if_absent(path) => {}
@@ -284,7 +285,7 @@ fn property_named<'a>(list: &'a Value, name: &str) -> &'a Value {
 }
 
 fn is_no_module(value: &Value) -> bool {
-    is_void(value) || value == "none"
+    is_unset_or_empty(value) || value == "none"
 }
 
 #[cfg(test)]

@@ -11,11 +11,11 @@ use serde_json::Value;
 use crate::weaviate::capabilities::{Capability, Release};
 
 /// The flag that makes a server repair the replicas of a collection in the background.
-pub(super) const REPAIR_FLAG: &str = "/replicationConfig/asyncEnabled";
+pub(super) const ASYNC_REPLICATION_FLAG: &str = "/replicationConfig/asyncEnabled";
 
 /// Whether a setting is sent to a server, and how it is compared.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Treatment {
+enum SettingTreatment {
     /// The setting is neither sent nor compared.
     Internal,
     /// The setting is sent, and not compared.
@@ -39,9 +39,9 @@ enum SettingLocation {
 }
 
 use SettingLocation::{At, Named, WithTenants};
-use Treatment::{ComparedBefore, Internal, NotCompared, ZeroIfAbsent};
+use SettingTreatment::{ComparedBefore, Internal, NotCompared, ZeroIfAbsent};
 
-const SETTINGS: [(SettingLocation, Treatment); 15] = [
+const SPECIAL_SETTINGS: [(SettingLocation, SettingTreatment); 15] = [
     // From 1.38 on. It counts how often the server has built the indexes of a property again, and names their files.
     (Named("bucketGeneration"), Internal),
     // From 1.39 on. It records the layout of a keyword index on disk, and the server discards it in a request.
@@ -67,7 +67,7 @@ const SETTINGS: [(SettingLocation, Treatment); 15] = [
     // Up to 1.37 the server stores it. Later ones ignore it in a request, and derive it from the replication factor.
     // Earlier releases of this program did not send it, so the collections of their jobs lack it.
     (
-        At(REPAIR_FLAG),
+        At(ASYNC_REPLICATION_FLAG),
         ComparedBefore(Capability::DerivedRepairFlag),
     ),
     // All versions.
@@ -125,12 +125,12 @@ pub(super) fn only_tunes_speed(pointer: &str, value: &Value) -> bool {
 }
 
 /// Removes the settings that a request to create a collection must not have.
-pub(super) fn remove_unsent(class: &mut Value) {
+pub(super) fn remove_unsendable_settings(class: &mut Value) {
     remove_settings_where(class, |it| it == Internal);
 }
 
 /// Removes the settings that the comparison of two definitions leaves out.
-pub(super) fn remove_uncompared(class: &mut Value) {
+pub(super) fn remove_uncompared_settings(class: &mut Value) {
     remove_settings_where(class, |it| it != ZeroIfAbsent);
 }
 
@@ -140,25 +140,26 @@ pub(super) fn is_zero_if_absent(pointer: &str) -> bool {
         Named(name) => pointer.rsplit('/').next() == Some(name),
         At(at) | WithTenants(at) => at == pointer,
     };
-    SETTINGS
+    SPECIAL_SETTINGS
         .iter()
         .any(|&(place, treatment)| treatment == ZeroIfAbsent && is_it(place))
 }
 
 /// True if servers of all these releases store the setting at this JSON pointer as it was sent.
-pub(super) fn is_stored_by(pointer: &str, releases: &[Release]) -> bool {
-    let is_derived = |(place, treatment): &(SettingLocation, Treatment)| match (place, treatment) {
-        (At(at), ComparedBefore(capability)) if *at == pointer => releases
-            .iter()
-            .any(|it| it.version().is_none() || capability.is_in(*it)),
-        _ => false,
-    };
-    !SETTINGS.iter().any(is_derived)
+pub(super) fn is_stored_unchanged_by(pointer: &str, releases: &[Release]) -> bool {
+    let is_derived =
+        |(place, treatment): &(SettingLocation, SettingTreatment)| match (place, treatment) {
+            (At(at), ComparedBefore(capability)) if *at == pointer => releases
+                .iter()
+                .any(|it| it.version().is_none() || capability.is_in(*it)),
+            _ => false,
+        };
+    !SPECIAL_SETTINGS.iter().any(is_derived)
 }
 
-fn remove_settings_where(class: &mut Value, is_removed: impl Fn(Treatment) -> bool) {
+fn remove_settings_where(class: &mut Value, is_removed: impl Fn(SettingTreatment) -> bool) {
     let has_tenants = class["multiTenancyConfig"]["enabled"] == true;
-    for (place, _) in SETTINGS
+    for (place, _) in SPECIAL_SETTINGS
         .iter()
         .filter(|(_, treatment)| is_removed(*treatment))
     {

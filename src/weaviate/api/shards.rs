@@ -23,11 +23,11 @@ use crate::weaviate::http::client::Client;
 pub(super) const READ_ONLY: &str = "READONLY";
 const INDEXING: &str = "INDEXING";
 /// The number of shards that are changed or asked for in parallel.
-const AT_ONCE: usize = 8;
+const PARALLEL_SHARD_REQUESTS: usize = 8;
 /// A list of shards that takes longer may be waiting for inactive tenants.
 pub(super) const SLOW_LISTING_THRESHOLD: Duration = Duration::from_secs(2);
 /// The most active tenants whose shards are asked for one by one before the list of all shards has proved slow.
-const MAX_ASKED_SINGLY: usize = 500;
+const MAX_SINGLE_SHARD_REQUESTS: usize = 500;
 
 /// True if servers of this version report every object of a batch that a read-only shard refuses. Older ones report only
 /// the first one as failed, and the others as stored although they are not (1.27, 1.32).
@@ -144,7 +144,7 @@ impl Client {
     /// all shards, during which the server activates and deactivates no tenant of that collection (1.39).
     pub(crate) fn expect_inactive_shards(&self, active: usize) {
         self.lists_shards_late
-            .fetch_or(active <= MAX_ASKED_SINGLY, Ordering::Relaxed);
+            .fetch_or(active <= MAX_SINGLE_SHARD_REQUESTS, Ordering::Relaxed);
     }
 
     /// Lists the shards of a collection. A node asks the others for the shard of each inactive tenant, and gives up
@@ -196,7 +196,10 @@ impl Client {
         }
         let path = |tenant: TenantState| format!("schema/{name}/shards?tenant={}", tenant.name);
         let lists = stream::iter(active).map(|tenant| self.list_shards(path(tenant)));
-        let mut listed = lists.buffer_unordered(AT_ONCE).try_concat().await?;
+        let mut listed = lists
+            .buffer_unordered(PARALLEL_SHARD_REQUESTS)
+            .try_concat()
+            .await?;
         listed.extend(inactive.into_iter().map(|tenant| ListedShard {
             name: tenant.name,
             status: None,
@@ -241,16 +244,24 @@ impl Client {
         let set = Vec::from_iter(shards.iter().map(|shard| async {
             if failure.get().is_none()
                 && has_time()
-                && let Err(error) = self.set_shard(name, shard, status).await
+                && let Err(error) = self.set_shard_status(name, shard, status).await
             {
                 let _ = failure.set(error);
             }
         }));
-        stream::iter(set).buffer_unordered(AT_ONCE).count().await;
+        stream::iter(set)
+            .buffer_unordered(PARALLEL_SHARD_REQUESTS)
+            .count()
+            .await;
         failure.into_inner().map_or(Ok(()), Err)
     }
 
-    async fn set_shard(&self, name: &CollectionName, shard: &str, status: &str) -> Result<()> {
+    async fn set_shard_status(
+        &self,
+        name: &CollectionName,
+        shard: &str,
+        status: &str,
+    ) -> Result<()> {
         let path = format!("schema/{name}/shards/{shard}");
         let reply = self.put(&path, &json!({"status": status})).await?;
         if reply.server_message().contains("shard not found") {

@@ -18,16 +18,16 @@ use crate::weaviate::http::client::Client;
 
 /// The longest list of tenants that counts as short. A list of at most this many tenants costs the server less than a
 /// page of objects.
-const SHORT_LIST: usize = 500;
+const MAX_SHORT_LIST_LENGTH: usize = 500;
 /// Over REST, the request for one tenant costs about as much as this many entries of the list.
-const ENTRIES_PER_REQUEST: usize = 50;
+const REQUEST_COST_IN_TENANTS: usize = 50;
 /// A request for the state of one shard costs about as much as this many shards in the list of all.
-const SHARDS_PER_REQUEST: usize = 10;
+const REQUEST_COST_IN_SHARDS: usize = 10;
 /// For each request about shards, even for one by its name, a node walks all tenants (1.39). This many of them cost
 /// about as much as one shard in the reply.
 const TENANTS_WALKED_PER_SHARD: usize = 200;
 /// Up to this number of tenants are asked for by their names while the length of the list is unknown.
-const FEW_TENANTS: usize = 20;
+const MAX_TENANTS_FETCHED_BY_NAME: usize = 20;
 
 impl Client {
     /// Declares that the job works only on these tenants of a collection. If the collection has many others,
@@ -66,7 +66,8 @@ impl Client {
         name: &CollectionName,
         tenants: &BTreeSet<String>,
     ) -> Result<Vec<TenantState>> {
-        let may_be_long = !self.tenant_lists.was_listed(name) && tenants.len() <= FEW_TENANTS;
+        let may_be_long =
+            !self.tenant_lists.was_listed(name) && tenants.len() <= MAX_TENANTS_FETCHED_BY_NAME;
         if tenants.is_empty() || may_be_long || self.is_cheaper_by_name(name, tenants.len()) {
             let names = Vec::from_iter(tenants.iter().cloned());
             return self.states_of(name, &names).await;
@@ -98,12 +99,16 @@ impl Client {
         count: usize,
     ) -> bool {
         let lists = &self.tenant_lists;
-        are_names_cheaper(count, lists.avoidable_shards(name), lists.length(name))
+        are_single_shard_requests_cheaper(
+            count,
+            lists.shards_avoided_by_filter(name),
+            lists.length(name),
+        )
     }
 
     /// True if the collection's list of tenants was long.
     pub(crate) fn has_many_tenants(&self, name: &CollectionName) -> bool {
-        self.tenant_lists.length(name) > SHORT_LIST
+        self.tenant_lists.length(name) > MAX_SHORT_LIST_LENGTH
     }
 
     /// True if the collection's list of tenants was so long that one request for each of `count` tenants costs less.
@@ -112,22 +117,25 @@ impl Client {
         name: &CollectionName,
         count: usize,
     ) -> bool {
-        self.tenant_lists.length(name) > SHORT_LIST.max(count.saturating_mul(ENTRIES_PER_REQUEST))
+        self.tenant_lists.length(name)
+            > MAX_SHORT_LIST_LENGTH.max(count.saturating_mul(REQUEST_COST_IN_TENANTS))
     }
 
     /// True if it costs less to ask for the states of `count` tenants by their names than to list all.
     fn is_cheaper_by_name(&self, name: &CollectionName, count: usize) -> bool {
         // One call over gRPC takes any number of names.
-        let is_few = self.tenant_lists.length(name) > SHORT_LIST.max(count.saturating_mul(2));
+        let is_few =
+            self.tenant_lists.length(name) > MAX_SHORT_LIST_LENGTH.max(count.saturating_mul(2));
         self.has_grpc() && is_few || self.is_cheaper_one_by_one(name, count)
     }
 }
 
 /// True if one request for each of `wanted` shards costs less than one for all `active` shards, in a collection with
 /// this many `tenants`.
-fn are_names_cheaper(wanted: usize, active: usize, tenants: usize) -> bool {
+fn are_single_shard_requests_cheaper(wanted: usize, active: usize, tenants: usize) -> bool {
     let walk = tenants / TENANTS_WALKED_PER_SHARD;
-    active > SHORT_LIST && wanted.saturating_mul(SHARDS_PER_REQUEST + walk) < active + walk
+    active > MAX_SHORT_LIST_LENGTH
+        && wanted.saturating_mul(REQUEST_COST_IN_SHARDS + walk) < active + walk
 }
 
 #[cfg(test)]
@@ -136,11 +144,11 @@ mod tests {
 
     #[test]
     fn shards_are_asked_for_by_name_only_among_many_active_ones() {
-        assert!(are_names_cheaper(8, 600, 1_000));
-        assert!(are_names_cheaper(64, 5_000, 10_000));
-        assert!(are_names_cheaper(8, 5_000, 100_000));
-        assert!(!are_names_cheaper(1, 500, 1_000));
-        assert!(!are_names_cheaper(64, 66, 100_000));
-        assert!(!are_names_cheaper(64, 5_000, 100_000));
+        assert!(are_single_shard_requests_cheaper(8, 600, 1_000));
+        assert!(are_single_shard_requests_cheaper(64, 5_000, 10_000));
+        assert!(are_single_shard_requests_cheaper(8, 5_000, 100_000));
+        assert!(!are_single_shard_requests_cheaper(1, 500, 1_000));
+        assert!(!are_single_shard_requests_cheaper(64, 66, 100_000));
+        assert!(!are_single_shard_requests_cheaper(64, 5_000, 100_000));
     }
 }

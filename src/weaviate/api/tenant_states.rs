@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
-use crate::weaviate::wire::protobuf::{Add, Fields, Wire, malformed};
+use crate::weaviate::wire::protobuf::{AddFields, Fields, Wire, malformed};
 
 /// Encodes a TenantsGetRequest. It needs at least one name; otherwise the server refuses it (1.40).
 pub(in crate::weaviate) fn encode_tenants_request(

@@ -73,7 +73,7 @@ impl Client {
             return Ok(BTreeMap::new());
         };
         let request = told::encode_tenants_request(name, tenants);
-        let asked = self.call_if_known(grpc, GrpcMethod::TenantsGet, request);
+        let asked = self.call_if_supported(grpc, GrpcMethod::TenantsGet, request);
         let Some(reply) = asked.await? else {
             return Ok(BTreeMap::new());
         };
@@ -96,7 +96,7 @@ impl Client {
             for reply in for_each_tenant(paths.iter().map(|path| self.get(path))).await {
                 let reply = reply?;
                 match reply.status {
-                    _ if is_unsupported(&reply) => {
+                    _ if lacks_single_tenant_route(&reply) => {
                         let mut all = self.list_all_tenants(name).await?;
                         let tenants = BTreeSet::from_iter(tenants.iter().copied());
                         all.retain(|state| tenants.contains(&state.name));
@@ -113,7 +113,7 @@ impl Client {
 
 /// True if the reply shows that the server cannot return a single tenant. Up to 1.26 no such path exists; in 1.27 it
 /// has other methods.
-fn is_unsupported(reply: &Reply) -> bool {
+fn lacks_single_tenant_route(reply: &Reply) -> bool {
     match reply.status {
         StatusCode::METHOD_NOT_ALLOWED => true,
         StatusCode::NOT_FOUND => reply.server_message().starts_with("path "),

@@ -29,7 +29,7 @@ use crate::weaviate::read::search_page::{Parts, SearchPage};
 const OBJECTS_TO_COMPARE: u32 = 16;
 
 /// Cursors that divide all ids evenly, from the start on.
-fn spread_cursors() -> Vec<Option<ObjectId>> {
+fn evenly_spaced_cursors() -> Vec<Option<ObjectId>> {
     const PLACES: u128 = 8;
     let cursor = |place: u128| (u128::MAX / PLACES * place).checked_sub(1);
     (0..PLACES)
@@ -63,14 +63,14 @@ impl Client {
         if let Some(seen) = known.other_server.get() {
             return Err(self.wrong_grpc_server_error(grpc, seen));
         }
-        let seen = match self.compare_first(grpc, name, tenant).await {
+        let seen = match self.compare_first_objects(grpc, name, tenant).await {
             Ok(Some(shown)) => {
                 known.add(name, shown);
                 return Ok(());
             }
             Ok(None) => format!("it has other objects in `{name}`"),
             Err(error) => {
-                let is_missing = error.message() == self.collection_is_gone(name).message();
+                let is_missing = error.message() == self.missing_collection_error(name).message();
                 if !is_missing || !self.is_listed_over_rest(name, tenant).await {
                     return Err(error);
                 }
@@ -176,7 +176,7 @@ impl Client {
     }
 
     /// Compares the first objects of a tenant over gRPC and REST; `None` if they differ.
-    async fn compare_first(
+    async fn compare_first_objects(
         &self,
         grpc: &Grpc,
         collection: &CollectionName,
@@ -191,7 +191,7 @@ impl Client {
             shown => return shown,
         };
         // One of these objects may be unreadable, which the job reports when it gets there. Any other is sufficient.
-        for after in spread_cursors() {
+        for after in evenly_spaced_cursors() {
             let single = PageRequest {
                 after,
                 limit: 1,
@@ -217,12 +217,15 @@ impl Client {
         tenant: &Tenant,
     ) -> Result<bool> {
         let mut has_objects = false;
-        for after in spread_cursors() {
+        for after in evenly_spaced_cursors() {
             let request = PageRequest {
                 after,
                 ..first_page_request(collection, tenant)
             };
-            match self.compare_protocols(grpc, &request, is_one_server).await {
+            match self
+                .compare_protocols(grpc, &request, pages_prove_same_server)
+                .await
+            {
                 Ok(Some(Shown::Nothing)) if after.is_none() => return Ok(false),
                 Ok(Some(shown)) => has_objects |= shown == Shown::Objects,
                 Ok(None) => return Ok(false),
@@ -280,13 +283,17 @@ impl Client {
             return Ok(Some(Shown::Nothing));
         }
         let is_same = self.replication(request.collection).is_some()
-            && self.shows_newest_object(grpc, &request).await?;
+            && self.grpc_shows_quorum_version(grpc, &request).await?;
         Ok(is_same.then_some(Shown::Objects))
     }
 
     /// True if gRPC returns an object with the times that a quorum has. Behind a balancer the two listings may come from
     /// different replicas, of which one is stale.
-    async fn shows_newest_object(&self, grpc: &Grpc, request: &PageRequest<'_>) -> Result<bool> {
+    async fn grpc_shows_quorum_version(
+        &self,
+        grpc: &Grpc,
+        request: &PageRequest<'_>,
+    ) -> Result<bool> {
         for (key, times) in times_from_grpc_page(&self.find(grpc, request, Parts::Keys).await?) {
             if self.times(request.collection, &key).await? == Some(times) {
                 return Ok(true);
@@ -318,7 +325,9 @@ impl Client {
         let request = ObjectRequest::times(name, key);
         if self.replication(name).is_some() {
             return match self.newest_object(request).await {
-                Ok(Some(body)) => Ok(Some(ListedPage::of_one(body, &key.tenant)?.times(0))),
+                Ok(Some(body)) => Ok(Some(
+                    ListedPage::parse_single_object(body, &key.tenant)?.times(0),
+                )),
                 Err(error) if error.is_transient() || error.kind() == Kind::Unauthorised => {
                     Err(error)
                 }
@@ -395,7 +404,7 @@ fn may_be_one_server(listed: &[KeyWithTimes], found: &[KeyWithTimes]) -> bool {
 
 /// True if both pages have the same objects with the same times, as far as both pages reach. A page that is not full
 /// reaches to the end.
-fn is_one_server(listed: &[KeyWithTimes], found: &[KeyWithTimes]) -> bool {
+fn pages_prove_same_server(listed: &[KeyWithTimes], found: &[KeyWithTimes]) -> bool {
     let is_full = |page: &&[KeyWithTimes]| page.len() >= OBJECTS_TO_COMPARE as usize;
     let full = [listed, found].into_iter().filter(is_full);
     let end = full
@@ -455,9 +464,9 @@ mod tests {
             objects(&timed)
         };
         let full: Vec<u128> = (1..=16).collect();
-        assert!(is_one_server(&[], &[]));
-        assert!(is_one_server(&page(&[1, 2]), &page(&[1, 2])));
-        assert!(is_one_server(&page(&full), &page(&full)));
+        assert!(pages_prove_same_server(&[], &[]));
+        assert!(pages_prove_same_server(&page(&[1, 2]), &page(&[1, 2])));
+        assert!(pages_prove_same_server(&page(&full), &page(&full)));
         let lacking_one: Vec<u128> = (1..=17).filter(|id| *id != 9).collect();
         for (one, two) in [
             (page(&[1, 2]), page(&[1])),
@@ -466,10 +475,10 @@ mod tests {
             (page(&full), page(&lacking_one)),
             (page(&[1, 2]), objects(&[(1, 5, 5), (2, 5, 6)])),
         ] {
-            assert!(!is_one_server(&one, &two) && !is_one_server(&two, &one));
+            assert!(!pages_prove_same_server(&one, &two) && !pages_prove_same_server(&two, &one));
         }
         // The new object lies beyond the end of the other page.
         let longer: Vec<u128> = (1..=17).collect();
-        assert!(is_one_server(&page(&full), &page(&longer)));
+        assert!(pages_prove_same_server(&page(&full), &page(&longer)));
     }
 }

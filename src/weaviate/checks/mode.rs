@@ -10,7 +10,7 @@ use crate::weaviate::http::client::Client;
 /// The values of `OPERATIONAL_MODE` under which a node refuses every write.
 pub(in crate::weaviate) const READ_ONLY_MODES: [&str; 2] = ["ReadOnly", "ScaleOut"];
 
-pub(in crate::weaviate) const END_MODE_HINT: &str =
+pub(in crate::weaviate) const END_READ_ONLY_MODE_HINT: &str =
     "set OPERATIONAL_MODE=ReadWrite on the server when it is to accept writes again";
 
 /// True for the error that names the nodes in a read-only operational mode.

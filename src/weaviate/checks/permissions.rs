@@ -13,10 +13,10 @@ use crate::weaviate::hints::{KEY_HINT, TOKEN_FLAG};
 use crate::weaviate::http::client::Client;
 
 /// A tenant name that is unlikely to match any pattern in a permission.
-const NO_TENANT: &str = "ELYSIACTL_no_such_tenant";
+const UNMATCHED_TENANT_NAME: &str = "ELYSIACTL_no_such_tenant";
 
 /// A collection name that is unlikely to match any pattern in a permission.
-const NO_COLLECTION: &str = "ELYSIACTL_no_such_collection";
+const UNMATCHED_COLLECTION_NAME: &str = "ELYSIACTL_no_such_collection";
 
 const READ_COLLECTIONS: &str = "read_collections";
 
@@ -62,7 +62,10 @@ impl Client {
             Err(error) => error.reaction() == Reaction::Suspect,
         };
         if may_hide && !self.sends_key() {
-            match self.get(&format!("schema/{NO_COLLECTION}")).await {
+            match self
+                .get(&format!("schema/{UNMATCHED_COLLECTION_NAME}"))
+                .await
+            {
                 Err(error) if error.kind() == Kind::Unauthorised => {
                     let address = self.address();
                     let message =
@@ -79,7 +82,7 @@ impl Client {
     pub async fn check_sees_tenants(&self, name: &CollectionName) -> Result<()> {
         // The tenant does not exist, or the server does not support the request (1.27, which has no roles either).
         let asked = self
-            .get(&format!("schema/{name}/tenants/{NO_TENANT}"))
+            .get(&format!("schema/{name}/tenants/{UNMATCHED_TENANT_NAME}"))
             .await;
         asked.map(drop).map_err(|error| match error.kind() {
             Kind::Unauthorised => Error::new(
@@ -133,7 +136,7 @@ impl Client {
         }
         let rights = self.permissions_of_key().await?;
         let mut reads = rights.iter().filter(|it| it.action == READ_COLLECTIONS);
-        Ok(reads.clone().next().is_some() && !reads.any(|it| is_every(it.collection())))
+        Ok(reads.clone().next().is_some() && !reads.any(|it| is_wildcard(it.collection())))
     }
 
     /// The actions that the server's report of the key's permissions rules out for a collection. Empty in case of doubt.
@@ -167,7 +170,7 @@ impl Client {
     }
 
     /// The error for a refused count. GraphQL reports it in a reply with status 200.
-    pub(in crate::weaviate) fn cannot_count(&self, name: &str, said: &str) -> Error {
+    pub(in crate::weaviate) fn count_refused_error(&self, name: &str, said: &str) -> Error {
         let message = format!("{} cannot count `{name}`: {said}", self.address());
         // The server's texts if a node is down.
         const AWAY: [&str; 3] = [
@@ -217,7 +220,7 @@ struct Scope {
     collection: Option<String>,
 }
 
-fn is_every(pattern: &str) -> bool {
+fn is_wildcard(pattern: &str) -> bool {
     matches!(pattern, "*" | ".*")
 }
 
@@ -237,7 +240,7 @@ impl Right {
     }
 
     fn reads_aliases_of(&self, name: &CollectionName) -> bool {
-        let has_every_alias = |scope: &Scope| scope.alias.as_deref().is_none_or(is_every);
+        let has_every_alias = |scope: &Scope| scope.alias.as_deref().is_none_or(is_wildcard);
         self.action == "read_aliases"
             && self.scope.as_ref().is_some_and(has_every_alias)
             && matches_glob(&self.collection().replace(".*", "*"), name.as_str())

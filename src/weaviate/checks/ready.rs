@@ -41,8 +41,8 @@ impl Client {
     pub(in crate::weaviate) async fn expect_ready(&self) -> Result<()> {
         let asked = self.get_unchecked(".well-known/ready");
         let is_ready = match asked.await?.status {
-            StatusCode::SERVICE_UNAVAILABLE => self.has_loaded().await,
-            StatusCode::NOT_FOUND => self.expect_routed().await.map(|()| true)?,
+            StatusCode::SERVICE_UNAVAILABLE => self.are_all_nodes_loaded().await,
+            StatusCode::NOT_FOUND => self.expect_gateway_route().await.map(|()| true)?,
             _ => true,
         };
         self.is_known_ready.store(is_ready, Ordering::Relaxed);
@@ -109,7 +109,7 @@ impl Client {
 
     /// Fails if the request for the server's version gets status 404, which means that a gateway has lost its route. A
     /// gateway need not pass on the request for readiness, but every command has asked for the version.
-    async fn expect_routed(&self) -> Result<()> {
+    async fn expect_gateway_route(&self) -> Result<()> {
         let asked = self.get_unchecked("meta");
         let reply = asked.await?;
         if reply.status != StatusCode::NOT_FOUND {
@@ -117,11 +117,11 @@ impl Client {
         }
         self.is_known_ready.store(false, Ordering::Relaxed);
         self.answers.are_doubted.store(true, Ordering::Relaxed);
-        Err(self.no_weaviate(&reply))
+        Err(self.missing_route_error(&reply))
     }
 
     /// True if all nodes report that their collections are loaded.
-    async fn has_loaded(&self) -> bool {
+    async fn are_all_nodes_loaded(&self) -> bool {
         self.statistics().await.is_some_and(|it| it.is_loaded())
     }
 
@@ -140,7 +140,7 @@ impl Client {
                 return error;
             }
             if error.kind() == Kind::Unauthorised {
-                return self.unless_key_expired(error).await;
+                return self.transient_if_key_renewable(error).await;
             }
             let ready = self.expect_all_ready(error.message()).await;
             ready.err().unwrap_or(error)

@@ -14,7 +14,7 @@ use crate::weaviate::replicas::options::Level;
 
 /// The result of a last look at the objects of a deletion. It is empty in a collection without replicas.
 #[derive(Default)]
-pub(super) struct Dated {
+pub(super) struct DeletionTiming {
     /// The time that the deletion must carry, in Unix milliseconds on the server's clock.
     pub time: Option<i64>,
     /// The objects that were updated too late to be deleted.
@@ -24,17 +24,17 @@ pub(super) struct Dated {
 impl Client {
     /// Finds the time that the deletion of these objects of one tenant must carry, and the objects that must stay
     /// because they were updated after `until`.
-    pub(super) async fn date_deletion(
+    pub(super) async fn choose_deletion_time(
         &self,
         name: &CollectionName,
         keys: &[Key],
         until: Option<i64>,
-    ) -> Result<Dated> {
+    ) -> Result<DeletionTiming> {
         if self.replication(name).is_none() {
-            return Ok(Dated::default());
+            return Ok(DeletionTiming::default());
         }
         let Some(first) = keys.first() else {
-            return Ok(Dated::default());
+            return Ok(DeletionTiming::default());
         };
         let request = PageRequest {
             collection: name,
@@ -42,7 +42,7 @@ impl Client {
             after: None,
             limit: keys.len() as u32,
         };
-        let stamps = match self.stamps_of_these(Level::One, &request, keys).await {
+        let stamps = match self.stamps_of_keys(Level::One, &request, keys).await {
             Err(error) if error.is_transient() => return Err(error),
             // The deletion itself finds out what became of the tenant.
             listed => listed.unwrap_or_default(),
@@ -57,7 +57,7 @@ impl Client {
             .filter_map(updated)
             .max()
             .map(|it| it.saturating_add(1));
-        Ok(Dated {
+        Ok(DeletionTiming {
             time: after_all.max(self.time_of_last_reply()),
             too_new: too_new.cloned().collect(),
         })

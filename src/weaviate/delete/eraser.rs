@@ -23,7 +23,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
 /// The number of objects whose times are asked for at the same time.
-const TIMES_AT_ONCE: usize = 8;
+const PARALLEL_TIMESTAMP_READS: usize = 8;
 
 /// Deletes objects by id.
 pub struct CollectionEraser {
@@ -126,7 +126,7 @@ impl CollectionEraser {
             .iter()
             .map(|key| self.client.times(&self.name, key))
             .collect::<Vec<_>>();
-        let times = stream::iter(times).buffered(TIMES_AT_ONCE);
+        let times = stream::iter(times).buffered(PARALLEL_TIMESTAMP_READS);
         let times: Vec<Option<Times>> = times.try_collect().await?;
         let left = batch.keys.split_off(batch.done);
         for (key, times) in left.into_iter().zip(times) {
@@ -155,10 +155,11 @@ impl CollectionEraser {
             let left = batch.keys[batch.done..].iter().take(most);
             let count = left.take_while(|key| key.tenant == first.tenant).count();
             let keys = &batch.keys[batch.done..batch.done + count];
-            let dated = Box::pin(
-                self.client
-                    .date_deletion(&self.name, keys, self.updated_until),
-            )
+            let dated = Box::pin(self.client.choose_deletion_time(
+                &self.name,
+                keys,
+                self.updated_until,
+            ))
             .await?;
             if !dated.too_new.is_empty() {
                 batch.keys.retain(|key| !dated.too_new.contains(key));
@@ -202,7 +203,7 @@ impl CollectionEraser {
 
     /// Deletes these objects by a filter on their ids. Returns false if it matched fewer than were asked for.
     async fn delete(&self, tenant: &Tenant, keys: &[Key], time: Option<i64>) -> Result<bool> {
-        // Replicas store the usual spelling, and `date_deletion` has checked the age of no other.
+        // Replicas store the usual spelling, and `choose_deletion_time` has checked the age of no other.
         let has_replicas = self.client.replication(&self.name).is_some();
         let mut deleted = 0;
         if has_replicas || !self.needs_spellings.load(Ordering::Relaxed) {

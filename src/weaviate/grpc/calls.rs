@@ -9,8 +9,8 @@ use tonic::{Code, Status};
 
 use crate::error::{Error, Remedy, Result};
 use crate::sync::erased;
-use crate::weaviate::grpc::status::{is_unanswered, is_unauthorised, is_unrouted, limit_in};
-use crate::weaviate::grpc::{Grpc, Method, Next, Pending};
+use crate::weaviate::grpc::status::{is_unanswered, is_unauthorised, is_unrouted, rate_limit_in};
+use crate::weaviate::grpc::{Grpc, Method, NextRequestBuilder, Pending};
 use crate::weaviate::hints::CHECK_GRPC_FLAG;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
@@ -19,7 +19,7 @@ use crate::weaviate::http::text::is_read_only_mode;
 use crate::weaviate::wire::protobuf::Fields;
 
 /// How long each protocol gets to show that it works, after calls have failed.
-const PROBE_TIME: Duration = Duration::from_secs(2);
+const PROTOCOL_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A reply, and the call that was started after it.
 type Answer = Result<(Bytes, Option<Pending>), Status>;
@@ -53,7 +53,7 @@ impl Client {
     }
 
     /// Like [`Client::call`]; `None` if the server, or a proxy, does not support the method.
-    pub(in crate::weaviate) async fn call_if_known(
+    pub(in crate::weaviate) async fn call_if_supported(
         &self,
         grpc: &Grpc,
         method: Method,
@@ -73,7 +73,7 @@ impl Client {
         grpc: &Grpc,
         message: Bytes,
         before: Option<Pending>,
-        next: Option<Next>,
+        next: Option<NextRequestBuilder>,
     ) -> Result<(Bytes, Option<Pending>)> {
         let method = Method::Search;
         let begin = || grpc.begin(method, message.clone(), self.key());
@@ -90,7 +90,7 @@ impl Client {
     /// The error for a call with this message that has ended with this status.
     async fn error_for_grpc_status(&self, grpc: &Grpc, message: &[u8], status: &Status) -> Error {
         let error = self.recheck_error(self.refusal(grpc, status)).await;
-        let error = self.explain_call(message, error).await;
+        let error = self.explain_call_if_unloaded(message, error).await;
         // One lost call is routine, and worth no further requests.
         let is_lasting = is_unanswered(status) && grpc.is_failing.swap(true, Ordering::Relaxed);
         if !is_lasting || !erased(self.is_only_grpc_down(grpc)).await {
@@ -111,12 +111,21 @@ impl Client {
 
     /// True if the server says over REST that it is ready, and then does not answer over gRPC.
     async fn is_only_grpc_down(&self, grpc: &Grpc) -> bool {
-        let ready = timeout(PROBE_TIME, self.get_unchecked(".well-known/ready")).await;
+        let ready = timeout(
+            PROTOCOL_PROBE_TIMEOUT,
+            self.get_unchecked(".well-known/ready"),
+        )
+        .await;
         if !matches!(ready, Ok(Ok(reply)) if reply.status.is_success()) {
             return false;
         }
         let health = grpc.begin(Method::Health, Bytes::new(), self.key());
-        match timeout(PROBE_TIME, grpc.finish(Method::Health, health, None)).await {
+        match timeout(
+            PROTOCOL_PROBE_TIMEOUT,
+            grpc.finish(Method::Health, health, None),
+        )
+        .await
+        {
             Ok(answer) => answer.is_err_and(|it| is_unanswered(&it)),
             Err(_) => true,
         }
@@ -140,7 +149,7 @@ impl Client {
         method: Method,
         pending: Pending,
         message: Bytes,
-        next: Option<Next>,
+        next: Option<NextRequestBuilder>,
     ) -> Answer {
         let key = pending.call().key.clone();
         let replies = match grpc.finish(method, pending, next).await {
@@ -173,7 +182,7 @@ impl Client {
         let mut answer = Err(status);
         let mut repeats = self.repeats(method.patience());
         while let Err(status) = &answer
-            && let Some(limit) = limit_in(status)
+            && let Some(limit) = rate_limit_in(status)
             && repeats.wait(limit, self.refusal(grpc, status)).await
         {
             answer = send(method, message.clone()).await;

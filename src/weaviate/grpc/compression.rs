@@ -17,12 +17,12 @@ use tonic::{Code, Status};
 use crate::pipe::Buffers;
 
 /// The header that names the encoding of messages.
-pub(super) const ENCODING: &str = "grpc-encoding";
+pub(super) const ENCODING_HEADER: &str = "grpc-encoding";
 /// Below this speed of one reply, gzip saves far more time than it costs the server.
 const SLOW_BYTES_PER_SECOND: f64 = 1_500_000.0;
 /// [`SLOW_BYTES_PER_SECOND`] holds while at most this number of requests share the link. Each of more requests gets
 /// less of the same link.
-const USUAL_REQUESTS: usize = 3;
+const USUAL_PARALLEL_REQUESTS: usize = 3;
 /// The minimum size of a reply whose speed is measured, and of a request that can prove a fast link. Smaller ones say
 /// nothing about the speed.
 const MIN_MEASURED_BYTES: usize = 32 << 10;
@@ -30,7 +30,7 @@ const MIN_MEASURED_BYTES: usize = 32 << 10;
 /// have waited for a processor.
 const MIN_MEASURED_DELAY: Duration = Duration::from_millis(400);
 /// The gzip level of requests. The fastest level makes vectors larger.
-const LEVEL: Compression = Compression::new(3);
+const GZIP_LEVEL: Compression = Compression::new(3);
 
 /// What is known about the speed of the network link to the server. Clones share it.
 #[derive(Clone, Default)]
@@ -54,7 +54,7 @@ impl Link {
         is_slow.load(Ordering::Relaxed) && !self.0.refuses_gzip.load(Ordering::Relaxed)
     }
 
-    pub fn wants_packed_replies(&self) -> bool {
+    pub fn wants_compressed_replies(&self) -> bool {
         self.is_gzip_useful(&self.0.has_slow_replies)
     }
 
@@ -75,8 +75,13 @@ impl Link {
     /// Records how long a request took, to learn the speed of the link. Buffers may take one at once, so only a quick
     /// answer proves a fast link.
     pub fn sent(&self, bytes: usize, held_back: Duration, answered: Option<Duration>) {
-        let requests = (Arc::strong_count(&self.0.requests) - 1).max(USUAL_REQUESTS);
-        let is_slow = |took| is_slow(bytes.saturating_mul(requests) / USUAL_REQUESTS, took);
+        let requests = (Arc::strong_count(&self.0.requests) - 1).max(USUAL_PARALLEL_REQUESTS);
+        let is_slow = |took| {
+            is_slow(
+                bytes.saturating_mul(requests) / USUAL_PARALLEL_REQUESTS,
+                took,
+            )
+        };
         if held_back >= MIN_MEASURED_DELAY && is_slow(held_back) {
             self.0.has_slow_requests.store(true, Ordering::Relaxed);
         } else if bytes >= MIN_MEASURED_BYTES && answered.is_some_and(|took| !is_slow(took)) {
@@ -91,7 +96,7 @@ impl Link {
             return None;
         }
         let mut packed = Vec::new();
-        GzEncoder::new(message, LEVEL)
+        GzEncoder::new(message, GZIP_LEVEL)
             .read_to_end(&mut packed)
             .ok()?;
         (packed.len() < message.len()).then(|| packed.into())

@@ -16,7 +16,7 @@ use crate::weaviate::http::certificates::ClientCertificate;
 use crate::weaviate::http::connection::Connection;
 
 /// The maximum number of HTTP/2 connections: as many as a job has workers by default for a far server.
-const MOST_CONNECTIONS: usize = 8;
+const MAX_CONNECTIONS: usize = 8;
 
 /// The target, the settings, and the current connections.
 pub(super) struct SharedConnection {
@@ -25,10 +25,10 @@ pub(super) struct SharedConnection {
     pub patience: Duration,
     /// The local socket to connect to instead, for a tunnel through a proxy.
     socket: Option<PathBuf>,
-    current: Mutex<Current>,
+    current: Mutex<CurrentConnections>,
 }
 
-struct Current {
+struct CurrentConnections {
     /// One client for each connection; never empty. Each call holds the one that it uses.
     http: Vec<Arc<reqwest::Client>>,
     number: u64,
@@ -50,7 +50,7 @@ impl SharedConnection {
             connection: connection.clone(),
             address: address.to_owned(),
             patience,
-            current: Mutex::new(Current {
+            current: Mutex::new(CurrentConnections {
                 http,
                 number: 0,
                 certificate,
@@ -68,7 +68,7 @@ impl SharedConnection {
             current.http = vec![http];
         }
         let are_busy = current.http.iter().all(|it| Arc::strong_count(it) > 1);
-        if are_busy && current.http.len() < MOST_CONNECTIONS {
+        if are_busy && current.http.len() < MAX_CONNECTIONS {
             current.http.extend(self.open().ok());
         }
         let idlest = current.http.iter().min_by_key(|it| Arc::strong_count(it));
@@ -95,7 +95,7 @@ impl SharedConnection {
         }
     }
 
-    fn current(&self) -> MutexGuard<'_, Current> {
+    fn current(&self) -> MutexGuard<'_, CurrentConnections> {
         self.current.lock()
     }
 }

@@ -10,16 +10,16 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AF
 use reqwest::StatusCode;
 use tonic::{Code, Status};
 
-use super::compression::{ENCODING, Link, unpack};
-use super::status::{GATEWAY_STATUS, limit_in};
+use super::compression::{ENCODING_HEADER, Link, unpack};
+use super::status::{GATEWAY_STATUS_KEY, rate_limit_in};
 use crate::pipe::{Buffer, Buffers};
 use crate::retry::Route;
-use crate::weaviate::http::abandoned::Abandoned;
+use crate::weaviate::http::abandoned::AbandonedRequests;
 use crate::weaviate::http::reply::{means_timed_out, means_unavailable};
 use crate::weaviate::http::text::innermost_cause;
 use crate::weaviate::http::throttle::Throttle;
 use crate::weaviate::http::tls::TlsProblem;
-use crate::weaviate::http::transfer::{Lost, Transfer};
+use crate::weaviate::http::transfer::{LostReply, Transfer};
 
 /// The bytes before each message: a compression flag and the length.
 const MESSAGE_PREFIX_BYTES: usize = 5;
@@ -42,7 +42,7 @@ pub(super) struct Call {
     pub buffers: Buffers,
     pub link: Link,
     pub throttle: Arc<Throttle>,
-    pub abandoned: Arc<Abandoned>,
+    pub abandoned: Arc<AbandonedRequests>,
 }
 
 impl Call {
@@ -50,20 +50,24 @@ impl Call {
     pub async fn make(&self, message: Bytes) -> Result<Bytes, Status> {
         let pass = self.throttle.enter().await;
         let answer = self.send(message).await;
-        pass.end(answer.as_ref().err().and_then(limit_in));
+        pass.end(answer.as_ref().err().and_then(rate_limit_in));
         answer
     }
 
     async fn send(&self, message: Bytes) -> Result<Bytes, Status> {
         let packed = self.link.pack(&message);
-        if packed.is_some() || self.link.wants_packed_replies() {
-            let body = packed.map_or_else(|| framed(message.clone(), false), |it| framed(it, true));
+        if packed.is_some() || self.link.wants_compressed_replies() {
+            let body = packed.map_or_else(
+                || with_message_prefix(message.clone(), false),
+                |it| with_message_prefix(it, true),
+            );
             match self.exchange(body, true).await {
                 Err(status) if self.link.note_gzip_refusal(&status) => {}
                 answer => return answer,
             }
         }
-        self.exchange(framed(message, false), false).await
+        self.exchange(with_message_prefix(message, false), false)
+            .await
     }
 
     async fn exchange(&self, body: [Bytes; 2], with_gzip: bool) -> Result<Bytes, Status> {
@@ -74,7 +78,7 @@ impl Call {
             .header(TE, "trailers");
         if with_gzip {
             request = request
-                .header(ENCODING, "gzip")
+                .header(ENCODING_HEADER, "gzip")
                 .header("grpc-accept-encoding", "gzip");
         }
         if let Some(key) = &self.key {
@@ -100,7 +104,10 @@ impl Call {
             return Err(status_from_http_reply(head.status, &head.headers));
         }
         let mut reply = Reply::new(self.limit, &self.buffers);
-        reply.may_be_packed = head.headers.get(ENCODING).is_some_and(|it| it == "gzip");
+        reply.may_be_packed = head
+            .headers
+            .get(ENCODING_HEADER)
+            .is_some_and(|it| it == "gzip");
         let began = Instant::now();
         let mut trailers = HeaderMap::new();
         while let Some(frame) = transfer
@@ -123,7 +130,7 @@ impl Call {
     }
 }
 
-fn framed(message: Bytes, is_packed: bool) -> [Bytes; 2] {
+fn with_message_prefix(message: Bytes, is_packed: bool) -> [Bytes; 2] {
     let mut prefix = BytesMut::with_capacity(MESSAGE_PREFIX_BYTES);
     prefix.put_u8(is_packed.into());
     prefix.put_u32(message.len() as u32);
@@ -172,7 +179,7 @@ fn status_from_http_reply(status: StatusCode, headers: &HeaderMap) -> Status {
     let mut answer = Status::new(code, format!("returned {status} without a gRPC status"));
     answer
         .metadata_mut()
-        .insert(GATEWAY_STATUS, status.as_u16().into());
+        .insert(GATEWAY_STATUS_KEY, status.as_u16().into());
     let asked = headers
         .get(RETRY_AFTER)
         .and_then(|asked| asked.to_str().ok());
@@ -184,17 +191,17 @@ fn status_from_http_reply(status: StatusCode, headers: &HeaderMap) -> Status {
 
 /// The status for a proxy's reply with this HTTP status.
 #[cfg(test)]
-pub(in crate::weaviate) fn answer_of_proxy(status: u16) -> Status {
+pub(in crate::weaviate) fn status_from_proxy_reply(status: u16) -> Status {
     let status = StatusCode::from_u16(status).expect("a status");
     status_from_http_reply(status, &HeaderMap::new())
 }
 
 /// The gRPC status for a lost reply. Connection errors are transient, except for a refusal by TLS.
-fn connection_error_status(why: Lost) -> Status {
+fn connection_error_status(why: LostReply) -> Status {
     let cause = match why {
-        Lost::Silent => return Status::deadline_exceeded("timed out"),
-        Lost::Cut(cause) => return Status::deadline_exceeded(innermost_cause(&cause)),
-        Lost::Failed(cause) => cause,
+        LostReply::Silent => return Status::deadline_exceeded("timed out"),
+        LostReply::Cut(cause) => return Status::deadline_exceeded(innermost_cause(&cause)),
+        LostReply::Failed(cause) => cause,
     };
     match (cause.is_timeout(), cause.is_connect()) {
         (true, true) => return Status::unavailable("timed out"),
@@ -339,7 +346,7 @@ mod tests {
     #[test]
     fn a_message_is_sent_after_its_prefix() {
         for length in [0, 7, 70_000] {
-            let sent = framed(vec![7; length].into(), false).concat();
+            let sent = with_message_prefix(vec![7; length].into(), false).concat();
             assert_eq!(sent[0], 0);
             assert_eq!(sent[1..5], (length as u32).to_be_bytes());
             assert_eq!(sent[5..], vec![7; length]);

@@ -11,16 +11,16 @@ use tonic::Status;
 
 use super::exchange::Call;
 use super::network::Thread;
-use crate::weaviate::http::abandoned::Tracked;
+use crate::weaviate::http::abandoned::TrackedRequest;
 
 /// Creates the next request from a reply; `None` if there is none.
-pub(in crate::weaviate) type Next = Box<dyn FnOnce(&[u8]) -> Option<Bytes> + Send>;
+pub(in crate::weaviate) type NextRequestBuilder = Box<dyn FnOnce(&[u8]) -> Option<Bytes> + Send>;
 
 /// A call whose reply was not read yet. Dropping it abandons the call.
 pub(in crate::weaviate) struct Pending {
     call: Call,
-    answer: Tracked<AbortOnDropHandle<Answer>>,
-    next: oneshot::Sender<Next>,
+    answer: TrackedRequest<AbortOnDropHandle<Answer>>,
+    next: oneshot::Sender<NextRequestBuilder>,
 }
 
 /// A reply, and the call that was started after it.
@@ -29,7 +29,7 @@ type Answer = Result<(Bytes, Option<Pending>), Status>;
 impl Pending {
     /// Sends a message from the thread of `network`.
     pub(super) fn start(network: &Thread, call: Call, message: Bytes) -> Self {
-        let (next, mut word) = oneshot::channel::<Next>();
+        let (next, mut word) = oneshot::channel::<NextRequestBuilder>();
         let calling = {
             let network = network.clone();
             let call = call.clone();
@@ -56,7 +56,7 @@ impl Pending {
     }
 
     /// The reply, and the following call if `next` creates one.
-    pub(super) async fn reply(self, network: &Thread, next: Option<Next>) -> Answer {
+    pub(super) async fn reply(self, network: &Thread, next: Option<NextRequestBuilder>) -> Answer {
         let too_late = next.and_then(|next| self.next.send(next).err());
         let answered = self
             .answer
@@ -73,7 +73,7 @@ fn start_following_call(
     network: &Thread,
     call: &Call,
     reply: &[u8],
-    next: Next,
+    next: NextRequestBuilder,
 ) -> Option<Pending> {
     let message = next(reply)?;
     Some(Pending::start(network, call.clone(), message))
@@ -84,10 +84,10 @@ mod tests {
     use super::super::{Grpc, Method};
     use super::*;
     use crate::sandbox::{Fault, Rule, Sandbox, Settings, When};
-    use crate::weaviate::wire::protobuf::Add;
+    use crate::weaviate::wire::protobuf::AddFields;
 
     /// Repeats the same request once.
-    fn once_more() -> Option<Next> {
+    fn once_more() -> Option<NextRequestBuilder> {
         Some(Box::new(|reply| (!reply.is_empty()).then(message)))
     }
 

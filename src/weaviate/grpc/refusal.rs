@@ -37,7 +37,7 @@ impl Client {
             return refused("rejects the message as too large").with_reaction(Reaction::TooLarge);
         }
         if let Some(name) = missing_class(&said) {
-            return self.collection_is_gone(name);
+            return self.missing_collection_error(name);
         }
         if gateway_status(status).is_some_and(|it| certificates::is_gateway_outage(address, it)) {
             return transient("is not available").with_hint(certificates::GATEWAY_HINT);
@@ -65,7 +65,7 @@ impl Client {
             Code::Cancelled | Code::Aborted | Code::ResourceExhausted => {
                 transient("is not available").with_reaction(Reaction::Transient { after })
             }
-            Code::Unknown | Code::Internal | Code::DataLoss if is_final(&said) => {
+            Code::Unknown | Code::Internal | Code::DataLoss if is_permanent_failure(&said) => {
                 self.with_tenant_hint(refused("refused"), &said)
             }
             Code::Unknown | Code::Internal | Code::DataLoss if is_read_only(&said) => {
@@ -75,7 +75,7 @@ impl Client {
                 transient("failed").with_reaction(Reaction::Suspect)
             }
             Code::FailedPrecondition => match TlsProblem::of(&said) {
-                Some(trouble) => certificates::outage_if_served(
+                Some(trouble) => certificates::transient_if_served_before(
                     address,
                     refused("cannot be used").with_hint(trouble.hint),
                 ),
@@ -86,7 +86,7 @@ impl Client {
     }
 
     /// The error for a read of a collection that the server does not have.
-    pub(in crate::weaviate) fn collection_is_gone(&self, name: impl Display) -> Error {
+    pub(in crate::weaviate) fn missing_collection_error(&self, name: impl Display) -> Error {
         let message = format!("collection `{name}` no longer exists");
         self.refused(message)
             .with_hint("it was deleted while it was read")
@@ -100,7 +100,7 @@ fn missing_class(said: &str) -> Option<&str> {
 }
 
 /// True for texts after which a retry does not help.
-fn is_final(said: &str) -> bool {
+fn is_permanent_failure(said: &str) -> bool {
     const WORDS: [&str; 7] = [
         "could not find class",
         "class not found",

@@ -8,15 +8,15 @@ use tonic::{Code, Status};
 use crate::weaviate::http::throttle::Limit;
 
 /// In the metadata of a status that stands for the reply of a gateway: the HTTP status of that reply.
-pub(super) const GATEWAY_STATUS: &str = "gateway-status";
+pub(super) const GATEWAY_STATUS_KEY: &str = "gateway-status";
 
 pub(super) fn gateway_status(status: &Status) -> Option<u16> {
-    let text = status.metadata().get(GATEWAY_STATUS)?;
+    let text = status.metadata().get(GATEWAY_STATUS_KEY)?;
     text.to_str().ok()?.parse().ok()
 }
 
 /// The kind of limit on requests that may have refused the call, if any.
-pub(super) fn limit_in(status: &Status) -> Option<Limit> {
+pub(super) fn rate_limit_in(status: &Status) -> Option<Limit> {
     match (gateway_status(status), status.code()) {
         (Some(429), _) => Some(Limit::Stated),
         (Some(503), _) => Some(Limit::Suspected),

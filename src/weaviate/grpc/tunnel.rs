@@ -17,7 +17,7 @@ use crate::proxy::Proxy;
 use crate::sync::Mutex;
 
 /// The maximum size of the header of the proxy's reply.
-const LONGEST_HEAD: usize = 16 << 10;
+const MAX_REPLY_HEADER_BYTES: usize = 16 << 10;
 
 /// A local socket whose connections are forwarded through an HTTP proxy. Dropping it closes the socket.
 pub(super) struct Tunnel {
@@ -100,7 +100,7 @@ impl ProxyRoute {
         far.write_all(self.request.as_bytes()).await?;
         let mut head = Vec::new();
         // Read byte by byte, because the bytes after the header belong to the server.
-        while !head.ends_with(b"\r\n\r\n") && head.len() < LONGEST_HEAD {
+        while !head.ends_with(b"\r\n\r\n") && head.len() < MAX_REPLY_HEADER_BYTES {
             head.push(far.read_u8().await?);
         }
         let head = String::from_utf8_lossy(&head).into_owned();

@@ -19,12 +19,12 @@ const ABANDONED_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The abandoned requests of one command to one server.
 #[derive(Default)]
-pub(in crate::weaviate) struct Abandoned {
+pub(in crate::weaviate) struct AbandonedRequests {
     are_kept: AtomicBool,
     tasks: TaskTracker,
 }
 
-impl Abandoned {
+impl AbandonedRequests {
     /// From now on, lets abandoned requests continue instead of cancelling them.
     pub fn keep(&self) {
         // A closed tracker still takes tasks, and only a closed one can be waited for.
@@ -40,22 +40,25 @@ impl Abandoned {
     }
 
     /// Wraps a request, so that it counts as abandoned if it is dropped before its end.
-    pub fn track<F: Future + Send + Unpin + 'static>(self: &Arc<Self>, request: F) -> Tracked<F> {
-        Tracked {
+    pub fn track<F: Future + Send + Unpin + 'static>(
+        self: &Arc<Self>,
+        request: F,
+    ) -> TrackedRequest<F> {
+        TrackedRequest {
             request: Some(request),
             abandoned: self.clone(),
         }
     }
 }
 
-/// A request that counts as abandoned if it is dropped before its end. See [`Abandoned::track`].
-pub(in crate::weaviate) struct Tracked<F: Future + Send + Unpin + 'static> {
+/// A request that counts as abandoned if it is dropped before its end. See [`AbandonedRequests::track`].
+pub(in crate::weaviate) struct TrackedRequest<F: Future + Send + Unpin + 'static> {
     /// The request; `None` after it has ended.
     pub request: Option<F>,
-    abandoned: Arc<Abandoned>,
+    abandoned: Arc<AbandonedRequests>,
 }
 
-impl<F: Future + Send + Unpin + 'static> Future for Tracked<F> {
+impl<F: Future + Send + Unpin + 'static> Future for TrackedRequest<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
@@ -68,7 +71,7 @@ impl<F: Future + Send + Unpin + 'static> Future for Tracked<F> {
     }
 }
 
-impl<F: Future + Send + Unpin + 'static> Drop for Tracked<F> {
+impl<F: Future + Send + Unpin + 'static> Drop for TrackedRequest<F> {
     fn drop(&mut self) {
         if let Some(request) = self.request.take()
             && self.abandoned.are_kept.load(Ordering::Acquire)

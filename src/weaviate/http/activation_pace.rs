@@ -15,11 +15,11 @@ use tokio::time::{Instant, sleep_until};
 use crate::sync::Mutex;
 
 /// How long the server reserves the mappings of an activation.
-const RESERVATION: Duration = Duration::from_secs(62);
+const MAPPING_RESERVATION_TIME: Duration = Duration::from_secs(62);
 /// The longest pause for one tenant. A command that activates so few is not the cause of a refusal.
-const LONGEST_GAP: Duration = Duration::from_secs(2);
+const MAX_PAUSE_PER_TENANT: Duration = Duration::from_secs(2);
 /// The time without a refusal in which the pause halves.
-const HALF_LIFE: Duration = Duration::from_mins(15);
+const PAUSE_HALF_LIFE: Duration = Duration::from_mins(15);
 
 /// The pace of the activations of one command at one server.
 #[derive(Default)]
@@ -61,8 +61,8 @@ impl PaceState {
             return self.next_start;
         }
         if let Some((refused, gap)) = self.refusal {
-            let gap = gap.mul_f64(0.5_f64.powf((now - refused).div_duration_f64(HALF_LIFE)));
-            self.next_start = Some(now + (gap * tenants).min(RESERVATION));
+            let gap = gap.mul_f64(0.5_f64.powf((now - refused).div_duration_f64(PAUSE_HALF_LIFE)));
+            self.next_start = Some(now + (gap * tenants).min(MAPPING_RESERVATION_TIME));
         }
         None
     }
@@ -75,7 +75,7 @@ impl PaceState {
     fn record_refusal(&mut self, now: Instant) {
         self.forget_expired(now);
         let reserved: u32 = self.recent.iter().map(|(_, tenants)| *tenants).sum();
-        let gap = (RESERVATION * 2 / reserved.max(1)).min(LONGEST_GAP);
+        let gap = (MAPPING_RESERVATION_TIME * 2 / reserved.max(1)).min(MAX_PAUSE_PER_TENANT);
         // The refused request waits as any retry does.
         self.refusal = Some((now, gap));
         self.next_start = None;
@@ -84,7 +84,7 @@ impl PaceState {
     fn forget_expired(&mut self, now: Instant) {
         let expired = self
             .recent
-            .partition_point(|&(accepted, _)| now - accepted > RESERVATION);
+            .partition_point(|&(accepted, _)| now - accepted > MAPPING_RESERVATION_TIME);
         self.recent.drain(..expired);
     }
 }
@@ -110,12 +110,12 @@ mod tests {
         let mut state = PaceState::default();
         let start = Instant::now();
         assert_eq!(activated_in_a_minute(&mut state, start), 62_000);
-        let refused = start + RESERVATION * 3;
+        let refused = start + MAPPING_RESERVATION_TIME * 3;
         state.record_accepted(refused, 1_000);
         state.record_refusal(refused);
         let slowed = activated_in_a_minute(&mut state, refused);
         assert!((490..=530).contains(&slowed), "{slowed}");
-        let eased = activated_in_a_minute(&mut state, refused + HALF_LIFE);
+        let eased = activated_in_a_minute(&mut state, refused + PAUSE_HALF_LIFE);
         assert!((980..=1_060).contains(&eased), "{eased}");
     }
 

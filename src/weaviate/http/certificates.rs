@@ -29,7 +29,7 @@ fn has_served(address: &str) -> bool {
 }
 
 /// Makes the `refusal` of a TLS handshake transient if `address` has served this process.
-pub(in crate::weaviate) fn outage_if_served(address: &str, refusal: Error) -> Error {
+pub(in crate::weaviate) fn transient_if_served_before(address: &str, refusal: Error) -> Error {
     if !has_served(address) {
         return refusal;
     }
@@ -53,7 +53,7 @@ impl ClientCertificate {
     /// change of the files is missed.
     pub fn of(connection: &Connection) -> Self {
         let hash = |path| Some(blake3::hash(&read_pem(path).ok()?));
-        let files = connection.client_files();
+        let files = connection.client_certificate_files();
         ClientCertificate(files.and_then(|(cert, key)| Some([hash(cert)?, hash(key)?])))
     }
 

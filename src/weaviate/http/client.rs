@@ -20,7 +20,7 @@ use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::certificates::ClientCertificate;
 use crate::weaviate::http::connection::{Connection, Transport};
 use crate::weaviate::http::key::RenewableKey;
-use crate::weaviate::http::loading::Loading;
+use crate::weaviate::http::loading::CollectionLoadTracker;
 use crate::weaviate::replicas::options::Replicas;
 use crate::weaviate::replicas::state::ReplicatedCollections;
 use crate::weaviate::tenant_memory::TenantLists;
@@ -32,7 +32,7 @@ pub(in crate::weaviate) mod requests;
 mod round_trips;
 pub(in crate::weaviate) mod server_facts;
 
-use confirmations::{Confirmations, Shown};
+use confirmations::{GrpcConfirmations, Shown};
 use server_facts::{CachedAnswers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
@@ -76,7 +76,7 @@ pub struct Client {
     /// True after the first attempt to connect to gRPC, whatever its result.
     is_grpc_tried: AtomicBool,
     pub(in crate::weaviate) next_grpc_attempt: Mutex<Option<NextGrpcAttempt>>,
-    pub(in crate::weaviate) confirmations: Confirmations,
+    pub(in crate::weaviate) confirmations: GrpcConfirmations,
     /// True after a successful call: this address belongs to a Weaviate server.
     pub(super) has_answered: AtomicBool,
     pub(in crate::weaviate) count_methods: CountMethods,
@@ -86,7 +86,7 @@ pub struct Client {
     /// Whether the first list of a collection's nodes was late, although no node had timed out.
     pub(in crate::weaviate) lists_nodes_late: OnceLock<bool>,
     pub(in crate::weaviate) tenant_lists: Arc<TenantLists>,
-    pub(in crate::weaviate) loading: Loading,
+    pub(in crate::weaviate) loading: CollectionLoadTracker,
     replicas: Replicas,
     /// A client for the address of each node, if they were given.
     pub(in crate::weaviate) nodes: Vec<Client>,
@@ -158,7 +158,7 @@ impl Client {
             lists_shards_late: AtomicBool::new(false),
             lists_nodes_late: OnceLock::new(),
             tenant_lists: Arc::default(),
-            loading: Loading::default(),
+            loading: CollectionLoadTracker::default(),
             replicas: Replicas::default(),
             nodes: Vec::new(),
             replicated: ReplicatedCollections::default(),
@@ -168,7 +168,7 @@ impl Client {
             connections_opened: Mutex::new(Instant::now()),
             is_near: AtomicBool::new(earlier.is_some_and(|it| !it.is_far())),
             shared: Arc::default(),
-            confirmations: Confirmations::default(),
+            confirmations: GrpcConfirmations::default(),
             has_answered: AtomicBool::new(earlier.is_some()),
             is_known_ready: AtomicBool::new(earlier.is_some()),
             usual_reply: AtomicUsize::new(0),
@@ -281,7 +281,7 @@ impl Client {
     }
 
     /// True if a write with this stamp, in Unix milliseconds, had time to reach every replica before the first request.
-    pub(in crate::weaviate) fn is_before_run(&self, stamp: i64) -> bool {
+    pub(in crate::weaviate) fn was_replicated_before_run(&self, stamp: i64) -> bool {
         const IN_FLIGHT: Duration = Duration::from_secs(2);
         let stamp = Duration::from_millis(stamp.try_into().unwrap_or(0));
         let first = self
@@ -361,7 +361,7 @@ impl Client {
     }
 
     /// The approximate size of an object in a REST listing, in bytes; 0 before the first listing.
-    pub(in crate::weaviate) fn usual_object(&self) -> usize {
+    pub(in crate::weaviate) fn typical_object_bytes(&self) -> usize {
         self.usual_object.load(Ordering::Relaxed)
     }
 
@@ -401,7 +401,7 @@ impl Client {
 
     /// The gRPC client, if the objects of this collection have confirmed it.
     pub(in crate::weaviate) fn grpc_for(&self, name: &CollectionName) -> Option<&Grpc> {
-        if self.confirmations.shown_by(name) != Some(Shown::Objects) {
+        if self.confirmations.evidence_from(name) != Some(Shown::Objects) {
             return None;
         }
         self.grpc.get().map(Arc::as_ref)

@@ -28,7 +28,7 @@ const STREAM_WINDOW: u32 = 16 << 20;
 /// The receive window of all replies on a connection together, in bytes.
 const CONNECTION_WINDOW: u32 = 64 << 20;
 /// How long an unused connection for REST is kept. The server closes it after 10 s.
-pub(super) const IDLE: Duration = Duration::from_secs(8);
+pub(super) const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The address of a server and all connection settings. Secrets are printed as `[REDACTED]`.
 #[derive(Clone, Debug)]
@@ -153,7 +153,7 @@ impl Connection {
     /// An HTTP client with the certificates and headers of this connection.
     pub(in crate::weaviate) fn http(&self) -> Result<reqwest::Client> {
         let builder = self.builder(&self.url, &[b"h2", b"http/1.1"])?;
-        self.build(builder.pool_idle_timeout(IDLE))
+        self.build(builder.pool_idle_timeout(IDLE_CONNECTION_TIMEOUT))
     }
 
     /// Like [`Connection::http`], but uses HTTP/2 from the start, with receive windows that fit pages. If a local
@@ -199,7 +199,7 @@ impl Connection {
         if let Some(ca_cert) = &self.ca_cert
             && !self.insecure
         {
-            let config = trust::tls_config(ca_cert, self.client_files(), protocols)?;
+            let config = trust::tls_config(ca_cert, self.client_certificate_files(), protocols)?;
             return Ok(builder.tls_backend_preconfigured(config));
         }
         if url.trim().starts_with("http://") && !proxy.is_some_and(|proxy| proxy.is_tls()) {
@@ -230,12 +230,12 @@ impl Connection {
         Ok(map)
     }
 
-    pub(super) fn client_files(&self) -> Option<(&Path, &Path)> {
+    pub(super) fn client_certificate_files(&self) -> Option<(&Path, &Path)> {
         Some((self.client_cert.as_deref()?, self.client_key.as_deref()?))
     }
 
     fn identity(&self) -> Result<Option<reqwest::Identity>> {
-        let Some((cert, key)) = self.client_files() else {
+        let Some((cert, key)) = self.client_certificate_files() else {
             return Ok(None);
         };
         let mut pem =

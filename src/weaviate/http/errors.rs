@@ -12,7 +12,7 @@ use crate::weaviate::http::client::{Client, Role};
 use crate::weaviate::http::reply::{Reply, means_timed_out, means_unavailable};
 use crate::weaviate::http::text::{innermost_cause, is_read_only};
 use crate::weaviate::http::tls::TlsProblem;
-use crate::weaviate::http::transfer::Lost;
+use crate::weaviate::http::transfer::LostReply;
 use crate::weaviate::http::web_page::describe as describe_page;
 
 const LOST_CONNECTION_PREFIX: &str = "lost the connection to";
@@ -44,7 +44,7 @@ impl Client {
         let status = reply.status;
         if status.is_success() && reply.is_foreign() {
             let what = describe_page(&reply.start()).unwrap_or_else(|| "a text".to_owned());
-            return Err(self.not_weaviate(&format!(
+            return Err(self.foreign_reply_error(&format!(
                 "{} returned {what} instead of JSON: {status}",
                 self.address()
             )));
@@ -64,7 +64,7 @@ impl Client {
             )
         };
         Err(match status.as_u16() {
-            404 if reply.is_foreign() => return Err(self.no_weaviate(&reply)),
+            404 if reply.is_foreign() => return Err(self.missing_route_error(&reply)),
             407 => match &self.proxy {
                 Some(proxy) => proxy::refused(proxy),
                 None => return Ok(reply),
@@ -87,7 +87,9 @@ impl Client {
                 .refused(message("has reached a usage limit"))
                 .of_object_limit(reply.is_object_limit())
                 .with_hint("raise the usage limit of the server; retrying does not help"),
-            400 if was_cut(&said) => Error::timed_out(message("received an incomplete request")),
+            400 if was_request_truncated(&said) => {
+                Error::timed_out(message("received an incomplete request"))
+            }
             code if means_timed_out(code) => {
                 self.unavailable(&reply).with_reaction(Reaction::TimedOut {
                     after: reply.retry_after,
@@ -116,19 +118,19 @@ impl Client {
     }
 
     /// The error for a path that does not exist, although every Weaviate has it.
-    pub(in crate::weaviate) fn no_weaviate(&self, reply: &Reply) -> Error {
+    pub(in crate::weaviate) fn missing_route_error(&self, reply: &Reply) -> Error {
         let status = reply.status;
         let said = message_suffix(&reply.server_message());
         let message = format!(
             "{} has no Weaviate at this path: {status}{said}",
             self.address()
         );
-        self.not_weaviate(&message)
+        self.foreign_reply_error(&message)
     }
 
     /// The error for a reply that does not come from Weaviate. If Weaviate was reached before, it is transient;
     /// otherwise the address is wrong.
-    fn not_weaviate(&self, message: &str) -> Error {
+    fn foreign_reply_error(&self, message: &str) -> Error {
         if self.shared.routes.has_rest.load(Ordering::Relaxed) {
             Error::transient(message)
         } else {
@@ -180,19 +182,19 @@ impl Client {
         }
     }
 
-    pub(super) fn lost_reply_error(&self, why: Lost) -> Error {
+    pub(super) fn lost_reply_error(&self, why: LostReply) -> Error {
         match why {
-            Lost::Silent => self
+            LostReply::Silent => self
                 .unreachable(LOST_CONNECTION_PREFIX, "timed out")
                 .with_reaction(TIMED_OUT),
-            Lost::Cut(cause) => self
+            LostReply::Cut(cause) => self
                 .unreachable(LOST_CONNECTION_PREFIX, &innermost_cause(&cause))
                 .with_reaction(TIMED_OUT),
-            Lost::Failed(cause) => self.no_reply(cause),
+            LostReply::Failed(cause) => self.no_reply_error(cause),
         }
     }
 
-    fn no_reply(&self, cause: reqwest::Error) -> Error {
+    fn no_reply_error(&self, cause: reqwest::Error) -> Error {
         let why = innermost_cause(&cause);
         if let Some(trouble) = TlsProblem::of(&why) {
             let message = format!(
@@ -201,7 +203,7 @@ impl Client {
                 trouble.describe(&why)
             );
             let refusal = self.refused(message).with_hint(trouble.hint);
-            return certificates::outage_if_served(self.address(), refusal);
+            return certificates::transient_if_served_before(self.address(), refusal);
         }
         if let Some(proxy) = &self.proxy
             && why.contains("proxy authorization")
@@ -228,7 +230,7 @@ impl Client {
         };
         match (cause.is_timeout(), cause.is_connect()) {
             (true, true) => self.unreachable(what, "timed out"),
-            (true, false) => self.lost_reply_error(Lost::Silent),
+            (true, false) => self.lost_reply_error(LostReply::Silent),
             (false, _) => self.unreachable(what, &why),
         }
     }
@@ -248,7 +250,7 @@ impl Client {
 #[cfg(test)]
 impl Client {
     /// The error for a reply with this status and this text as the server's message.
-    pub(in crate::weaviate) fn judge_text(&self, status: u16, text: &str) -> Error {
+    pub(in crate::weaviate) fn error_for_reply_text(&self, status: u16, text: &str) -> Error {
         let body = if text.is_empty() || text.starts_with('<') {
             text.to_owned()
         } else {
@@ -268,7 +270,7 @@ impl Client {
 }
 
 /// True if the server received an incomplete request, because the connection broke on the way.
-fn was_cut(said: &str) -> bool {
+fn was_request_truncated(said: &str) -> bool {
     const SIGNS: [&str; 6] = [
         "connection reset",
         "unexpected EOF",

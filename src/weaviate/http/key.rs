@@ -12,7 +12,7 @@ use crate::weaviate::http::secret::usable_key;
 /// How long a key that has worked may be refused before that is final.
 const REFUSED_KEY_GRACE_PERIOD: Duration = Duration::from_mins(2);
 /// How long a file or a command may take to provide a new key.
-const LONGEST_RENEWAL: Duration = Duration::from_mins(1);
+const KEY_RENEWAL_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Returns the current key, if it can. It may block.
 type Source = Arc<dyn Fn() -> Option<SecretString> + Send + Sync>;
@@ -29,11 +29,11 @@ impl Connection {
     ) {
         let key = RenewableKey::new(self, Some(Arc::new(source)));
         let mut shared = SHARED.lock();
-        shared.retain(|(other, _)| !self.has_key_of(other));
+        shared.retain(|(other, _)| !self.has_same_key_as(other));
         shared.push((self.clone(), key));
     }
 
-    fn has_key_of(&self, other: &Connection) -> bool {
+    fn has_same_key_as(&self, other: &Connection) -> bool {
         let [own, others] =
             [self, other].map(|it| it.api_key.as_ref().map(|key| key.expose_secret()));
         self.url == other.url && own == others
@@ -62,7 +62,7 @@ impl RenewableKey {
         if let Some((_, key)) = SHARED
             .lock()
             .iter()
-            .find(|(known, _)| connection.has_key_of(known))
+            .find(|(known, _)| connection.has_same_key_as(known))
         {
             return key.clone();
         }
@@ -101,7 +101,7 @@ impl RenewableKey {
             // Not a task of the runtime, which would wait at its end for a command that hangs.
             let thread = std::thread::Builder::new().spawn(move || drop(sender.send(source())));
             // A file may be empty while it is being written, and a provider may be away.
-            let answer = tokio::time::timeout(LONGEST_RENEWAL, answer).await;
+            let answer = tokio::time::timeout(KEY_RENEWAL_TIMEOUT, answer).await;
             if let (Ok(thread), Ok(_)) = (thread, &answer) {
                 // Detaching a thread that is about to end can crash the process; see `sync/runtime.rs`.
                 let _ = thread.join();

@@ -10,7 +10,7 @@ use crate::sync::Mutex;
 /// Whether a client still waits for collections that the server has not loaded, and when it last saw each collection
 /// loaded.
 #[derive(Default)]
-pub(in crate::weaviate) struct Loading {
+pub(in crate::weaviate) struct CollectionLoadTracker {
     /// True if a collection that is not loaded gives a permanent error.
     pub is_final: AtomicBool,
     /// The age of the client when each collection last had its index.

@@ -11,7 +11,7 @@ use crate::weaviate::http::throttle::Limit;
 use crate::weaviate::http::web_page::describe as describe_page;
 
 /// Replies up to this size are read without reserving memory.
-pub(in crate::weaviate) const SMALL_REPLY: usize = 64 << 10;
+pub(in crate::weaviate) const SMALL_REPLY_BYTES: usize = 64 << 10;
 
 /// A complete reply.
 pub(in crate::weaviate) struct Reply {
@@ -38,13 +38,13 @@ impl Reply {
 
     /// The start of the body, as text.
     pub fn start(&self) -> String {
-        String::from_utf8_lossy(&self.body[..self.body.len().min(SMALL_REPLY)]).into_owned()
+        String::from_utf8_lossy(&self.body[..self.body.len().min(SMALL_REPLY_BYTES)]).into_owned()
     }
 
     /// The text of the server: the messages in its known error formats, or else the start of the body.
     pub fn server_message(&self) -> String {
         // A long reply has none of the known formats, so only its start is parsed.
-        let start = &self.body[..self.body.len().min(SMALL_REPLY)];
+        let start = &self.body[..self.body.len().min(SMALL_REPLY_BYTES)];
         let Ok(value) = serde_json::from_slice::<serde_json::Value>(start) else {
             let text = String::from_utf8_lossy(start);
             return describe_page(&text).unwrap_or_else(|| clean(&text));
@@ -73,7 +73,7 @@ impl Reply {
 
     /// True for a 404 without a reason in one of the server's forms. The server sends an empty one for what does not exist,
     /// and so does a gateway that has lost its route for a moment. Neither has carried the request out.
-    pub fn is_unconfirmed_absence(&self) -> bool {
+    pub fn is_unexplained_not_found(&self) -> bool {
         let is_of_server = |body: serde_json::Value| {
             body["error"].is_array() || self.server_message().starts_with("path /v1/")
         };

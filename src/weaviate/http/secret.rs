@@ -6,7 +6,7 @@ use crate::error::{Error, Kind, Result};
 
 /// Checks the key from a file or a variable. One line break at the end is allowed.
 pub fn usable_key(bytes: &[u8], what: &str) -> Result<SecretString> {
-    let text = checked(bytes, what)?;
+    let text = validate_secret(bytes, what)?;
     if text.contains(['"', '\'', '`', '“', '”']) {
         Err(unusable_secret_error(
             what,
@@ -20,7 +20,7 @@ pub fn usable_key(bytes: &[u8], what: &str) -> Result<SecretString> {
 
 /// Checks the value of a header. Quotes may be part of the value, but must not enclose it.
 pub fn usable_header_value(bytes: &[u8], what: &str) -> Result<SecretString> {
-    let text = checked(bytes, what)?;
+    let text = validate_secret(bytes, what)?;
     if text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']) {
         Err(unusable_secret_error(
             what,
@@ -32,7 +32,7 @@ pub fn usable_header_value(bytes: &[u8], what: &str) -> Result<SecretString> {
     }
 }
 
-fn checked<'a>(bytes: &'a [u8], what: &str) -> Result<&'a str> {
+fn validate_secret<'a>(bytes: &'a [u8], what: &str) -> Result<&'a str> {
     const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
     if MARKS.iter().any(|mark| bytes.starts_with(mark)) {
         let hint = "save the file as UTF-8 without a byte order mark";

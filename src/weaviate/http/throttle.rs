@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::sync::Mutex;
 
-const FIRST_GAP: Duration = Duration::from_millis(10);
-const SHORTEST_GAP: Duration = Duration::from_millis(1);
-const LONGEST_GAP: Duration = Duration::from_secs(2);
+const INITIAL_REQUEST_GAP: Duration = Duration::from_millis(10);
+const MIN_REQUEST_GAP: Duration = Duration::from_millis(1);
+const MAX_REQUEST_GAP: Duration = Duration::from_secs(2);
 /// Each answer shortens the gap between requests by this fraction.
 const GAP_DECAY_DIVISOR: u32 = 32;
 /// The number of answers after which one more request is sent at once. It doubles each time that proves too much.
@@ -63,22 +63,22 @@ struct ThrottleState {
 }
 
 /// A request in flight, until it is dropped.
-pub(in crate::weaviate) struct Pass(Arc<Throttle>);
+pub(in crate::weaviate) struct RequestPermit(Arc<Throttle>);
 
 impl Throttle {
     /// Waits until a request may start.
-    pub async fn enter(self: &Arc<Self>) -> Pass {
+    pub async fn enter(self: &Arc<Self>) -> RequestPermit {
         {
             let mut state = self.state.lock();
             if state.max_in_flight.is_none() && state.gap.is_zero() {
                 state.in_flight += 1;
-                return Pass(self.clone());
+                return RequestPermit(self.clone());
             }
         }
         Box::pin(self.wait_in_turn()).await
     }
 
-    async fn wait_in_turn(self: &Arc<Self>) -> Pass {
+    async fn wait_in_turn(self: &Arc<Self>) -> RequestPermit {
         let _turn = self.queue.lock().await;
         loop {
             let freed = pin!(self.freed.notified());
@@ -93,11 +93,11 @@ impl Throttle {
         let mut state = self.state.lock();
         state.in_flight += 1;
         state.next_start = Some(Instant::now() + state.gap);
-        Pass(self.clone())
+        RequestPermit(self.clone())
     }
 }
 
-impl Pass {
+impl RequestPermit {
     /// Ends a request that has got a reply.
     pub fn end(self, limit: Option<Limit>) {
         let mut state = self.0.state.lock();
@@ -108,7 +108,7 @@ impl Pass {
     }
 }
 
-impl Drop for Pass {
+impl Drop for RequestPermit {
     fn drop(&mut self) {
         self.0.state.lock().in_flight -= 1;
         self.0.freed.notify_waiters();
@@ -127,7 +127,7 @@ impl ThrottleState {
         let others = self.in_flight - 1;
         if others == 0 {
             if std::mem::take(&mut self.is_answered) {
-                self.gap = (self.gap * 3 / 2).clamp(FIRST_GAP, LONGEST_GAP);
+                self.gap = (self.gap * 3 / 2).clamp(INITIAL_REQUEST_GAP, MAX_REQUEST_GAP);
             }
         } else {
             let factor = 1 + u32::from(std::mem::take(&mut self.is_widened));
@@ -144,7 +144,7 @@ impl ThrottleState {
     fn speed_up(&mut self) {
         self.is_answered = true;
         self.gap -= self.gap / GAP_DECAY_DIVISOR;
-        if self.gap < SHORTEST_GAP {
+        if self.gap < MIN_REQUEST_GAP {
             self.gap = Duration::ZERO;
         }
         let Some(max_in_flight) = self.max_in_flight else {
@@ -203,7 +203,10 @@ mod tests {
             state.in_flight = in_flight;
             state.slow_down();
         }
-        assert_eq!((state.max_in_flight, state.gap), (Some(1), FIRST_GAP));
+        assert_eq!(
+            (state.max_in_flight, state.gap),
+            (Some(1), INITIAL_REQUEST_GAP)
+        );
         (0..UNTHROTTLED_CONCURRENCY as u32 * MIN_ANSWERS_TO_WIDEN).for_each(|_| state.speed_up());
         assert_eq!((state.max_in_flight, state.gap), (None, Duration::ZERO));
     }

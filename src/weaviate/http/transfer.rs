@@ -30,7 +30,7 @@ const UPLOAD_CHUNK_BYTES: usize = 64 << 10;
 const LARGE_TRANSFER_BYTES: usize = 32 << 10;
 
 /// Why a reply is missing or incomplete.
-pub(in crate::weaviate) enum Lost {
+pub(in crate::weaviate) enum LostReply {
     /// No byte has moved for too long.
     Silent,
     /// The connection broke under a large transfer. A smaller one may pass.
@@ -63,7 +63,7 @@ impl Transfer {
         &mut self,
         request: RequestBuilder,
         parts: &[Bytes],
-    ) -> Result<http::Response<Body>, Lost> {
+    ) -> Result<http::Response<Body>, LostReply> {
         let began = Instant::now();
         let moved = Arc::new(Mutex::new(began));
         let length: usize = parts.iter().map(Bytes::len).sum();
@@ -88,16 +88,16 @@ impl Transfer {
                     return Ok(reply.into());
                 }
                 Ok(Err(cause)) => return Err(self.lost(cause)),
-                Err(_) if left.is_zero() => return Err(Lost::Silent),
+                Err(_) if left.is_zero() => return Err(LostReply::Silent),
                 Err(_) => {}
             }
         }
     }
 
     /// The next piece of the reply; `None` at its end.
-    pub async fn receive(&mut self, body: &mut Body) -> Result<Option<Frame<Bytes>>, Lost> {
+    pub async fn receive(&mut self, body: &mut Body) -> Result<Option<Frame<Bytes>>, LostReply> {
         let frame = timeout(self.patience, body.frame()).await;
-        let frame = frame.map_err(|_| Lost::Silent)?.transpose();
+        let frame = frame.map_err(|_| LostReply::Silent)?.transpose();
         let frame = frame.map_err(|cause| self.lost(cause))?;
         self.under_way.0.note_data();
         self.bytes += frame
@@ -107,14 +107,14 @@ impl Transfer {
         Ok(frame)
     }
 
-    fn lost(&self, cause: reqwest::Error) -> Lost {
+    fn lost(&self, cause: reqwest::Error) -> LostReply {
         let is_refused = cause.is_connect()
             || cause.is_builder()
             || TlsProblem::of(&innermost_cause(&cause)).is_some();
         if self.bytes >= LARGE_TRANSFER_BYTES && !is_refused {
-            Lost::Cut(cause)
+            LostReply::Cut(cause)
         } else {
-            Lost::Failed(cause)
+            LostReply::Failed(cause)
         }
     }
 }

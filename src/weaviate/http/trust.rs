@@ -35,7 +35,7 @@ pub(in crate::weaviate) fn tls_config(
     let system =
         rustls_platform_verifier::Verifier::new_with_extra_roots(named.clone(), provider.clone())
             .map_err(|cause| unusable_file_error(ca_cert, cause))?;
-    let trust = Trust::new(named, Arc::new(system), provider.clone())
+    let trust = CertificateVerifier::new(named, Arc::new(system), provider.clone())
         .map_err(|cause| unusable_file_error(ca_cert, cause))?;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -85,14 +85,14 @@ pub(super) fn unusable_file_error(
 }
 
 #[derive(Debug)]
-struct Trust {
+struct CertificateVerifier {
     by_file: Arc<dyn ServerCertVerifier>,
     by_system: Arc<dyn ServerCertVerifier>,
     /// The certificates in the user's file.
     named: Vec<CertificateDer<'static>>,
 }
 
-impl Trust {
+impl CertificateVerifier {
     fn new(
         named: Vec<CertificateDer<'static>>,
         by_system: Arc<dyn ServerCertVerifier>,
@@ -100,7 +100,7 @@ impl Trust {
     ) -> Result<Self, VerifierBuilderError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(named.iter().cloned());
-        Ok(Trust {
+        Ok(CertificateVerifier {
             by_file: WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build()?,
             by_system,
             named,
@@ -108,7 +108,7 @@ impl Trust {
     }
 }
 
-impl ServerCertVerifier for Trust {
+impl ServerCertVerifier for CertificateVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -122,7 +122,10 @@ impl ServerCertVerifier for Trust {
             match by.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
             {
                 // webpki checks the validity period before it checks the allowed use of the certificate.
-                Err(error) if is_named && (is_ca_as_end_entity(&error) || has_no_names(&error)) => {
+                Err(error)
+                    if is_named
+                        && (is_ca_as_end_entity(&error) || lacks_alternative_names(&error)) =>
+                {
                     has_name(end_entity, server_name).map(|()| ServerCertVerified::assertion())
                 }
                 judged => judged,
@@ -168,7 +171,7 @@ fn is_ca_as_end_entity(error: &rustls::Error) -> bool {
 }
 
 /// True if the chain is valid, and only the name was not found because the certificate has no list of names.
-fn has_no_names(error: &rustls::Error) -> bool {
+fn lacks_alternative_names(error: &rustls::Error) -> bool {
     matches!(error,
         rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })
             if presented.is_empty())
@@ -178,7 +181,7 @@ fn has_no_names(error: &rustls::Error) -> bool {
 fn has_name(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), rustls::Error> {
     let parsed = ParsedCertificate::try_from(certificate)?;
     match verify_server_name(&parsed, name) {
-        Err(error) if has_no_names(&error) => match common_name(certificate) {
+        Err(error) if lacks_alternative_names(&error) => match common_name(certificate) {
             Some(common) if common.eq_ignore_ascii_case(&name.to_str()) => Ok(()),
             _ => Err(error),
         },
@@ -269,7 +272,8 @@ mod tests {
             let system =
                 WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
             let trust =
-                Trust::new(read(in_file), system.build().unwrap(), provider.clone()).unwrap();
+                CertificateVerifier::new(read(in_file), system.build().unwrap(), provider.clone())
+                    .unwrap();
             let served = &read("signed")[0];
             let name = host.try_into().unwrap();
             let judged = trust.verify_server_cert(served, &[], &name, &[], UnixTime::now());

@@ -16,9 +16,9 @@ use crate::model::Key;
 use crate::weaviate::index::outages::Outages;
 use crate::weaviate::index::points::Nudge;
 
-const VERSION: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 /// The maximum number of nudges that are remembered after they were undone.
-const MAX_UNDONE: usize = 10_000;
+const MAX_UNDONE_NUDGES: usize = 10_000;
 
 /// The objects that may be missing from the indexes, and those that may have a nudged value.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ impl Doubts {
     pub fn parse(bytes: &[u8]) -> Result<Self> {
         let parsed = match bytes {
             [] => Some(Doubts::default()),
-            [VERSION, rest @ ..] => match postcard::take_from_bytes(rest) {
+            [FORMAT_VERSION, rest @ ..] => match postcard::take_from_bytes(rest) {
                 Ok((doubts, [])) => Some(doubts),
                 Ok((doubts, rest)) => postcard::from_bytes(rest)
                     .ok()
@@ -63,7 +63,7 @@ impl Doubts {
     }
 
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
-        postcard::to_extend(&(self, &self.outages), vec![VERSION]).map_err(|cause| {
+        postcard::to_extend(&(self, &self.outages), vec![FORMAT_VERSION]).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record interrupted writes").with_cause(cause)
         })
     }
@@ -107,10 +107,10 @@ impl Doubts {
         let Some((nudge, progress)) = self.nudges.remove(key) else {
             return false;
         };
-        if self.indexed_again.len() < MAX_UNDONE {
+        if self.indexed_again.len() < MAX_UNDONE_NUDGES {
             self.indexed_again.insert(key.clone());
         }
-        if progress != Progress::Sent && self.nudges.len() < MAX_UNDONE {
+        if progress != Progress::Sent && self.nudges.len() < MAX_UNDONE_NUDGES {
             self.nudges.insert(key.clone(), (nudge, Progress::Undone));
         }
         true
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_record_opens_with_and_without_its_outages() {
-        let mut doubts = Doubts::parse(&[VERSION, 0, 0, 0, 7]).unwrap();
+        let mut doubts = Doubts::parse(&[FORMAT_VERSION, 0, 0, 0, 7]).unwrap();
         assert_eq!((doubts.unmended, doubts.outages.count), (7, None));
         doubts.outages.count = Some(2);
         let again = Doubts::parse(&doubts.to_bytes().unwrap()).unwrap();

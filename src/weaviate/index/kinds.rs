@@ -13,15 +13,15 @@ use crate::weaviate::capabilities::Capability;
 use crate::weaviate::http::client::Client;
 
 /// The default of `flatSearchCutoff`.
-const FLAT_SEARCH_CUTOFF: u64 = 40_000;
+const DEFAULT_FLAT_SEARCH_CUTOFF: u64 = 40_000;
 /// The default of `trainingLimit`.
-const TRAINING_LIMIT: u64 = 100_000;
+const DEFAULT_TRAINING_LIMIT: u64 = 100_000;
 /// The default of PQ's `centroids`.
-const CENTROIDS: u64 = 256;
+const DEFAULT_PQ_CENTROIDS: u64 = 256;
 /// The default of HFresh's `rescoreLimit`.
-const RESCORE_LIMIT: u64 = 350;
+const DEFAULT_RESCORE_LIMIT: u64 = 350;
 /// The default of `trainingLimit` for RQ with `centering`.
-const RQ_TRAINING_LIMIT: u64 = 10_000;
+const DEFAULT_RQ_TRAINING_LIMIT: u64 = 10_000;
 
 /// An index that may lack a stored object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -83,16 +83,18 @@ pub(super) struct TrainableQuantizer {
 
 impl TrainableQuantizer {
     fn of(settings: &Value) -> Option<Self> {
-        let centroids = settings["pq"]["centroids"].as_u64().unwrap_or(CENTROIDS);
+        let centroids = settings["pq"]["centroids"]
+            .as_u64()
+            .unwrap_or(DEFAULT_PQ_CENTROIDS);
         let if_enabled = |quantizer: &Value, name, default_limit, least| {
             let limit = quantizer["trainingLimit"].as_u64().unwrap_or(default_limit);
             (quantizer["enabled"] == true).then_some(TrainableQuantizer { name, limit, least })
         };
         // RQ learns only the centre of the vectors, so it needs no training without `centering`.
         let centred_rq = settings.get("rq").filter(|it| it["centering"] == true);
-        if_enabled(&settings["pq"], "PQ", TRAINING_LIMIT, centroids)
-            .or_else(|| if_enabled(&settings["sq"], "SQ", TRAINING_LIMIT, 1))
-            .or_else(|| if_enabled(centred_rq?, "RQ", RQ_TRAINING_LIMIT, 1))
+        if_enabled(&settings["pq"], "PQ", DEFAULT_TRAINING_LIMIT, centroids)
+            .or_else(|| if_enabled(&settings["sq"], "SQ", DEFAULT_TRAINING_LIMIT, 1))
+            .or_else(|| if_enabled(centred_rq?, "RQ", DEFAULT_RQ_TRAINING_LIMIT, 1))
     }
 }
 
@@ -126,11 +128,12 @@ impl VectorIndex {
                 .find(|(applies, _)| *applies)
                 .map(|(_, reason)| *reason),
             distance: distance.to_owned(),
-            looks_up_below: looks_up.then_some(cutoff.unwrap_or(FLAT_SEARCH_CUTOFF)),
+            looks_up_below: looks_up.then_some(cutoff.unwrap_or(DEFAULT_FLAT_SEARCH_CUTOFF)),
             is_metric_graph: is_graph && !is_on(multi) && distance != "dot",
             is_lossy: is_quantized || is_sparse,
             has_own_log: kind == "hnsw" && !is_on(multi),
-            candidates: (kind == "hfresh").then(|| rescored.unwrap_or(RESCORE_LIMIT) as usize),
+            candidates: (kind == "hfresh")
+                .then(|| rescored.unwrap_or(DEFAULT_RESCORE_LIMIT) as usize),
             learner: if kind == "hnsw" {
                 TrainableQuantizer::of(graph)
             } else {

@@ -27,14 +27,16 @@ use crate::weaviate::http::connection::Patience;
 use crate::weaviate::index::doubts::Doubts;
 use crate::weaviate::index::kinds::{Index, Indexes};
 use crate::weaviate::index::outages::NodeObservation;
-use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points, Replaced};
+use crate::weaviate::index::points::{
+    Coordinates, Embedding, Nudge, ObjectsWithReplacedPoints, Points,
+};
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::write::reasons::is_vector_length_mismatch;
 
 /// How often an object is requested without a pause.
 const READS_WITHOUT_PAUSE: usize = 4;
 /// After this many rounds in which every object fails, the caller decides when to try again.
-const IDLE_ROUNDS: usize = 3;
+const MAX_ROUNDS_WITHOUT_PROGRESS: usize = 3;
 
 /// Makes the encoded [`Doubts`] durable.
 pub(crate) type SaveDoubts = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync>;
@@ -131,7 +133,10 @@ impl Mender {
     }
 
     /// Records nudges that are about to be sent in a batch.
-    pub(in crate::weaviate) fn intend_nudges(&self, nudges: Vec<(Key, Nudge)>) -> Result<()> {
+    pub(in crate::weaviate) fn record_planned_nudges(
+        &self,
+        nudges: Vec<(Key, Nudge)>,
+    ) -> Result<()> {
         let add = |doubts: &mut Doubts| {
             for (key, nudge) in nudges {
                 doubts.add_nudge(key, nudge);
@@ -153,7 +158,7 @@ impl Mender {
     }
 
     /// Counts objects in doubt for which [`Mender::mend`] could do nothing.
-    pub(in crate::weaviate) fn note_unmended(&self, count: usize) -> Result<()> {
+    pub(in crate::weaviate) fn note_not_reindexed(&self, count: usize) -> Result<()> {
         match count {
             0 => Ok(()),
             _ => self.record(|doubts| doubts.unmended += count as u64),
@@ -220,7 +225,7 @@ impl Mender {
         let are_up = match members.starting() {
             Some(node) => client.lacks(format!("`{node}` is starting")),
             None if members.are_all_up() => Ok(()),
-            None => client.expect_replicas(&self.name, tenant).await,
+            None => client.expect_all_replicas_up(&self.name, tenant).await,
         };
         let mut doubts = self.doubts.lock();
         let before = doubts.outages.clone();
@@ -245,7 +250,7 @@ impl Mender {
         let is_unfinished = |key: &Key| self.doubts.lock().unfinished.contains(key);
         let (unfinished, others): (Vec<Key>, Vec<Key>) =
             keys.iter().cloned().partition(is_unfinished);
-        self.note_unmended(self.mend(&unfinished).await?.len())?;
+        self.note_not_reindexed(self.mend(&unfinished).await?.len())?;
         self.put_back(&others).await?;
         self.record(|doubts| keys.iter().for_each(|key| doubts.forget(key)))
     }
@@ -258,7 +263,7 @@ impl Mender {
         let mut idle = 0;
         // On a bad link some requests of each round fail, so this continues while any object gets through.
         while !open.is_empty() {
-            let mut failed = Box::pin(self.mend_once(&open, &mut stuck)).await?;
+            let mut failed = Box::pin(self.try_reindex(&open, &mut stuck)).await?;
             idle = if failed.len() < open.len() {
                 0
             } else {
@@ -266,7 +271,7 @@ impl Mender {
             };
             open = failed.keys().cloned().collect();
             if let Some((_, error)) = failed.pop_first()
-                && (idle == IDLE_ROUNDS || !error.is_transient())
+                && (idle == MAX_ROUNDS_WITHOUT_PROGRESS || !error.is_transient())
             {
                 return Err(error);
             }
@@ -276,9 +281,13 @@ impl Mender {
 
     /// Makes one attempt to have these objects indexed again, and adds those for which that is impossible to `stuck`.
     /// Returns the objects for which a request has failed. There must be at least one key.
-    async fn mend_once(&self, keys: &[Key], stuck: &mut Vec<Key>) -> Result<BTreeMap<Key, Error>> {
+    async fn try_reindex(
+        &self,
+        keys: &[Key],
+        stuck: &mut Vec<Key>,
+    ) -> Result<BTreeMap<Key, Error>> {
         self.client
-            .expect_replicas(&self.name, &keys[0].tenant)
+            .expect_all_replicas_up(&self.name, &keys[0].tenant)
             .await?;
         let indexes = self.indexes();
         let mut nudged = Vec::new();
@@ -313,7 +322,7 @@ impl Mender {
             })?;
         }
         let sent = run_all_to_completion(&nudged, |(points, index, _)| {
-            self.nudge_and_put_back(points, index)
+            self.nudge_and_undo(points, index)
         })
         .await;
         for ((points, ..), sent) in nudged.into_iter().zip(sent) {
@@ -329,10 +338,10 @@ impl Mender {
 
     /// Writes a value with one changed bit and then the true value, so that the server indexes the object again. False
     /// if the server refuses the nudge.
-    async fn nudge_and_put_back(&self, nudged: &Points, index: &Index) -> Result<bool> {
+    async fn nudge_and_undo(&self, nudged: &Points, index: &Index) -> Result<bool> {
         let sent = self.patch(nudged, index).await;
         // Also after a failure, so that few objects wait with a nudge for the next attempt.
-        self.put_one_back(&nudged.key).await?;
+        self.undo_stored_nudge(&nudged.key).await?;
         match sent {
             // This refusal has status 500, like an outage, but no retry changes it.
             Err(error) if is_vector_length_mismatch(error.message()) => {
@@ -346,11 +355,11 @@ impl Mender {
 
     /// Gives those of these objects that still have a nudged value their true one.
     pub async fn put_back(&self, keys: &[Key]) -> Result<()> {
-        let results = run_all_to_completion(keys, |key| self.put_one_back(key)).await;
+        let results = run_all_to_completion(keys, |key| self.undo_stored_nudge(key)).await;
         results.into_iter().collect()
     }
 
-    async fn put_one_back(&self, key: &Key) -> Result<()> {
+    async fn undo_stored_nudge(&self, key: &Key) -> Result<()> {
         let is_nudged = self.doubts.lock().nudge_of(key).is_some();
         if is_nudged
             && let Some(mut points) = self.read(key).await?
@@ -373,7 +382,7 @@ impl Mender {
             let value = index.and_then(|index| points.values.remove_entry(&index));
             values.extend(value.map(|value| (points.key, value)));
         }
-        Ok(Arc::new(Replaced { objects, values }))
+        Ok(Arc::new(ObjectsWithReplacedPoints { objects, values }))
     }
 
     fn undo(&self, points: &mut Points) -> Option<Index> {
@@ -404,7 +413,7 @@ impl Mender {
         let Some(body) = body else {
             return Ok(None);
         };
-        let object = ListedPage::of_one(body, &key.tenant)?;
+        let object = ListedPage::parse_single_object(body, &key.tenant)?;
         Ok(Points::of(&object, &self.indexes().geo)?.pop())
     }
 
@@ -431,7 +440,7 @@ impl Mender {
         let body = serde_json::to_vec(&patch).map_err(|cause| {
             Error::new(Kind::Failed, "a vector cannot be written as JSON").with_cause(cause)
         })?;
-        let path = client.at_every_replica(name, format!("objects/{name}/{}", key.id));
+        let path = client.with_write_consistency(name, format!("objects/{name}/{}", key.id));
         let reply = client.send(
             Method::PATCH,
             &path,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 /// Among this many entries of the cluster's log there is a change of the schema, and not only restarts and elections.
-const MANY_ENTRIES: u64 = 64;
+const LOG_ENTRIES_IMPLYING_SCHEMA_CHANGE: u64 = 64;
 /// How often a longer log of the cluster counts as a restart. If the log grows more often while every node seems to
 /// stay up, others are changing the schema.
 const MAX_SUSPECTED_RESTARTS: u8 = 3;
@@ -63,7 +63,7 @@ impl Uptime {
 
 /// True if the schema may be unchanged since a node has started, so that it would report the same start again.
 fn may_hide_restart(start: u64, entries: u64) -> bool {
-    start > 0 && entries.saturating_sub(start) < MANY_ENTRIES
+    start > 0 && entries.saturating_sub(start) < LOG_ENTRIES_IMPLYING_SCHEMA_CHANGE
 }
 
 /// What a look at the nodes has shown.

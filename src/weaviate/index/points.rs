@@ -120,7 +120,7 @@ impl Points {
     /// The vectors and coordinates of each of the objects, in order. `geo` names the properties with coordinates.
     pub fn of(objects: &dyn Walk, geo: &[String]) -> Result<Vec<Points>> {
         let all = Vec::new();
-        let mut collector = Collector { geo, all };
+        let mut collector = PointsCollector { geo, all };
         objects.walk(&mut collector)?;
         Ok(collector.all)
     }
@@ -143,12 +143,12 @@ impl Points {
     }
 }
 
-struct Collector<'a> {
+struct PointsCollector<'a> {
     geo: &'a [String],
     all: Vec<Points>,
 }
 
-impl Collector<'_> {
+impl PointsCollector<'_> {
     fn add(&mut self, index: Index, value: Option<Embedding>) {
         if let Some((points, value)) = self.all.last_mut().zip(value) {
             points.values.insert(index, value);
@@ -156,7 +156,7 @@ impl Collector<'_> {
     }
 }
 
-impl Visit for Collector<'_> {
+impl Visit for PointsCollector<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.all.push(Points {
             key: key.clone(),
@@ -194,27 +194,28 @@ impl Visit for Collector<'_> {
 }
 
 /// Objects in some of which one vector or one pair of coordinates is replaced.
-pub(super) struct Replaced {
+pub(super) struct ObjectsWithReplacedPoints {
     pub objects: Arc<dyn Walk>,
     pub values: BTreeMap<Key, (Index, Embedding)>,
 }
 
-impl Walk for Replaced {
+impl Walk for ObjectsWithReplacedPoints {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
-        self.objects.walk(&mut Replacing::new(&self.values, visit))
+        self.objects
+            .walk(&mut PointReplacer::new(&self.values, visit))
     }
 }
 
 /// A visitor that passes objects on, and replaces at most one vector or one pair of coordinates in each.
-pub(in crate::weaviate) struct Replacing<'a> {
+pub(in crate::weaviate) struct PointReplacer<'a> {
     values: &'a BTreeMap<Key, (Index, Embedding)>,
     current: Option<&'a (Index, Embedding)>,
     visit: &'a mut dyn Visit,
 }
 
-impl<'a> Replacing<'a> {
+impl<'a> PointReplacer<'a> {
     pub fn new(values: &'a BTreeMap<Key, (Index, Embedding)>, visit: &'a mut dyn Visit) -> Self {
-        Replacing {
+        PointReplacer {
             values,
             current: None,
             visit,
@@ -222,7 +223,7 @@ impl<'a> Replacing<'a> {
     }
 }
 
-impl Visit for Replacing<'_> {
+impl Visit for PointReplacer<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.current = self.values.get(key);
         self.visit.object(key, times)

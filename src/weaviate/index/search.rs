@@ -11,8 +11,8 @@ use crate::weaviate::hints::CHECK_GRPC_FLAG;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::points::Embedding;
-use crate::weaviate::read::search_page::{Parts, SearchPage, add_ids};
-use crate::weaviate::wire::protobuf::Add;
+use crate::weaviate::read::search_page::{Parts, SearchPage, add_id_filter};
+use crate::weaviate::wire::protobuf::AddFields;
 
 /// The radius of a search by coordinates, in metres.
 const GEO_SEARCH_RADIUS_METRES: f32 = 1.0;
@@ -72,7 +72,7 @@ impl Query<'_> {
                 filter.add_message(20, |target| target.add_bytes(1, property.as_bytes()));
             });
         } else if !self.among.is_empty() {
-            add_ids(&mut message, self.among);
+            add_id_filter(&mut message, self.among);
         }
         if let Index::Vector(name) = self.index {
             let bytes = self.near.bytes();
@@ -160,7 +160,7 @@ impl Client {
             let message = format!("{address} cannot search `{name}`: {said}");
             let refused = self.refused(message);
             return Err(self
-                .recheck_error(refused.with_reaction(reaction_to(said)))
+                .recheck_error(refused.with_reaction(reaction_to_search_error(said)))
                 .await);
         }
         let hit = |it: &Value| {
@@ -199,13 +199,13 @@ impl Client {
         if std::ptr::eq(self, node) {
             return self.hits(query).await.map(Some);
         }
-        self.unless_down(|| node.hits(query)).await
+        self.tolerate_down_node(|| node.hits(query)).await
     }
 }
 
 /// How to react to an error of a GraphQL search. GraphQL has only texts for its errors. It does not know a collection
 /// without properties.
-fn reaction_to(said: &str) -> Reaction {
+fn reaction_to_search_error(said: &str) -> Reaction {
     if said.contains("maximum results exceeded") {
         Reaction::TooLarge
     } else if said.contains("forbidden") || said.contains("Cannot query field") {

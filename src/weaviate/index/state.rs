@@ -123,7 +123,7 @@ impl Client {
                     return Ok(None);
                 };
                 if shards.iter().any(|it| it.name != tenant.as_str()) {
-                    self.tenant_lists.note_ignored_name(name);
+                    self.tenant_lists.note_shard_filter_ignored(name);
                     return Ok(None);
                 }
                 all.extend(shards);
@@ -279,8 +279,8 @@ impl Client {
         let body =
             json!({"dryRun": is_dry_run, "match": {"class": name.as_str(), "where": filter}});
         let tenant = first.tenant.name().map(|it| format!("?tenant={it}"));
-        let path =
-            self.at_every_replica(name, format!("batch/objects{}", tenant.unwrap_or_default()));
+        let path = self
+            .with_write_consistency(name, format!("batch/objects{}", tenant.unwrap_or_default()));
         let reply = self
             .send_json(Method::DELETE, &path, &body, Patience::Write)
             .await?;
@@ -303,8 +303,8 @@ impl Client {
 
     /// Deletes an object at every replica, even if the index of ids lacks it.
     pub(crate) async fn delete_everywhere(&self, name: &CollectionName, key: &Key) -> Result<()> {
-        self.expect_replicas(name, &key.tenant).await?;
-        let path = self.at_every_replica(name, ObjectRequest::times(name, key).path(""));
+        self.expect_all_replicas_up(name, &key.tenant).await?;
+        let path = self.with_write_consistency(name, ObjectRequest::times(name, key).path(""));
         self.delete_at(&path).await
     }
 
@@ -315,7 +315,7 @@ impl Client {
     }
 
     /// Fails with a transient error while a replica is down: it would still lack objects in its indexes afterwards.
-    pub(crate) async fn expect_replicas(
+    pub(crate) async fn expect_all_replicas_up(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
@@ -328,18 +328,21 @@ impl Client {
 
     /// The consistency level of a write: ALL, or QUORUM if the job continues without a replica; `None` if replicas are
     /// not checked. Below that level, the server would not tell if one replica has stored objects and not indexed them.
-    pub(in crate::weaviate) fn level_of_all(&self, name: &CollectionName) -> Option<Level> {
+    pub(in crate::weaviate) fn write_consistency_level(
+        &self,
+        name: &CollectionName,
+    ) -> Option<Level> {
         self.checked(name).map(|_| self.highest_level())
     }
 
-    /// Adds the consistency level of [`Client::level_of_all`] to the path of a request.
-    pub(in crate::weaviate) fn at_every_replica(
+    /// Adds the consistency level of [`Client::write_consistency_level`] to the path of a request.
+    pub(in crate::weaviate) fn with_write_consistency(
         &self,
         name: &CollectionName,
         path: String,
     ) -> String {
         let mark = if path.contains('?') { '&' } else { '?' };
-        match self.level_of_all(name) {
+        match self.write_consistency_level(name) {
             Some(level) => format!("{path}{mark}consistency_level={}", level.name()),
             None => path,
         }

@@ -50,7 +50,7 @@ struct Object<'a> {
 }
 
 /// The error for a reply that is not the expected page.
-pub(in crate::weaviate) fn not_a_page(why: &str) -> Error {
+pub(in crate::weaviate) fn invalid_page_error(why: &str) -> Error {
     // The reason may contain text of the reply, which may be long.
     let why = clean(why);
     Error::transient(format!("the server sent a page that cannot be read: {why}"))
@@ -59,9 +59,9 @@ pub(in crate::weaviate) fn not_a_page(why: &str) -> Error {
 
 fn text_of(body: Bytes) -> Result<String> {
     match String::from_utf8(body.into()) {
-        Ok(text) if text.is_empty() => Err(not_a_page("the reply is empty")),
+        Ok(text) if text.is_empty() => Err(invalid_page_error("the reply is empty")),
         Ok(text) => Ok(text),
-        Err(_) => Err(not_a_page("it is not UTF-8")),
+        Err(_) => Err(invalid_page_error("it is not UTF-8")),
     }
 }
 
@@ -70,7 +70,8 @@ impl ListedObject {
         Ok(ListedObject {
             key: Key {
                 tenant: tenant.clone(),
-                id: ObjectId::parse(&object.id).map_err(|error| not_a_page(error.message()))?,
+                id: ObjectId::parse(&object.id)
+                    .map_err(|error| invalid_page_error(error.message()))?,
             },
             times: Times {
                 created: object.creation_time_unix,
@@ -89,7 +90,7 @@ impl ListedPage {
     pub fn parse(body: Bytes, tenant: &Tenant) -> Result<Self> {
         let text = text_of(body)?;
         let listed: Listed<'_> =
-            serde_json::from_str(&text).map_err(|cause| not_a_page(&cause.to_string()))?;
+            serde_json::from_str(&text).map_err(|cause| invalid_page_error(&cause.to_string()))?;
         let mut objects = Vec::with_capacity(listed.objects.len());
         for object in listed.objects {
             objects.push(ListedObject::parse(object, &text, tenant)?);
@@ -98,10 +99,10 @@ impl ListedPage {
     }
 
     /// Parses the reply to a request for one object, as a page.
-    pub fn of_one(body: Bytes, tenant: &Tenant) -> Result<Self> {
+    pub fn parse_single_object(body: Bytes, tenant: &Tenant) -> Result<Self> {
         let text = text_of(body)?;
         let object: Object<'_> =
-            serde_json::from_str(&text).map_err(|cause| not_a_page(&cause.to_string()))?;
+            serde_json::from_str(&text).map_err(|cause| invalid_page_error(&cause.to_string()))?;
         let objects = vec![ListedObject::parse(object, &text, tenant)?];
         Ok(ListedPage { text, objects })
     }

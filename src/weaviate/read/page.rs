@@ -16,7 +16,7 @@ use crate::pipe::{Reject, Visit, Walk};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{Grpc, Method};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::requests::LONGEST_PROBE;
+use crate::weaviate::http::client::requests::MAX_SAMPLE_BYTES;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::read_ahead::{NextPageRequest, ReadAhead};
@@ -69,7 +69,9 @@ impl ReadPlan {
             Wanted::Keys if has_grpc && !has_ttl => ReadPlan::KeysOverGrpc,
             Wanted::Keys => ReadPlan::KeysOverRest,
             Wanted::Everything if !has_grpc => ReadPlan::Rest,
-            Wanted::Everything if has_ttl || !definition.properties()?.iter().all(is_exact) => {
+            Wanted::Everything
+                if has_ttl || !definition.properties()?.iter().all(is_exact_over_grpc) =>
+            {
                 ReadPlan::Joined
             }
             Wanted::Everything => ReadPlan::Grpc,
@@ -98,7 +100,7 @@ impl fmt::Display for ReadPlan {
 }
 
 /// True if gRPC returns every value of this type exactly.
-fn is_exact(property: &PropertyType) -> bool {
+fn is_exact_over_grpc(property: &PropertyType) -> bool {
     matches!(
         property.data_type,
         DataType::Text
@@ -121,11 +123,11 @@ impl Client {
         let page = match (plan, self.grpc_for(request.collection)) {
             (ReadPlan::Grpc, Some(grpc)) => {
                 let searched = self.search_with_read_ahead(grpc, request, Parts::All, read_ahead);
-                ReadPage::of_searched(searched.await?)
+                ReadPage::from_grpc_page(searched.await?)
             }
             (ReadPlan::KeysOverGrpc, Some(grpc)) => {
                 let searched = self.search_with_read_ahead(grpc, request, Parts::Keys, read_ahead);
-                ReadPage::of_searched(searched.await?)
+                ReadPage::from_grpc_page(searched.await?)
             }
             (ReadPlan::Joined, Some(grpc)) => {
                 let (listed, searched) = tokio::join!(
@@ -135,16 +137,18 @@ impl Client {
                 ReadPage::joined(listed?, searched?)
             }
             (ReadPlan::PropertiesOverRest, _) => {
-                ReadPage::of_listed(self.list_page(request, false).await?)
+                ReadPage::from_rest_page(self.list_page(request, false).await?)
             }
             (ReadPlan::KeysOverGrpc | ReadPlan::KeysOverRest, _) => {
-                return Ok(ReadPage::of_listed(self.list_page(request, false).await?));
+                return Ok(ReadPage::from_rest_page(
+                    self.list_page(request, false).await?,
+                ));
             }
-            _ => ReadPage::of_listed(self.list_page(request, true).await?),
+            _ => ReadPage::from_rest_page(self.list_page(request, true).await?),
         };
         self.reread_inexact(page, request)
             .await
-            .map(ReadPage::without_too_deep)
+            .map(ReadPage::mark_too_deep_unreadable)
     }
 
     pub(in crate::weaviate) async fn find(
@@ -193,10 +197,13 @@ impl Client {
         &self,
         request: &mut PageRequest<'_>,
     ) -> Result<ListedPage> {
-        let fitting = LONGEST_PROBE / self.usual_object().max(1);
+        let fitting = MAX_SAMPLE_BYTES / self.typical_object_bytes().max(1);
         request.limit = request.limit.min(fitting as u32).max(1);
         while request.limit > 1 {
-            match self.list_with(Patience::Probe, request, false).await {
+            match self
+                .list_with_patience(Patience::Probe, request, false)
+                .await
+            {
                 Err(error) if error.reaction() == Reaction::TooLarge => {
                     request.limit = request.limit.div_ceil(4)
                 }
@@ -223,9 +230,10 @@ impl Client {
             }
             let key = page.objects[index].0.clone();
             page.objects[index].1 = match self.object(request.collection, &key).await? {
-                Some(body) => {
-                    ObjectOrigin::Alone(Box::new(ListedPage::of_one(body, request.tenant)?))
-                }
+                Some(body) => ObjectOrigin::Alone(Box::new(ListedPage::parse_single_object(
+                    body,
+                    request.tenant,
+                )?)),
                 None => ObjectOrigin::Gone,
             };
         }
@@ -274,7 +282,7 @@ impl ReadPage {
         }
     }
 
-    fn of_listed(listed: ListedPage) -> Self {
+    fn from_rest_page(listed: ListedPage) -> Self {
         ReadPage {
             objects: listed
                 .keys()
@@ -288,7 +296,7 @@ impl ReadPage {
         }
     }
 
-    fn of_searched(searched: SearchPage) -> Self {
+    fn from_grpc_page(searched: SearchPage) -> Self {
         let place = |index| {
             if searched.is_doubtful(index) {
                 ObjectOrigin::Unknown
@@ -342,7 +350,7 @@ impl ReadPage {
 
     /// Marks objects that are nested too deeply. They could not be written, and visiting them could overflow the
     /// stack.
-    fn without_too_deep(mut self) -> Self {
+    fn mark_too_deep_unreadable(mut self) -> Self {
         let is_too_deep = |place: &ObjectOrigin| match (place, &self.listed) {
             (ObjectOrigin::Alone(page), _) => (0..page.len()).any(|index| page.is_too_deep(index)),
             (

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::pipe::Page;
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::grpc::{Next, Pending};
-use crate::weaviate::read::search_page::{Extent, Parts, SearchPage};
+use crate::weaviate::grpc::{NextRequestBuilder, Pending};
+use crate::weaviate::read::search_page::{PageExtent, Parts, SearchPage};
 
 /// The reading state of a lane.
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl ReadAhead {
     }
 
     /// Allows another page of `most` objects, up to `until`, to be requested after the next one if that is full.
-    pub fn allow_next(&mut self, until: Option<ObjectId>, most: u32) {
+    pub fn allow_prefetch(&mut self, until: Option<ObjectId>, most: u32) {
         self.next_limits = Some(NextPageLimits { until, most });
     }
 
@@ -106,7 +106,7 @@ impl ReadAhead {
         let ends = page.keys.first().zip(page.keys.last());
         let ends = ends.filter(|(first, last)| first.tenant == last.tenant);
         let spacing = ends.and_then(|(first, last)| {
-            let extent = Extent {
+            let extent = PageExtent {
                 first: first.id,
                 last: last.id,
                 count: page.keys.len(),
@@ -136,7 +136,7 @@ pub(in crate::weaviate) struct NextPageRequest {
 
 impl NextPageRequest {
     /// Creates the request as soon as the reply has arrived.
-    pub fn next(self) -> Next {
+    pub fn next(self) -> NextRequestBuilder {
         Box::new(move |reply| {
             let place = self.next_page_position(&SearchPage::extent_of(reply)?)?;
             Some(self.message(place))
@@ -145,7 +145,7 @@ impl NextPageRequest {
 
     /// The position of the following page. `None` after a page that is not full, because it may be the last, and at the
     /// end of the range.
-    fn next_page_position(&self, extent: &Extent) -> Option<PagePosition> {
+    fn next_page_position(&self, extent: &PageExtent) -> Option<PagePosition> {
         let NextPageLimits { until, most } = self.next_limits;
         let is_full = extent.count >= self.asked as usize;
         if !is_full || until.is_some_and(|until| extent.last >= until) {
@@ -169,7 +169,7 @@ impl NextPageRequest {
 }
 
 /// The average distance between the ids of a page.
-fn average_id_distance(extent: &Extent) -> Option<u128> {
+fn average_id_distance(extent: &PageExtent) -> Option<u128> {
     let gaps = (extent.count as u128).checked_sub(1)?;
     let span = extent.last.to_u128().checked_sub(extent.first.to_u128())?;
     span.checked_div(gaps)
@@ -223,7 +223,7 @@ mod tests {
                 most: 500,
             },
         };
-        let extent = |count| Extent {
+        let extent = |count| PageExtent {
             first: ObjectId::from_u128(100),
             last: ObjectId::from_u128(1_000),
             count,

@@ -10,9 +10,9 @@ use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, Visit};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::replicas::options::Level;
-use crate::weaviate::wire::protobuf::{Add, Fields, Wire, malformed};
+use crate::weaviate::wire::protobuf::{AddFields, Fields, Wire, malformed};
 use crate::weaviate::wire::values::{
-    has_doubtful_int, is_too_deep, may_be_too_deep, may_hold_doubtful_int, write_value,
+    has_possibly_inexact_int, is_too_deep, may_be_too_deep, may_hold_inexact_int, write_value,
 };
 
 /// The requested parts of each object, in addition to its id and times.
@@ -64,14 +64,14 @@ impl PageRequest<'_> {
 }
 
 /// Adds a filter on the ids of `keys` to an encoded SearchRequest.
-pub(in crate::weaviate) fn with_ids(search: &[u8], keys: &[Key]) -> Bytes {
+pub(in crate::weaviate) fn with_id_filter(search: &[u8], keys: &[Key]) -> Bytes {
     let mut message = search.to_vec();
-    add_ids(&mut message, keys.iter().map(|key| key.id.to_string()));
+    add_id_filter(&mut message, keys.iter().map(|key| key.id.to_string()));
     message.into()
 }
 
 /// Adds a filter on these ids, which may have any spelling, to an encoded SearchRequest.
-pub(in crate::weaviate) fn add_ids(
+pub(in crate::weaviate) fn add_id_filter(
     message: &mut Vec<u8>,
     ids: impl IntoIterator<Item: AsRef<str>>,
 ) {
@@ -89,7 +89,7 @@ pub(in crate::weaviate) fn add_ids(
 
 /// The first and last id of a page and its size, which determine where the next page starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::weaviate) struct Extent {
+pub(in crate::weaviate) struct PageExtent {
     pub first: ObjectId,
     pub last: ObjectId,
     pub count: usize,
@@ -122,9 +122,9 @@ impl SearchPage {
     }
 
     /// The range of the page; `None` if it has no objects.
-    pub fn extent(&self) -> Option<Extent> {
+    pub fn extent(&self) -> Option<PageExtent> {
         let (first, last) = self.objects.first().zip(self.objects.last())?;
-        Some(Extent {
+        Some(PageExtent {
             first: first.key.id,
             last: last.key.id,
             count: self.objects.len(),
@@ -132,7 +132,7 @@ impl SearchPage {
     }
 
     /// The extent of an encoded reply; `None` if it has no objects or cannot be parsed.
-    pub fn extent_of(message: &[u8]) -> Option<Extent> {
+    pub fn extent_of(message: &[u8]) -> Option<PageExtent> {
         let results = Fields::of(message).filter_map(|field| match field {
             Ok((2, Wire::Bytes(result))) => Some(result),
             _ => None,
@@ -144,9 +144,9 @@ impl SearchPage {
             count += 1;
         }
         let (first, last) = ends?;
-        Some(Extent {
-            first: id_in(first).ok()?,
-            last: id_in(last).ok()?,
+        Some(PageExtent {
+            first: id_of_search_result(first).ok()?,
+            last: id_of_search_result(last).ok()?,
             count,
         })
     }
@@ -239,7 +239,7 @@ impl SearchPage {
         // The vector is sent in two fields; packed floats have the same bytes.
         let legacy = if legacy.is_empty() { floats } else { legacy };
         if !legacy.is_empty() {
-            visit.vector(None, whole_floats(legacy)?)?;
+            visit.vector(None, vector_from_bytes(legacy)?)?;
         }
         named.sort_unstable_by_key(|vector| vector.name);
         for vector in named.iter().filter(|vector| !vector.bytes.is_empty()) {
@@ -270,7 +270,7 @@ fn properties_and_metadata(result: &[u8]) -> Result<(&[u8], &[u8])> {
     Ok((properties, metadata))
 }
 
-fn id_in(result: &[u8]) -> Result<ObjectId> {
+fn id_of_search_result(result: &[u8]) -> Result<ObjectId> {
     let (_, metadata) = properties_and_metadata(result)?;
     read_metadata(metadata).map(|(id, _)| id)
 }
@@ -293,12 +293,12 @@ impl SearchObject {
 }
 
 fn is_doubtful(properties: &[u8]) -> Result<bool> {
-    let ints = may_hold_doubtful_int(properties);
+    let ints = may_hold_inexact_int(properties);
     let depth = may_be_too_deep(properties);
     let mut is_doubtful = false;
     if ints || depth {
         each_member(properties, |_, value| {
-            is_doubtful |= ints && has_doubtful_int(value)? || depth && is_too_deep(value)?;
+            is_doubtful |= ints && has_possibly_inexact_int(value)? || depth && is_too_deep(value)?;
             Ok(())
         })?;
     }
@@ -386,7 +386,7 @@ impl<'a> NamedVector<'a> {
 
     fn value(&self) -> Result<Vector<'a>> {
         if !self.is_multi {
-            return whole_floats(self.bytes);
+            return vector_from_bytes(self.bytes);
         }
         let (dimensions, rows) = self
             .bytes
@@ -400,7 +400,7 @@ impl<'a> NamedVector<'a> {
     }
 }
 
-fn whole_floats(bytes: &[u8]) -> Result<Vector<'_>> {
+fn vector_from_bytes(bytes: &[u8]) -> Result<Vector<'_>> {
     match bytes.len() % 4 {
         0 => Ok(Vector::Single(bytes)),
         _ => Err(malformed("a vector ends within a number")),

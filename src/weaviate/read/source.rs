@@ -24,7 +24,7 @@ use crate::weaviate::api::tenants::for_each_tenant;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
-use small_tenants::EarlyReplies;
+use small_tenants::PrefetchedReplies;
 
 /// The objects of one collection.
 pub struct CollectionSource {
@@ -55,7 +55,7 @@ pub struct CollectionSource {
 }
 
 /// Why objects are listed.
-enum Purpose<'a> {
+enum ListingPurpose<'a> {
     /// To find a place among the ids, for which any replica will do.
     Probe(ReadPlan),
     /// To return the objects as a page of the job.
@@ -178,7 +178,7 @@ impl CollectionSource {
         const OBJECT_BYTES: usize = 64 << 20;
         let is_cheap =
             self.plan == ReadPlan::KeysOverGrpc && self.client.grpc_for(&self.name).is_some();
-        let fitting = OBJECT_BYTES / self.client.usual_object().max(1);
+        let fitting = OBJECT_BYTES / self.client.typical_object_bytes().max(1);
         is_cheap.then_some(fitting.clamp(LEAST, MAX_KEYS) as u32)
     }
 
@@ -189,7 +189,7 @@ impl CollectionSource {
     }
 
     /// True if a page from the start of a tenant proves its end: it is short and has the counted number of objects.
-    fn is_whole(
+    fn is_whole_tenant(
         &self,
         tenant: &Tenant,
         asked: u32,
@@ -214,7 +214,7 @@ impl CollectionSource {
         limit: u32,
         plan: ReadPlan,
     ) -> Result<ReadPage> {
-        self.list_for(tenant, after, limit, Purpose::Probe(plan))
+        self.list_for(tenant, after, limit, ListingPurpose::Probe(plan))
             .await
     }
 
@@ -223,12 +223,12 @@ impl CollectionSource {
         tenant: &Tenant,
         after: Option<ObjectId>,
         limit: u32,
-        mut purpose: Purpose<'_>,
+        mut purpose: ListingPurpose<'_>,
     ) -> Result<ReadPage> {
         erased(async move {
             let plan = match purpose {
-                Purpose::Probe(plan) => plan,
-                Purpose::Page(_) => match self.later_plan {
+                ListingPurpose::Probe(plan) => plan,
+                ListingPurpose::Page(_) => match self.later_plan {
                     Some(later) if self.client.grpc_for(&self.name).is_some() => later,
                     _ => self.plan,
                 },
@@ -245,7 +245,7 @@ impl CollectionSource {
                     // page that is smaller for this reason does not prove the end.
                     Err(error)
                         if error.reaction() == Reaction::TooLarge
-                            && is_capped(&error)
+                            && is_result_limit_exceeded(&error)
                             && request.limit > 1 =>
                     {
                         self.cap.fetch_min(request.limit / 2, Ordering::Relaxed);
@@ -268,24 +268,26 @@ impl CollectionSource {
         &self,
         plan: ReadPlan,
         request: &PageRequest<'_>,
-        purpose: &mut Purpose<'_>,
+        purpose: &mut ListingPurpose<'_>,
     ) -> Result<ReadPage> {
         let client = &self.client;
         match (purpose, client.checked(&self.name)) {
-            (Purpose::Probe(_), _) => {
+            (ListingPurpose::Probe(_), _) => {
                 client
                     .read_page(plan, request, &mut ReadAhead::default())
                     .await
             }
-            (Purpose::Page(read_ahead), None) => client.read_page(plan, request, read_ahead).await,
-            (Purpose::Page(_), Some(collection)) => {
-                Box::pin(client.read_checked_page(&collection, plan, request)).await
+            (ListingPurpose::Page(read_ahead), None) => {
+                client.read_page(plan, request, read_ahead).await
+            }
+            (ListingPurpose::Page(_), Some(collection)) => {
+                Box::pin(client.read_page_comparing_replicas(&collection, plan, request)).await
             }
         }
     }
 
     /// Adds the objects of a page to the evidence about replicas.
-    fn count_listed(&self, page: &Page) -> Result<()> {
+    fn add_to_replica_evidence(&self, page: &Page) -> Result<()> {
         let Some(collection) = self.client.checked(&self.name) else {
             return Ok(());
         };
@@ -333,7 +335,7 @@ impl CollectionSource {
         let mut listed = 0;
         loop {
             let read_ahead = &mut ReadAhead::default();
-            let purpose = Purpose::Page(read_ahead);
+            let purpose = ListingPurpose::Page(read_ahead);
             let page = match self.list_for(tenant, after, 1_000, purpose).await {
                 Err(error) if is_unreadable(&error) => return Ok(None),
                 page => page?,
@@ -374,7 +376,7 @@ impl CollectionSource {
         counts: &BTreeMap<Tenant, u64>,
     ) -> Result<Page> {
         let (from, until) = range(lane, cursor)?;
-        if let Some(ids) = self.few_ids() {
+        if let Some(ids) = self.ids_to_read_directly() {
             return self.page_of_ids(ids, from, until, budget).await;
         }
         let mut read_ahead = self.read_aheads().remove(&lane.id).unwrap_or_default();
@@ -391,7 +393,7 @@ impl CollectionSource {
                     .retry_grpc(&self.name, &key.tenant, page.bytes)
                     .await?;
             }
-            self.count_listed(page)?;
+            self.add_to_replica_evidence(page)?;
             read_ahead.learn_id_spacing(page);
         }
         self.read_aheads().insert(lane.id, read_ahead);
@@ -411,7 +413,7 @@ impl CollectionSource {
         let mut objects = 0;
         let mut bytes = 0;
         let tenants = self.tenants_from(from, until);
-        let mut early = EarlyReplies::default();
+        let mut early = PrefetchedReplies::default();
         for (at, tenant) in tenants.iter().enumerate() {
             loop {
                 let after = position
@@ -432,9 +434,9 @@ impl CollectionSource {
                     let limit = read_ahead.limit(tenant, after, end, room);
                     if budget.prefetch_next {
                         let most = budget.objects.min(self.cap.load(Ordering::Relaxed));
-                        read_ahead.allow_next(end, most);
+                        read_ahead.allow_prefetch(end, most);
                     }
-                    let purpose = Purpose::Page(&mut *read_ahead);
+                    let purpose = ListingPurpose::Page(&mut *read_ahead);
                     (limit, self.list_for(tenant, after, limit, purpose).await)
                 };
                 let mut page = match listed {
@@ -451,7 +453,7 @@ impl CollectionSource {
                     .keys()
                     .take_while(|key| until.is_none_or(|until| *key <= until))
                     .count();
-                let is_whole = after.is_none() && self.is_whole(tenant, limit, read, counts);
+                let is_whole = after.is_none() && self.is_whole_tenant(tenant, limit, read, counts);
                 let last = page.last_returned().cloned();
                 let is_beyond = last
                     .as_ref()
@@ -496,7 +498,7 @@ fn is_unreadable(error: &Error) -> bool {
     matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge)
 }
 
-fn is_capped(error: &Error) -> bool {
+fn is_result_limit_exceeded(error: &Error) -> bool {
     error.message().contains("query maximum results exceeded")
 }
 
@@ -574,11 +576,11 @@ impl Source for CollectionSource {
     }
 
     async fn again(&self, _: &Lane, _: &Intent, keys: &[Key]) -> Result<Page> {
-        Ok(self.shown(self.batch_again(&self.stored_keys(keys)).await?))
+        Ok(self.shown(self.reread_batch(&self.stored_keys(keys)).await?))
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
-        match self.few_ids() {
+        match self.ids_to_read_directly() {
             Some(_) => Ok(None),
             None => self.split_point_beyond(lane, &self.as_stored(page)).await,
         }
@@ -590,13 +592,14 @@ impl Source for CollectionSource {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        if let Some(ids) = self.few_ids() {
+        if let Some(ids) = self.ids_to_read_directly() {
             let (from, until) = range(lane, cursor)?;
-            let page = self.unreadable_id(ids, from, until, reason);
+            let page = self.skip_unreadable_id(ids, from, until, reason);
             return Ok(page.map(|page| self.shown(page)));
         }
         let page = self.unreadable_after(lane, cursor, reason).await?;
-        page.iter().try_for_each(|page| self.count_listed(page))?;
+        page.iter()
+            .try_for_each(|page| self.add_to_replica_evidence(page))?;
         let page = page.map(|page| self.selection.of(page)).transpose()?;
         Ok(page.map(|page| self.shown(page)))
     }

@@ -16,7 +16,7 @@ use crate::weaviate::read::search_page::Parts;
 /// known here.
 const OBJECTS_PER_PAGE: u32 = 960;
 /// The size of all pages that are requested at the same time, as far as the size of the objects is known.
-const PAGES_BYTES: usize = 16 << 20;
+const MAX_BYTES_IN_FLIGHT: usize = 16 << 20;
 
 /// The clocks of the nodes of one server may differ by this, in milliseconds.
 pub(crate) const SKEW: i64 = 60_000;
@@ -63,8 +63,9 @@ impl Client {
         if tenants.is_empty() {
             return Vec::new();
         }
-        let bytes = PAGES_BYTES / tenants.len().min(TENANTS_AT_ONCE);
-        let limit = (bytes / self.usual_object().max(1)).clamp(1, OBJECTS_PER_PAGE as usize) as u32;
+        let bytes = MAX_BYTES_IN_FLIGHT / tenants.len().min(TENANTS_AT_ONCE);
+        let limit =
+            (bytes / self.typical_object_bytes().max(1)).clamp(1, OBJECTS_PER_PAGE as usize) as u32;
         let listings =
             (tenants.iter()).map(|it| self.newest_update(name, it, i64::MAX, limit, excuse));
         let (offset, newest) = tokio::join!(self.clock_offset(), for_each_tenant(listings));

@@ -15,7 +15,7 @@ use crate::weaviate::references::links::Links;
 use crate::weaviate::references::sink::ReferenceSink;
 
 /// The maximum number of references in one call that appends.
-const MAX_APPENDED: usize = 3_000;
+const MAX_REFERENCES_PER_APPEND: usize = 3_000;
 
 impl ReferenceSink {
     /// Appends references that were never sent, in a collection that only the job writes.
@@ -122,7 +122,7 @@ impl ReferenceSink {
 
     /// The first objects that can be appended to, up to the size of one request.
     fn next_to_append(&self, objects: &[Object]) -> Vec<usize> {
-        let most = self.portion.lock().most().min(MAX_APPENDED);
+        let most = self.portion.lock().most().min(MAX_REFERENCES_PER_APPEND);
         let can_append = |object: &Object| {
             let mut lists = object.links.lists.iter();
             object.state == ReferenceWriteState::New

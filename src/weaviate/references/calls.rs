@@ -46,7 +46,7 @@ impl Client {
             key.id,
             tenant.unwrap_or_default()
         );
-        self.at_every_replica(name, path)
+        self.with_write_consistency(name, path)
     }
 
     /// Replaces the references of a property, whatever their previous value. Order, duplicates and an empty list are
@@ -140,7 +140,7 @@ impl Client {
             .flat_map(|links| references_to_send(name, links))
             .collect();
         let count = references.len();
-        let path = &self.at_every_replica(name, "batch/references".to_owned());
+        let path = &self.with_write_consistency(name, "batch/references".to_owned());
         let reply = self.post(path, &references.into()).await?;
         let appended: Vec<Appended> = self.parse("append references", &reply)?;
         if appended.len() != count {

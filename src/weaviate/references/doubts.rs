@@ -30,7 +30,7 @@ impl ReferenceSink {
                 let is_stuck = stuck.contains(&object.links.key);
                 // Only once, because a bad link would never let it end.
                 if is_stuck && self.are_new && object.emptied < object.links.lists.len() {
-                    self.empty_lists(object).await?;
+                    self.clear_reference_lists(object).await?;
                     object.state = ReferenceWriteState::Replacing(0);
                     is_open = true;
                 } else {
@@ -38,12 +38,12 @@ impl ReferenceSink {
                 }
                 object.is_doubted = false;
             }
-            mender.note_unmended(unmended)?;
+            mender.note_not_reindexed(unmended)?;
         }
         Ok(is_open)
     }
 
-    async fn empty_lists(&self, object: &mut Object) -> Result<()> {
+    async fn clear_reference_lists(&self, object: &mut Object) -> Result<()> {
         while let Some(list) = object.links.lists.get(object.emptied) {
             let empty = List {
                 property: list.property.clone(),

@@ -73,16 +73,16 @@ fn has_duplicates(targets: &[String]) -> bool {
 }
 
 /// A visitor that collects the references of objects, with the new names of their collections.
-pub(super) struct Gatherer<'a> {
+pub(super) struct ReferenceCollector<'a> {
     properties: &'a ReferenceProperties,
     renames: &'a Renames,
     /// One entry for each object, including those without references.
     pub links_by_object: Vec<Links>,
 }
 
-impl<'a> Gatherer<'a> {
+impl<'a> ReferenceCollector<'a> {
     pub fn new(properties: &'a ReferenceProperties, renames: &'a Renames) -> Self {
-        Gatherer {
+        ReferenceCollector {
             properties,
             renames,
             links_by_object: Vec::new(),
@@ -110,7 +110,7 @@ pub(super) fn targets(name: &str, json: &str, renames: &Renames) -> Result<Vec<S
     read.collect()
 }
 
-impl Visit for Gatherer<'_> {
+impl Visit for ReferenceCollector<'_> {
     fn object(&mut self, key: &Key, _: Times) -> Result<()> {
         self.links_by_object.push(Links {
             key: key.clone(),
@@ -160,7 +160,7 @@ impl Links {
 
     /// True if the server returns `shown` after `self` was written. It adds the collection to beacons without one if
     /// the property can refer to only one.
-    pub fn are_shown_as(&self, shown: &Links) -> bool {
+    pub fn match_stored(&self, shown: &Links) -> bool {
         self.lists.iter().all(|list| {
             let mut found = shown.lists.iter();
             found.any(|found| {
@@ -170,26 +170,26 @@ impl Links {
                         .targets
                         .iter()
                         .zip(&found.targets)
-                        .all(|(written, shown)| is_shown_as(written, shown))
+                        .all(|(written, shown)| matches_stored_beacon(written, shown))
             })
         })
     }
 
     /// True if a property has a target in `shown` that it does not have in `self`.
-    pub fn lack_some_of(&self, shown: &Links) -> bool {
+    pub fn lack_targets_of(&self, shown: &Links) -> bool {
         self.lists.iter().any(|list| {
             let mut same = shown.lists.iter();
             let shown = same.find(|shown| shown.property == list.property);
             let is_known = |shown: &String| {
                 let mut written = list.targets.iter();
-                written.any(|written| is_shown_as(written, shown))
+                written.any(|written| matches_stored_beacon(written, shown))
             };
             shown.is_some_and(|shown| !shown.targets.iter().all(is_known))
         })
     }
 }
 
-fn is_shown_as(written: &str, shown: &str) -> bool {
+fn matches_stored_beacon(written: &str, shown: &str) -> bool {
     if written == shown {
         return true;
     }
@@ -217,7 +217,7 @@ mod tests {
     fn gathered(name: &str, json: &str) -> Links {
         let properties = properties();
         let renames = Renames::default();
-        let mut gatherer = Gatherer::new(&properties, &renames);
+        let mut gatherer = ReferenceCollector::new(&properties, &renames);
         let key = Key::of(ObjectId::NIL);
         gatherer.object(&key, Times::default()).unwrap();
         gatherer.property(name, json).unwrap();
@@ -279,10 +279,10 @@ mod tests {
             (vec![b.clone()], false),
             (vec![beacon("C")], true),
         ] {
-            assert_eq!(both.lack_some_of(&by(&shown)), expected, "{shown:?}");
+            assert_eq!(both.lack_targets_of(&by(&shown)), expected, "{shown:?}");
         }
-        assert!(by(&[]).lack_some_of(&by(&[b])));
-        assert!(!gathered("by", "null").lack_some_of(&by(&[a])));
+        assert!(by(&[]).lack_targets_of(&by(&[b])));
+        assert!(!gathered("by", "null").lack_targets_of(&by(&[a])));
     }
 
     #[test]
@@ -291,10 +291,10 @@ mod tests {
         let long = format!("weaviate://localhost/B/{ID}");
         let other = format!("weaviate://localhost/C/{ID}");
         let of = |beacon: &str| by(&[beacon.to_owned()]);
-        assert!(of(&short).are_shown_as(&of(&long)));
-        assert!(!of(&long).are_shown_as(&of(&short)));
-        assert!(!of(&long).are_shown_as(&of(&other)));
-        assert!(!by(&[]).are_shown_as(&gathered("by", "null")));
-        assert!(!by(&[long.clone(), long.clone()]).are_shown_as(&of(&long)));
+        assert!(of(&short).match_stored(&of(&long)));
+        assert!(!of(&long).match_stored(&of(&short)));
+        assert!(!of(&long).match_stored(&of(&other)));
+        assert!(!by(&[]).match_stored(&gathered("by", "null")));
+        assert!(!by(&[long.clone(), long.clone()]).match_stored(&of(&long)));
     }
 }

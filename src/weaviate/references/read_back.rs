@@ -11,13 +11,13 @@ use crate::pipe::Walk;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::references::batch::{Object, ReferenceWriteState};
-use crate::weaviate::references::links::{Gatherer, Links};
+use crate::weaviate::references::links::{Links, ReferenceCollector};
 use crate::weaviate::references::sink::ReferenceSink;
 
 /// The maximum number of objects in one listing.
-const MAX_OBJECTS: usize = 200;
+const MAX_OBJECTS_PER_LISTING: usize = 200;
 /// The maximum bytes in one listing, estimated from the usual size of an object.
-const MAX_BYTES: usize = 4 << 20;
+const MAX_BYTES_PER_LISTING: usize = 4 << 20;
 
 impl ReferenceSink {
     /// Marks the objects as finished whose references match. The others must be written, for the first time or again.
@@ -45,7 +45,7 @@ impl ReferenceSink {
                     let (deleted, left) = rest.split_at_mut(count);
                     deleted
                         .iter_mut()
-                        .for_each(|it| it.give_up(super::sink::DELETED));
+                        .for_each(|it| it.give_up(super::sink::OBJECT_DELETED_REASON));
                     rest = left;
                     continue;
                 }
@@ -57,7 +57,7 @@ impl ReferenceSink {
             let covered = rest.partition_point(|object| object.links.key <= *last);
             if covered < shown.len() {
                 // Other objects lie between them, so short listings would cover few each.
-                least = MAX_OBJECTS;
+                least = MAX_OBJECTS_PER_LISTING;
             }
             let (settled, left) = rest.split_at_mut(covered);
             for object in settled {
@@ -72,7 +72,7 @@ impl ReferenceSink {
         let key = object.links.key.clone();
         let is_shown = |shown: &[Links]| {
             let found = shown.binary_search_by(|links| links.key.cmp(&key));
-            found.map(|at| object.links.are_shown_as(&shown[at]))
+            found.map(|at| object.links.match_stored(&shown[at]))
         };
         if is_shown(shown) == Ok(true) {
             object.state = ReferenceWriteState::Settled;
@@ -80,29 +80,34 @@ impl ReferenceSink {
         }
         if object.state == ReferenceWriteState::Unseen {
             let found = shown.iter().find(|links| links.key == key);
-            if self.keeps_others && found.is_some_and(|found| object.links.lack_some_of(found)) {
-                object.give_up(super::sink::CHANGED)
+            if self.keeps_others && found.is_some_and(|found| object.links.lack_targets_of(found)) {
+                object.give_up(super::sink::REFERENCES_CHANGED_REASON)
             } else {
                 object.note_stored_links(found)
             }
             return Ok(());
         }
         let alone = match self.client.object(&self.name, &key).await? {
-            Some(body) => self.gather(&ListedPage::of_one(body, &key.tenant)?)?,
+            Some(body) => {
+                self.collect_links(&ListedPage::parse_single_object(body, &key.tenant)?)?
+            }
             None => Vec::new(),
         };
         match is_shown(&alone) {
             Ok(true) => object.state = ReferenceWriteState::Settled,
             Ok(false) => object.differs(),
-            Err(_) => object.give_up(super::sink::DELETED),
+            Err(_) => object.give_up(super::sink::OBJECT_DELETED_REASON),
         }
         Ok(())
     }
 
     /// The references of the object with this key, if it exists, and of some objects after it.
     async fn read_links_from(&self, key: &Key, wanted: usize) -> Result<Vec<Links>> {
-        let usual = self.client.usual_object().max(1);
-        let most = wanted.min(MAX_OBJECTS).min(MAX_BYTES / usual).max(1);
+        let usual = self.client.typical_object_bytes().max(1);
+        let most = wanted
+            .min(MAX_OBJECTS_PER_LISTING)
+            .min(MAX_BYTES_PER_LISTING / usual)
+            .max(1);
         match self.list_from(key, most).await {
             // An object after the first may be too large or unreadable.
             Err(error)
@@ -126,12 +131,12 @@ impl ReferenceSink {
         let body = self.client.list(&listing, false).await?;
         let page = ListedPage::parse(body, &key.tenant)?;
         self.client.note_object_sizes(page.len(), page.bytes());
-        self.gather(&page)
+        self.collect_links(&page)
     }
 
-    fn gather(&self, page: &ListedPage) -> Result<Vec<Links>> {
+    fn collect_links(&self, page: &ListedPage) -> Result<Vec<Links>> {
         let as_shown = Renames::default();
-        let mut gatherer = Gatherer::new(&self.properties, &as_shown);
+        let mut gatherer = ReferenceCollector::new(&self.properties, &as_shown);
         page.walk(&mut gatherer)?;
         Ok(gatherer.links_by_object)
     }

@@ -25,13 +25,13 @@ impl Renaming {
     }
 
     pub fn of(&self, objects: Arc<dyn Walk>) -> Arc<dyn Walk> {
-        Arc::new(Renamed(objects, self.clone()))
+        Arc::new(RenamedObjects(objects, self.clone()))
     }
 }
 
-struct Renamed(Arc<dyn Walk>, Renaming);
+struct RenamedObjects(Arc<dyn Walk>, Renaming);
 
-impl Walk for Renamed {
+impl Walk for RenamedObjects {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         self.0.walk(&mut RenamingVisit(&self.1, visit))
     }

@@ -26,26 +26,28 @@ use crate::weaviate::references::batch::{
     CentroidState, Object, ReferenceBatch, ReferenceWriteState,
 };
 use crate::weaviate::references::calls::Answer;
-use crate::weaviate::references::links::{Gatherer, Links, ReferenceProperties};
+use crate::weaviate::references::links::{Links, ReferenceCollector, ReferenceProperties};
 use crate::weaviate::write::lookout::Lookout;
 
 /// The reason for an object that no longer exists.
-pub(super) const DELETED: &str = "it was deleted before its references were written";
+pub(super) const OBJECT_DELETED_REASON: &str = "it was deleted before its references were written";
 
 /// The reason for an object whose references another program has written.
-pub(super) const CHANGED: &str = "its references were changed in the meantime and are kept";
+pub(super) const REFERENCES_CHANGED_REASON: &str =
+    "its references were changed in the meantime and are kept";
 
 /// The reason for an object that another program has written between the passes.
-const REWRITTEN: &str = "it has changed since the job wrote it, so its references were not written";
+const OBJECT_REWRITTEN_REASON: &str =
+    "it has changed since the job wrote it, so its references were not written";
 
 /// Creates the [`Lookout`] that detects other programs' writes to the objects of a page.
-type Watch = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
+type LookoutFactory = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
 
 /// A callback that receives the keys of the objects in a finished batch whose references are all written.
 type OnWritten = Box<dyn Fn(Vec<Key>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
 
 /// The maximum number of objects of a batch whose lists are replaced at the same time.
-const MAX_REPLACED: usize = 16;
+const MAX_PARALLEL_REPLACEMENTS: usize = 16;
 
 /// Writes the references of one collection.
 pub struct ReferenceSink {
@@ -65,7 +67,7 @@ pub struct ReferenceSink {
     pub(super) portion: Mutex<Portion>,
     /// The number of objects whose references were written so far.
     pub(super) written: AtomicU64,
-    watch: Option<Watch>,
+    watch: Option<LookoutFactory>,
     on_written: Option<OnWritten>,
 }
 
@@ -130,7 +132,7 @@ impl ReferenceSink {
 
     /// Protects objects that applications may write at the same time. Right before each request, a lookout is asked. It
     /// also decides which objects get their references by an append.
-    pub(crate) fn watching(self, watch: Watch) -> Self {
+    pub(crate) fn watching(self, watch: LookoutFactory) -> Self {
         let watch = Some(watch);
         ReferenceSink { watch, ..self }
     }
@@ -254,7 +256,7 @@ impl ReferenceSink {
                 }
             }
             outcome?;
-            at_once = MAX_REPLACED.min(at_once * 2);
+            at_once = MAX_PARALLEL_REPLACEMENTS.min(at_once * 2);
         }
     }
 
@@ -274,7 +276,7 @@ impl ReferenceSink {
         while let Some(list) = object.links.lists.get(next) {
             object.state = ReferenceWriteState::Replacing(next);
             if must_skip(std::mem::replace(&mut later, lookout), &object.links.key).await? {
-                object.give_up(REWRITTEN);
+                object.give_up(OBJECT_REWRITTEN_REASON);
                 return Ok(());
             }
             let faults = object.links.faults.len();
@@ -289,7 +291,7 @@ impl ReferenceSink {
                 answer => Some(answer),
             };
             let Some(answer) = answer else {
-                object.give_up(REWRITTEN);
+                object.give_up(OBJECT_REWRITTEN_REASON);
                 return Ok(());
             };
             match answer {
@@ -302,7 +304,7 @@ impl ReferenceSink {
                     next += 1;
                 }
                 Answer::Missing => {
-                    object.give_up(DELETED);
+                    object.give_up(OBJECT_DELETED_REASON);
                     return Ok(());
                 }
                 // No references of the list are left to write.
@@ -418,7 +420,7 @@ async fn skip_changed(batch: &mut ReferenceBatch, count: usize) -> Result<bool> 
     let skipped = lookout.keys_to_skip(keys).await?;
     for object in &mut batch.objects {
         if skipped.contains(&object.links.key) {
-            object.give_up(REWRITTEN);
+            object.give_up(OBJECT_REWRITTEN_REASON);
         }
     }
     Ok(!skipped.is_empty())
@@ -436,7 +438,7 @@ impl Sink for ReferenceSink {
     }
 
     fn append(&self, batch: &mut ReferenceBatch, page: &Page) -> Result<Appetite> {
-        let mut gatherer = Gatherer::new(&self.properties, &self.renames);
+        let mut gatherer = ReferenceCollector::new(&self.properties, &self.renames);
         page.objects.walk(&mut gatherer)?;
         gatherer
             .links_by_object

@@ -59,7 +59,9 @@ impl Client {
         definition: &Definition,
         shards: &[Shard],
     ) -> Result<()> {
-        if !Capability::ReplicaMovement.is_in(self.version()) || self.replicated.has_counts(name) {
+        if !Capability::ReplicaMovement.is_in(self.version())
+            || self.replicated.has_replica_counts(name)
+        {
             return Ok(());
         }
         let counts = if !shards.is_empty() && Capability::ReplicaStatus.is_in(self.version()) {
@@ -72,7 +74,8 @@ impl Client {
         } else {
             ReplicaCounts::new()
         };
-        self.replicated.learn_counts(name, definition, counts)
+        self.replicated
+            .learn_replica_counts(name, definition, counts)
     }
 
     /// False if the server is known to be a single node.
@@ -107,7 +110,10 @@ impl Client {
     ) -> Result<T> {
         let ask = || self.get_unchecked(path);
         let mut answer = ask().await;
-        if answer.as_ref().is_ok_and(|it| it.is_unconfirmed_absence()) {
+        if answer
+            .as_ref()
+            .is_ok_and(|it| it.is_unexplained_not_found())
+        {
             answer = ask().await;
         }
         let reply = match answer {

@@ -117,7 +117,7 @@ impl Client {
         };
         let members = self.node_addresses().await?;
         let needed = members.len().max(settings.factor) - settings.factor + settings.majority();
-        let given = self.different_nodes().await;
+        let given = self.count_distinct_nodes().await;
         if given < needed {
             let address = self.address();
             let message = format!(
@@ -133,7 +133,7 @@ impl Client {
                 let is_same = node.node_addresses().await? == members;
                 Ok(is_same && node.shard_names(name).await? == shards)
             };
-            if self.unless_down(look).await? == Some(false) {
+            if self.tolerate_down_node(look).await? == Some(false) {
                 let node = node.address();
                 let address = self.address();
                 let message = format!("{node} is not a node of the cluster at {address}");
@@ -146,7 +146,7 @@ impl Client {
     }
 
     /// The number of addresses of nodes, where names with a socket address in common count once.
-    async fn different_nodes(&self) -> usize {
+    async fn count_distinct_nodes(&self) -> usize {
         let mut seen = BTreeSet::new();
         let mut count = 0;
         for node in &self.nodes {
@@ -168,7 +168,7 @@ impl Client {
     }
 
     /// The answer of a node; `None` if it is down and that is allowed.
-    pub(in crate::weaviate) async fn unless_down<T, F>(
+    pub(in crate::weaviate) async fn tolerate_down_node<T, F>(
         &self,
         ask: impl Fn() -> F,
     ) -> Result<Option<T>>
@@ -249,7 +249,7 @@ impl Client {
             return Ok(true);
         }
         for node in &self.nodes {
-            self.unless_down(|| node.check_ready()).await?;
+            self.tolerate_down_node(|| node.check_ready()).await?;
         }
         Ok(self.nodes.len() >= factor)
     }

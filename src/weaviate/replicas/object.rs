@@ -18,11 +18,11 @@ use crate::weaviate::replicas::options::{Consistency, Level};
 use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The server's text for a read on which the replicas disagree and that it could not repair.
-const NOT_REPAIRED: &str = "read repair error";
+const READ_REPAIR_FAILED_TEXT: &str = "read repair error";
 /// The server's words in a failed read repair, if a read-only replica refused to store the object (1.40).
-const LIVE_IS_NEWER: &str = "overwrite stale object";
+const OBJECT_IS_NEWER_TEXT: &str = "overwrite stale object";
 /// The server's words in a failed read repair, if a read-only replica refused to store the deletion (1.40).
-const DELETION_IS_NEWER: &str = "overwrite deleted object";
+const DELETION_IS_NEWER_TEXT: &str = "overwrite deleted object";
 
 /// One version of an object.
 #[derive(Clone)]
@@ -34,14 +34,14 @@ pub(in crate::weaviate) struct Version {
 
 /// What the replicas of an object hold.
 #[derive(Default)]
-pub(in crate::weaviate) struct Poll {
+pub(in crate::weaviate) struct ReplicaVersions {
     /// The nodes that answered, each with its version.
     answers: Vec<(String, Option<Version>)>,
     /// Why a node did not answer.
     pub failure: Option<Error>,
 }
 
-impl Poll {
+impl ReplicaVersions {
     pub fn answers(&self) -> usize {
         self.answers.len()
     }
@@ -134,7 +134,7 @@ impl Client {
         let mut refusal = None;
         if !settings.deletes_on_conflict {
             match self.fetch_at_level(level, request).await {
-                Err(error) if is_undecided(&error) => refusal = Some(error),
+                Err(error) if is_consistency_failure(&error) => refusal = Some(error),
                 shown => return shown,
             }
         }
@@ -166,12 +166,12 @@ impl Client {
                 .is_some_and(|it| it.message().contains(words))
         };
         // Only the server sees tombstones, so only it can recognise a write that a single replica has acknowledged.
-        let exists =
-            says(LIVE_IS_NEWER) || !says(DELETION_IS_NEWER) && answers - holders < majority;
+        let exists = says(OBJECT_IS_NEWER_TEXT)
+            || !says(DELETION_IS_NEWER_TEXT) && answers - holders < majority;
         let newest = if exists { poll.newest() } else { None };
         if let Some(node) = poll.behind() {
             collection.dispute(request.key);
-            let is_old = newest.is_some_and(|it| self.is_before_run(it.updated));
+            let is_old = newest.is_some_and(|it| self.was_replicated_before_run(it.updated));
             if is_old
                 && holders < answers
                 && !collection.is_blocked()
@@ -189,7 +189,7 @@ impl Client {
         &self,
         collection: &ReplicatedCollection,
         request: ObjectRequest<'_>,
-    ) -> Result<Option<Poll>> {
+    ) -> Result<Option<ReplicaVersions>> {
         let factor = collection.settings().factor;
         let tenant = &request.key.tenant;
         let names = self.node_names(collection, tenant).await?;
@@ -213,13 +213,15 @@ impl Client {
         for (client, node, query) in &ways {
             asked.push(async move { (*node, client.fetch_raw_object(request, query).await) });
         }
-        let mut poll = Poll::default();
+        let mut poll = ReplicaVersions::default();
         // Nodes without a replica fail, and only after many attempts.
         while poll.answers() < collection.settings().most
             && let Some((node, answer)) = asked.next().await
         {
             let version = |body: Bytes| {
-                let updated = ListedPage::of_one(body.clone(), tenant)?.times(0).updated;
+                let updated = ListedPage::parse_single_object(body.clone(), tenant)?
+                    .times(0)
+                    .updated;
                 Ok(Version { body, updated })
             };
             match answer.and_then(|body| body.map(version).transpose()) {
@@ -233,8 +235,9 @@ impl Client {
 }
 
 /// True if the server could not make its replicas agree, or could not reach enough of them.
-pub(in crate::weaviate) fn is_undecided(error: &Error) -> bool {
+pub(in crate::weaviate) fn is_consistency_failure(error: &Error) -> bool {
     let said = error.message();
     error.is_transient()
-        && (said.contains(NOT_REPAIRED) || said.contains("cannot achieve consistency level"))
+        && (said.contains(READ_REPAIR_FAILED_TEXT)
+            || said.contains("cannot achieve consistency level"))
 }

@@ -11,12 +11,12 @@ use crate::sync::erased;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
 
-const IN_MAINTENANCE: &str = "a node with a replica is in maintenance mode";
+const MAINTENANCE_REASON: &str = "a node with a replica is in maintenance mode";
 
 impl Client {
     /// Learns from a failed request whether a replica refuses.
     pub(in crate::weaviate) fn note_refusing_replica(&self, error: &Error) {
-        if let Some(why) = refusal_in(error.message())
+        if let Some(why) = replica_refusal_reason(error.message())
             && self.allows_degraded()
         {
             self.continue_without_replica(why);
@@ -28,7 +28,7 @@ impl Client {
         self.missing.is_refusing.store(true, Ordering::Relaxed);
         self.missing
             .is_in_maintenance
-            .fetch_or(why == IN_MAINTENANCE, Ordering::Relaxed);
+            .fetch_or(why == MAINTENANCE_REASON, Ordering::Relaxed);
     }
 
     /// True if the job continues without a replica that no write can repair.
@@ -57,7 +57,7 @@ impl Client {
                     .failure
                     .is_some_and(|it| is_in_maintenance(it.message()))
             {
-                self.continue_without_replica(IN_MAINTENANCE);
+                self.continue_without_replica(MAINTENANCE_REASON);
             }
             self.missing.are_asked.store(true, Ordering::Relaxed);
         }
@@ -70,11 +70,11 @@ fn is_in_maintenance(said: &str) -> bool {
 }
 
 /// Why a replica refuses, if the server's text about a consistency level says so.
-fn refusal_in(said: &str) -> Option<&'static str> {
+fn replica_refusal_reason(said: &str) -> Option<&'static str> {
     let is_of_level = said.contains("cannot reach enough replicas")
         || said.contains("cannot achieve consistency level");
     if is_of_level && is_in_maintenance(said) {
-        return Some(IN_MAINTENANCE);
+        return Some(MAINTENANCE_REASON);
     }
     // If no majority accepts writes, QUORUM fails, too.
     let (required, rest) = said
@@ -101,8 +101,15 @@ mod tests {
             let said = format!(
                 r#"cannot reach enough replicas: required {required} replicas, got {got}: replica "a": "a": {cause}"#
             );
-            assert_eq!(refusal_in(&said).is_some(), is_missing, "{said}");
+            assert_eq!(
+                replica_refusal_reason(&said).is_some(),
+                is_missing,
+                "{said}"
+            );
         }
-        assert_eq!(refusal_in("store is read-only due to: disk usage"), None);
+        assert_eq!(
+            replica_refusal_reason("store is read-only due to: disk usage"),
+            None
+        );
     }
 }

@@ -15,16 +15,16 @@ use crate::model::{CollectionName, Key};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::text::is_read_only;
-use crate::weaviate::replicas::object::{Poll, is_undecided};
+use crate::weaviate::replicas::object::{ReplicaVersions, is_consistency_failure};
 use crate::weaviate::replicas::options::Level;
 use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The maximum number of ids in one request.
-const MAX_IDS: usize = 1_000;
+const MAX_IDS_PER_REQUEST: usize = 1_000;
 /// The number of objects that are checked one by one at the same time.
-const AT_ONCE: usize = 8;
+const PARALLEL_OBJECT_CHECKS: usize = 8;
 /// How often the replicas are asked for an object after it was written again.
-const POLLS: usize = 20;
+const MAX_POLLS_AFTER_REWRITE: usize = 20;
 
 /// What a job did to some objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub(crate) enum Effect {
     Deleted,
 }
 
-fn is_aligned(poll: &Poll) -> bool {
+fn replicas_agree(poll: &ReplicaVersions) -> bool {
     poll.behind().is_none() || poll.has_equal_contents()
 }
 
@@ -59,7 +59,7 @@ impl Client {
         }
         let mut rewritten = Vec::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-            for some in of_tenant.chunks(MAX_IDS) {
+            for some in of_tenant.chunks(MAX_IDS_PER_REQUEST) {
                 let unsure = match effect {
                     Effect::Written => self.keys_not_proven_equal(&collection, some).await?,
                     Effect::Deleted => some.iter().collect(),
@@ -68,7 +68,7 @@ impl Client {
                     .into_iter()
                     .map(|key| self.align_object_replicas(&collection, key, effect))
                     .collect();
-                let aligned = stream::iter(aligned).buffered(AT_ONCE);
+                let aligned = stream::iter(aligned).buffered(PARALLEL_OBJECT_CHECKS);
                 let aligned: Vec<Option<Key>> = aligned.try_collect().await?;
                 rewritten.extend(aligned.into_iter().flatten());
             }
@@ -88,7 +88,7 @@ impl Client {
             return;
         };
         let disputed = collection.block.lock().disputed.clone();
-        let mut patience = POLLS;
+        let mut patience = MAX_POLLS_AFTER_REWRITE;
         for key in &disputed {
             let repair = || self.fetch_at_level(Level::All, ObjectRequest::times(name, key));
             let mut repaired = repair().await;
@@ -102,7 +102,7 @@ impl Client {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 repaired = repair().await;
             }
-            if repaired.is_err_and(|error| !is_undecided(&error)) {
+            if repaired.is_err_and(|error| !is_consistency_failure(&error)) {
                 return;
             }
         }
@@ -127,9 +127,9 @@ impl Client {
             limit: keys.len() as u32,
         };
         let settings = collection.settings();
-        let lists = if self.may_list_above_one(&collection.name) {
+        let lists = if self.may_list_above_level_one(&collection.name) {
             vec![
-                self.stamps_of_these(self.highest_level(), &request, keys)
+                self.stamps_of_keys(self.highest_level(), &request, keys)
                     .await?,
             ]
         } else if self.nodes.len() >= self.member_names().await?.len().max(settings.factor)
@@ -138,7 +138,7 @@ impl Client {
             let lists = self
                 .nodes
                 .iter()
-                .map(|node| node.stamps_of_these(Level::One, &request, keys));
+                .map(|node| node.stamps_of_keys(Level::One, &request, keys));
             try_join_all(lists).await?
         } else {
             Vec::new()
@@ -171,11 +171,11 @@ impl Client {
                 Err(error) => return Err(error),
             }
         }
-        let Some(poll) = self.poll_all(collection, key).await? else {
+        let Some(poll) = self.poll_all_replicas(collection, key).await? else {
             return Ok(None);
         };
         match (effect, poll.newest()) {
-            (Effect::Written, Some(newest)) if !is_aligned(&poll) => {
+            (Effect::Written, Some(newest)) if !replicas_agree(&poll) => {
                 let batch = [&b"{\"objects\":["[..], &newest.body, b"]}"].concat();
                 self.store(Bytes::from(batch)).await?;
             }
@@ -183,10 +183,13 @@ impl Client {
             _ => return Ok(None),
         }
         // The reply comes as soon as a quorum has the write, so the last replica may need a moment.
-        for _ in 0..POLLS {
-            let poll = self.poll_all(collection, key).await?.unwrap_or_default();
+        for _ in 0..MAX_POLLS_AFTER_REWRITE {
+            let poll = self
+                .poll_all_replicas(collection, key)
+                .await?
+                .unwrap_or_default();
             match effect {
-                Effect::Written if is_aligned(&poll) => return Ok(Some(key.clone())),
+                Effect::Written if replicas_agree(&poll) => return Ok(Some(key.clone())),
                 Effect::Deleted if poll.newest().is_none() => return Ok(None),
                 _ => {}
             }
@@ -197,7 +200,11 @@ impl Client {
     }
 
     /// The versions of all replicas that must answer; `None` if the nodes are not known or none can read the object.
-    async fn poll_all(&self, collection: &ReplicatedCollection, key: &Key) -> Result<Option<Poll>> {
+    async fn poll_all_replicas(
+        &self,
+        collection: &ReplicatedCollection,
+        key: &Key,
+    ) -> Result<Option<ReplicaVersions>> {
         let request = ObjectRequest::whole(&collection.name, key);
         let Some(poll) = self.poll(collection, request).await? else {
             self.note_unknown_nodes(&collection.name);

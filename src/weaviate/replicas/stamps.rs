@@ -18,7 +18,7 @@ use crate::weaviate::Capability;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::search_page::{Parts, SearchPage, with_ids};
+use crate::weaviate::read::search_page::{Parts, SearchPage, with_id_filter};
 use crate::weaviate::replicas::options::Level;
 use crate::weaviate::replicas::state::ReplicatedCollection;
 
@@ -32,7 +32,10 @@ impl Client {
     }
 
     /// True if the repairs of a listing above level ONE do no harm.
-    pub(in crate::weaviate) fn may_list_above_one(&self, collection: &CollectionName) -> bool {
+    pub(in crate::weaviate) fn may_list_above_level_one(
+        &self,
+        collection: &CollectionName,
+    ) -> bool {
         let deletes = |it: Arc<ReplicatedCollection>| it.settings().deletes_on_conflict;
         Capability::WholeRepairs.is_in(self.version())
             && !self.replicated.get(collection).is_some_and(deletes)
@@ -43,7 +46,7 @@ impl Client {
         let is_news = |it: &Arc<ReplicatedCollection>| {
             self.checks_replicas(&it.name)
                 && !self.lists_each_node()
-                && !self.may_list_above_one(&it.name)
+                && !self.may_list_above_level_one(&it.name)
                 && !it.is_cost_reported.swap(true, Ordering::Relaxed)
         };
         let with_reason = |it: Arc<ReplicatedCollection>| {
@@ -70,9 +73,11 @@ impl Client {
         request: &PageRequest<'_>,
         keys: &[Key],
     ) -> Result<Option<Stamps>> {
-        let is_alone = self.replicated.is_alone(request.collection, request.tenant);
+        let is_alone = self
+            .replicated
+            .has_single_replica(request.collection, request.tenant);
         let level = if is_alone { Level::One } else { level };
-        if level != Level::One && !self.may_list_above_one(request.collection) {
+        if level != Level::One && !self.may_list_above_level_one(request.collection) {
             return Ok(None);
         }
         let Some(grpc) = self.grpc_for(request.collection) else {
@@ -80,7 +85,7 @@ impl Client {
         };
         let mut search = request.search(Parts::KeysAt(level));
         if !keys.is_empty() {
-            search = with_ids(&search, keys);
+            search = with_id_filter(&search, keys);
         }
         let reply = self.call(grpc, GrpcMethod::Search, search).await?;
         let found = SearchPage::parse(reply, request.tenant)?;
@@ -98,7 +103,7 @@ impl Client {
         if self.count_methods.has_no_graphql.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        let body = json!({"query": query(level, request, keys)});
+        let body = json!({"query": graphql_stamps_query(level, request, keys)});
         let reply = match self.graphql(&body).await {
             Err(error) if error.is_transient() => return Err(error),
             Err(_) => return Ok(None),
@@ -123,7 +128,7 @@ impl Client {
         let pages = self
             .nodes
             .iter()
-            .map(|node| self.unless_down(|| node.list_page(request, false)));
+            .map(|node| self.tolerate_down_node(|| node.list_page(request, false)));
         let mut all = Vec::new();
         for page in join_all(pages).await {
             if let Some(page) = page? {
@@ -136,7 +141,7 @@ impl Client {
 
     /// Like [`Client::stamps_at`] for chosen objects; empty if they cannot be listed, for example because one of them is
     /// unreadable.
-    pub(in crate::weaviate) async fn stamps_of_these(
+    pub(in crate::weaviate) async fn stamps_of_keys(
         &self,
         level: Level,
         request: &PageRequest<'_>,
@@ -151,7 +156,7 @@ impl Client {
     }
 }
 
-fn query(level: Level, request: &PageRequest<'_>, keys: &[Key]) -> String {
+fn graphql_stamps_query(level: Level, request: &PageRequest<'_>, keys: &[Key]) -> String {
     let mut arguments = vec![format!(
         "limit:{},consistencyLevel:{}",
         request.limit,

@@ -13,7 +13,7 @@ use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 
 /// The maximum number of remembered objects on which blocked replicas disagreed.
-const MAX_DISPUTED: usize = 10_000;
+const MAX_DISPUTED_OBJECTS: usize = 10_000;
 
 /// The replication settings of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +92,7 @@ pub(in crate::weaviate) struct ReplicatedCollection {
     pub name: CollectionName,
     pub settings: Mutex<ReplicationSettings>,
     pub evidence: Mutex<Evidence>,
-    pub block: Mutex<Block>,
+    pub block: Mutex<WriteBlockState>,
     /// The names of the nodes that may hold a replica; empty until they are needed.
     pub nodes: Mutex<Vec<String>>,
     pub is_cost_reported: AtomicBool,
@@ -100,7 +100,7 @@ pub(in crate::weaviate) struct ReplicatedCollection {
 
 /// What is known since this run has blocked writes.
 #[derive(Default)]
-pub(in crate::weaviate) struct Block {
+pub(in crate::weaviate) struct WriteBlockState {
     /// True while every replica refuses writes.
     pub is_on: bool,
     /// True if the server does not count the ids of all replicas for this key.
@@ -123,7 +123,7 @@ impl ReplicatedCollection {
     /// Remembers an object that later pages must read by its id.
     pub fn dispute(&self, key: &Key) {
         let mut block = self.block.lock();
-        if block.is_on && block.disputed.len() < MAX_DISPUTED {
+        if block.is_on && block.disputed.len() < MAX_DISPUTED_OBJECTS {
             block.disputed.insert(key.clone());
         }
     }
@@ -163,12 +163,12 @@ impl ReplicatedCollections {
         self.all.lock().values().cloned().collect()
     }
 
-    pub fn has_counts(&self, name: &CollectionName) -> bool {
+    pub fn has_replica_counts(&self, name: &CollectionName) -> bool {
         self.added.lock().contains_key(name)
     }
 
     /// Records the shards that have more replicas than the factor in the definition.
-    pub fn learn_counts(
+    pub fn learn_replica_counts(
         &self,
         name: &CollectionName,
         definition: &Definition,
@@ -185,12 +185,12 @@ impl ReplicatedCollections {
     }
 
     /// Records that a collection was created a moment ago, so that no shard has additional replicas.
-    pub fn note_new(&self, name: CollectionName) {
+    pub fn note_new_collection(&self, name: CollectionName) {
         self.added.lock().insert(name, ReplicaCounts::new());
     }
 
     /// True for a tenant with one replica, in a collection where others have got more.
-    pub fn is_alone(&self, name: &CollectionName, tenant: &Tenant) -> bool {
+    pub fn has_single_replica(&self, name: &CollectionName, tenant: &Tenant) -> bool {
         let has_added = |tenant: &str| {
             self.added
                 .lock()

@@ -19,12 +19,12 @@ use crate::weaviate::http::connection::Patience;
 use crate::weaviate::replicas::state::{ReplicatedCollection, ids_within};
 
 /// The maximum number of ids that are searched during one block. Each takes about a hundred requests.
-const MAX_UNLISTED: usize = 256;
+const MAX_UNLISTED_IDS: usize = 256;
 /// The number of requests in parallel.
-const AT_ONCE: usize = 8;
+const PARALLEL_REQUESTS: usize = 8;
 
 /// A range of ids, some of which are not known.
-struct Gap {
+struct RangeWithUnknownIds {
     first: u128,
     last: u128,
     unknown: usize,
@@ -56,13 +56,13 @@ impl Client {
             if !block.is_on || block.is_search_refused {
                 return Ok(None);
             }
-            let allowed = MAX_UNLISTED.saturating_sub(block.unlisted.len());
+            let allowed = MAX_UNLISTED_IDS.saturating_sub(block.unlisted.len());
             (ids_within(&block.unlisted, tenant, range), allowed)
         };
         let mut known: Vec<u128> = listed.iter().chain(&found).map(|id| id.to_u128()).collect();
         known.sort_unstable();
         known.dedup();
-        let search = Search {
+        let search = UnlistedIdSearch {
             client: self,
             collection,
             tenant,
@@ -87,7 +87,7 @@ impl Client {
     }
 }
 
-struct Search<'a> {
+struct UnlistedIdSearch<'a> {
     client: &'a Client,
     collection: &'a ReplicatedCollection,
     tenant: &'a Tenant,
@@ -95,9 +95,9 @@ struct Search<'a> {
     known: Vec<u128>,
 }
 
-impl Search<'_> {
+impl UnlistedIdSearch<'_> {
     /// The unknown ids; `None` if the counts contradict each other.
-    async fn ids_in(&self, whole: Gap) -> Result<Option<Vec<ObjectId>>> {
+    async fn ids_in(&self, whole: RangeWithUnknownIds) -> Result<Option<Vec<ObjectId>>> {
         let mut gaps = vec![whole];
         let mut ids = Vec::new();
         loop {
@@ -108,8 +108,8 @@ impl Search<'_> {
                 return Ok(Some(ids));
             }
             let halves: Vec<_> = gaps.iter().map(|gap| self.split_gap(gap)).collect();
-            let halves = stream::iter(halves).buffered(AT_ONCE);
-            let halves: Vec<Option<[Gap; 2]>> = halves.try_collect().await?;
+            let halves = stream::iter(halves).buffered(PARALLEL_REQUESTS);
+            let halves: Vec<Option<[RangeWithUnknownIds; 2]>> = halves.try_collect().await?;
             let Some(halves) = halves.into_iter().collect::<Option<Vec<_>>>() else {
                 return Ok(None);
             };
@@ -118,12 +118,15 @@ impl Search<'_> {
     }
 
     /// Divides a range at the highest bit in which its ends differ, so that few prefixes describe each half.
-    async fn split_gap(&self, gap: &Gap) -> Result<Option<[Gap; 2]>> {
+    async fn split_gap(
+        &self,
+        gap: &RangeWithUnknownIds,
+    ) -> Result<Option<[RangeWithUnknownIds; 2]>> {
         let bit = (gap.first ^ gap.last).ilog2();
         let middle = gap.last >> bit << bit;
         let lower = self.gap(gap.first, middle - 1).await?;
         Ok(lower.and_then(|lower| {
-            let upper = Gap {
+            let upper = RangeWithUnknownIds {
                 first: middle,
                 last: gap.last,
                 unknown: gap.unknown.checked_sub(lower.unknown)?,
@@ -134,14 +137,14 @@ impl Search<'_> {
 
     /// Counts the unknown ids from `first` to `last`. `None` if the server refuses, or counts fewer ids than are known:
     /// its filter misses ids that were first written in upper case.
-    async fn gap(&self, first: u128, last: u128) -> Result<Option<Gap>> {
+    async fn gap(&self, first: u128, last: u128) -> Result<Option<RangeWithUnknownIds>> {
         let known = self.known.partition_point(|id| *id <= last)
             - self.known.partition_point(|id| *id < first);
         let unknown = self
             .count(first, last)
             .await?
             .and_then(|all| all.checked_sub(known));
-        Ok(unknown.map(|unknown| Gap {
+        Ok(unknown.map(|unknown| RangeWithUnknownIds {
             first,
             last,
             unknown,
@@ -189,8 +192,10 @@ impl Search<'_> {
 fn id_prefixes_covering(mut first: u128, last: u128) -> Vec<String> {
     let mut prefixes = Vec::new();
     loop {
-        let fits =
-            |digits: &u32| first & low_digits(*digits) == 0 && first | low_digits(*digits) <= last;
+        let fits = |digits: &u32| {
+            first & low_hex_digits_mask(*digits) == 0
+                && first | low_hex_digits_mask(*digits) <= last
+        };
         let free = (0..=32).rev().find(fits).unwrap_or(0);
         let mut fixed = 32 - free;
         let text = ObjectId::from_u128(first).to_string();
@@ -200,7 +205,7 @@ fn id_prefixes_covering(mut first: u128, last: u128) -> Vec<String> {
             is_wanted
         };
         prefixes.push(text.chars().take_while(is_fixed).collect());
-        match first | low_digits(free) {
+        match first | low_hex_digits_mask(free) {
             end if end >= last => return prefixes,
             end => first = end + 1,
         }
@@ -208,15 +213,17 @@ fn id_prefixes_covering(mut first: u128, last: u128) -> Vec<String> {
 }
 
 /// A number whose last hexadecimal digits are `f`.
-fn low_digits(digits: u32) -> u128 {
+fn low_hex_digits_mask(digits: u32) -> u128 {
     u128::MAX.checked_shr(128 - 4 * digits).unwrap_or(0)
 }
 
 /// The id in a range that ends with the most `f`. A page that ends there needs few prefixes, and so does the next one.
-pub(in crate::weaviate) fn round_end(range: RangeInclusive<ObjectId>) -> ObjectId {
+pub(in crate::weaviate) fn prefix_aligned_end(range: RangeInclusive<ObjectId>) -> ObjectId {
     let first = range.start().to_u128();
     let last = range.end().to_u128();
-    let mut ends = (0..=32).rev().map(|digits| first | low_digits(digits));
+    let mut ends = (0..=32)
+        .rev()
+        .map(|digits| first | low_hex_digits_mask(digits));
     ObjectId::from_u128(ends.find(|end| *end <= last).unwrap_or(last))
 }
 

@@ -162,7 +162,7 @@ pub(in crate::weaviate) fn packed_varints(bytes: &[u8]) -> impl Iterator<Item = 
 }
 
 /// Adds fields to a message. proto3 omits default values, but these functions always write them.
-pub(in crate::weaviate) trait Add {
+pub(in crate::weaviate) trait AddFields {
     fn varint(&mut self, number: u64);
     fn tag(&mut self, field: u32, wire_type: u32);
     fn add_bool(&mut self, field: u32, value: bool);
@@ -175,7 +175,7 @@ pub(in crate::weaviate) trait Add {
     fn add_message<T>(&mut self, field: u32, fill: impl FnOnce(&mut Vec<u8>) -> T) -> T;
 }
 
-impl Add for Vec<u8> {
+impl AddFields for Vec<u8> {
     fn varint(&mut self, mut number: u64) {
         while number >= 0x80 {
             self.push(number as u8 | 0x80);

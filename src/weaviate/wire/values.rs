@@ -37,11 +37,11 @@ mod list {
 
 /// Values of `int` that may not be exact. The server converts f64 to i64 with Go's conversion. Values out of range
 /// become -2^63 on amd64 and the nearest limit on arm64.
-const DOUBTFUL_INTS: [i64; 2] = [i64::MIN, i64::MAX];
+const POSSIBLY_INEXACT_INTS: [i64; 2] = [i64::MIN, i64::MAX];
 
-/// False if these bytes cannot contain one of [`DOUBTFUL_INTS`]. Searches for its encodings as a varint and as the
-/// eight bytes in a list.
-pub(in crate::weaviate) fn may_hold_doubtful_int(properties: &[u8]) -> bool {
+/// False if these bytes cannot contain one of [`POSSIBLY_INEXACT_INTS`]. Searches for its encodings as a varint and as
+/// the eight bytes in a list.
+pub(in crate::weaviate) fn may_hold_inexact_int(properties: &[u8]) -> bool {
     const LEAST: [u8; 10] = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1];
     const LEAST_OF_LIST: [u8; 8] = i64::MIN.to_le_bytes();
     /// The bytes of the largest `int` in a list. Its varint has one more 0xff at the start.
@@ -78,11 +78,11 @@ pub(in crate::weaviate) fn each_field<'a>(
 }
 
 /// True if the value contains an `int` that may not be exact.
-pub(in crate::weaviate) fn has_doubtful_int(value: &[u8]) -> Result<bool> {
+pub(in crate::weaviate) fn has_possibly_inexact_int(value: &[u8]) -> Result<bool> {
     for kind in Fields::of(value) {
         let is_doubtful = match kind? {
-            (field::INT, int) => DOUBTFUL_INTS.contains(&(int.number() as i64)),
-            (field::LIST, list) => has_doubtful_list(list.bytes())?,
+            (field::INT, int) => POSSIBLY_INEXACT_INTS.contains(&(int.number() as i64)),
+            (field::LIST, list) => has_possibly_inexact_list(list.bytes())?,
             _ => false,
         };
         if is_doubtful {
@@ -92,11 +92,11 @@ pub(in crate::weaviate) fn has_doubtful_int(value: &[u8]) -> Result<bool> {
     Ok(false)
 }
 
-fn has_doubtful_list(value: &[u8]) -> Result<bool> {
+fn has_possibly_inexact_list(value: &[u8]) -> Result<bool> {
     for kind in Fields::of(value) {
         if let (list::INTS, ints) = kind? {
             return Ok(eight_byte_chunks(packed_number_bytes(ints.bytes())?)?
-                .any(|bytes| DOUBTFUL_INTS.contains(&i64::from_le_bytes(bytes))));
+                .any(|bytes| POSSIBLY_INEXACT_INTS.contains(&i64::from_le_bytes(bytes))));
         }
     }
     Ok(false)

@@ -6,7 +6,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Key;
 use crate::pipe::server_time;
-use crate::weaviate::checks::unloaded::Sign;
+use crate::weaviate::checks::unloaded::UnloadedPart;
 use crate::weaviate::http::text::clean;
 use crate::weaviate::wire::protobuf::{Fields, Wire, malformed};
 
@@ -74,7 +74,7 @@ const MODULE_ERROR_PREFIXES: [&str; 7] = [
 ];
 
 /// Texts about a module or its service that did not respond in time.
-const NO_ANSWER: [&str; 7] = [
+const MODULE_NO_ANSWER_TEXTS: [&str; 7] = [
     "Client.Timeout exceeded",
     "deadline exceeded",
     "i/o timeout",
@@ -93,14 +93,16 @@ fn is_module_busy(reason: &str) -> bool {
     {
         return false;
     }
-    match status_in(reason) {
+    match http_status_in_text(reason) {
         Some(status) => matches!(status, 408 | 429 | 500..=599),
-        None => NO_ANSWER.iter().any(|words| reason.contains(words)),
+        None => MODULE_NO_ANSWER_TEXTS
+            .iter()
+            .any(|words| reason.contains(words)),
     }
 }
 
 /// The error for a module that has no API key. No other object would get a vector either.
-fn refuse_missing_key(reason: &str) -> Option<Error> {
+fn missing_module_key_error(reason: &str) -> Option<Error> {
     if !reason.contains("no api key found") {
         return None;
     }
@@ -115,7 +117,7 @@ fn refuse_missing_key(reason: &str) -> Option<Error> {
 }
 
 /// The first HTTP status in a text such as `failed with status: 429`.
-fn status_in(text: &str) -> Option<u16> {
+fn http_status_in_text(text: &str) -> Option<u16> {
     text.match_indices("status").find_map(|(at, word)| {
         let after = text[at + word.len()..].trim_start_matches([' ', ':', '=', '_']);
         let after = after.strip_prefix("code").unwrap_or(after);
@@ -147,7 +149,7 @@ pub(in crate::weaviate) fn error_if_postponed(outcomes: &[Outcome]) -> Option<Er
 const MODULE_PANIC_TEXT: &str = "panic occurred";
 
 /// Why the whole batch failed although the reply lists single objects. One of them may be the cause.
-pub(in crate::weaviate) fn common_failure(outcomes: &[Outcome]) -> Option<&str> {
+pub(in crate::weaviate) fn whole_batch_failure(outcomes: &[Outcome]) -> Option<&str> {
     let is_collateral = |outcome: &Outcome| matches!(outcome, Outcome::Rejected(reason) if reason.contains(MODULE_PANIC_TEXT));
     match outcomes {
         [Outcome::Rejected(reason), _, ..] if outcomes.iter().all(is_collateral) => Some(reason),
@@ -215,12 +217,12 @@ pub(in crate::weaviate) fn is_temporary(reason: &str) -> bool {
     TRANSIENT_ERROR_TEXTS
         .iter()
         .any(|passing| reason.contains(passing))
-        || Sign::of(reason).is_some()
+        || UnloadedPart::of(reason).is_some()
 }
 
 /// A rejection, or a transient error if the reason may disappear.
 fn rejection_or_transient_error(reason: String) -> Result<Outcome> {
-    if let Some(error) = refuse_missing_key(&reason) {
+    if let Some(error) = missing_module_key_error(&reason) {
         return Err(error);
     }
     if is_module_busy(&reason) {
@@ -283,7 +285,7 @@ fn read_failure(failure: &[u8]) -> Result<(usize, String)> {
 mod tests {
     use super::*;
     use crate::model::ObjectId;
-    use crate::weaviate::wire::protobuf::Add;
+    use crate::weaviate::wire::protobuf::AddFields;
 
     fn failures(list: &[(u64, &str)]) -> Vec<u8> {
         let mut reply = Vec::new();
@@ -316,7 +318,7 @@ mod tests {
         let panic = || Outcome::Rejected("panic occurred: nil".to_owned());
         let other = || Outcome::Rejected("no such prop".to_owned());
         assert_eq!(
-            common_failure(&[panic(), panic()]),
+            whole_batch_failure(&[panic(), panic()]),
             Some("panic occurred: nil")
         );
         for apart in [
@@ -325,7 +327,7 @@ mod tests {
             vec![panic(), Outcome::Accepted],
             vec![other(), other()],
         ] {
-            assert_eq!(common_failure(&apart), None, "{apart:?}");
+            assert_eq!(whole_batch_failure(&apart), None, "{apart:?}");
         }
     }
 

@@ -78,7 +78,7 @@ pub fn reason_of(words: &str) -> Reason {
     }
     let known = SCHEMA_MISMATCH_TEXTS
         .iter()
-        .find(|(part, _)| is_about(words, part));
+        .find(|(part, _)| is_rejection_of_kind(words, part));
     let of_dimensions = words
         .contains(DIMENSION_MISMATCH_TEXT.0)
         .then_some(&DIMENSION_MISMATCH_TEXT);
@@ -91,7 +91,7 @@ pub fn reason_of(words: &str) -> Reason {
 
 /// True if the rejection in `words` is of the kind that the text `part` stands for. "invalid date property 'when' on
 /// class 'A'" concerns the definition; such a text about another property does not.
-fn is_about(words: &str, part: &str) -> bool {
+fn is_rejection_of_kind(words: &str, part: &str) -> bool {
     match part {
         " property '" => words.starts_with("invalid ") && words.contains(part),
         part => words.contains(part),

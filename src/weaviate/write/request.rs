@@ -51,7 +51,7 @@ impl Protocol {
 }
 
 /// The approximate size of a page, in bytes.
-const USUAL_BYTES: usize = 2 << 20;
+const TYPICAL_PAGE_BYTES: usize = 2 << 20;
 
 /// Consecutive encoded objects.
 pub(in crate::weaviate) struct Request {
@@ -65,7 +65,7 @@ pub(in crate::weaviate) struct Request {
 
 impl Request {
     pub fn new(protocol: Protocol, buffers: &Buffers) -> Self {
-        let mut text = buffers.take(USUAL_BYTES);
+        let mut text = buffers.take(TYPICAL_PAGE_BYTES);
         text.extend_from_slice(protocol.opening());
         Request {
             protocol,
@@ -183,7 +183,7 @@ impl<'a> RequestWriter<'a> {
                 format!("property `{name}` {TOO_DEEP}"),
             ));
         }
-        match self.rules.0.spell(name, json)? {
+        match self.rules.0.normalize_value(name, json)? {
             Spelling::AsRead => self.object.property(name, json),
             Spelling::Other(json) => self.object.property(name, &json),
             Spelling::Omit => Ok(()),
@@ -205,7 +205,7 @@ impl Visit for RequestWriter<'_> {
         if self.rules.1.is_hidden(name) {
             return Ok(());
         }
-        if let Some(why) = self.rules.1.refuse_property(name) {
+        if let Some(why) = self.rules.1.why_property_is_refused(name) {
             self.refusal = Some(why);
             return Ok(());
         }
@@ -236,7 +236,7 @@ impl Visit for RequestWriter<'_> {
 
     fn end(&mut self) -> Result<()> {
         if self.refusal.is_none() {
-            self.refusal = self.rules.1.refuse_vectors(&self.vectors);
+            self.refusal = self.rules.1.why_vectors_are_refused(&self.vectors);
         }
         let key = self
             .key

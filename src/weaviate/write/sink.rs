@@ -31,12 +31,13 @@ use crate::weaviate::grpc::Method;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::mender::Mender;
 use crate::weaviate::references::Renaming;
-use crate::weaviate::wire::protobuf::Add;
+use crate::weaviate::wire::protobuf::AddFields;
 use crate::weaviate::write::outcomes::{
-    Outcome, common_failure, error_if_postponed, outcomes_from_grpc_reply, outcomes_from_rest_reply,
+    Outcome, error_if_postponed, outcomes_from_grpc_reply, outcomes_from_rest_reply,
+    whole_batch_failure,
 };
 use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
-use batch::{MAX_FAILED_DISPLACEMENTS, Only, outcome_of_batch};
+use batch::{MAX_FAILED_DISPLACEMENTS, SelectionFilter, outcome_of_batch};
 use first::FirstBatch;
 use grpc_probe::GrpcTarget;
 use repeat::Repeats;
@@ -46,7 +47,7 @@ pub use batch::Batch;
 /// An object is rejected after it has failed this many times while the server accepted another one.
 const FAILURES_BEFORE_REJECTION: u32 = 6;
 /// No proxy limits requests to fewer bytes, so the refusal of a smaller one has another cause.
-const LOWEST_SIZE_LIMIT: usize = 4 << 10;
+const MIN_PROXY_SIZE_LIMIT: usize = 4 << 10;
 
 /// Writes the objects of one collection.
 pub struct CollectionSink {
@@ -200,7 +201,7 @@ impl CollectionSink {
             }
             if error.reaction() == Reaction::TooLarge {
                 // With a margin, because the next batch has nearly the same size.
-                limit.fetch_min((bytes / 4 * 3).max(LOWEST_SIZE_LIMIT), Ordering::Relaxed);
+                limit.fetch_min((bytes / 4 * 3).max(MIN_PROXY_SIZE_LIMIT), Ordering::Relaxed);
             }
             if error.is_object_limit() && batch.lookout.is_some() && range.len() > 1 {
                 // The server counts overwrites as new objects, so there may be room for fewer.
@@ -221,7 +222,7 @@ impl CollectionSink {
                 _ => return Err(error),
             }
         }
-        self.judge_suspects(batch, suspects).await
+        self.judge_failing_objects(batch, suspects).await
     }
 
     /// The start of a range, as large as a request may be. The rest is pushed back to `ranges`.
@@ -248,10 +249,14 @@ impl CollectionSink {
 
     /// Decides about failing objects. An object is the cause only if the server accepts another one after its
     /// failure; otherwise the server is.
-    async fn judge_suspects(&self, batch: &mut Batch, suspects: Vec<(usize, Error)>) -> Result<()> {
+    async fn judge_failing_objects(
+        &self,
+        batch: &mut Batch,
+        suspects: Vec<(usize, Error)>,
+    ) -> Result<()> {
         for (index, error) in suspects {
             let message = error.message().to_owned();
-            if self.is_to_blame(batch, index, error).await? {
+            if self.object_causes_failure(batch, index, error).await? {
                 batch.settled[index] = Some(Outcome::Rejected(message));
             }
         }
@@ -261,7 +266,12 @@ impl CollectionSink {
     /// True if this object causes the failure. Repeats the object alternately with one that the server accepts, because
     /// a few equal failures prove nothing if requests fail at random. Returns `failure` as an error if the server does
     /// not accept the other object either.
-    async fn is_to_blame(&self, batch: &mut Batch, index: usize, failure: Error) -> Result<bool> {
+    async fn object_causes_failure(
+        &self,
+        batch: &mut Batch,
+        index: usize,
+        failure: Error,
+    ) -> Result<bool> {
         let has_witness = batch.settled.contains(&Some(Outcome::Accepted));
         for _ in 0..if has_witness {
             FAILURES_BEFORE_REJECTION
@@ -312,9 +322,9 @@ impl CollectionSink {
 
     async fn call(&self, request: &mut Request, range: &Range<usize>) -> Result<Vec<Outcome>> {
         let mut message = request.part(range);
-        let level = self.client.level_of_all(&self.name);
+        let level = self.client.write_consistency_level(&self.name);
         let (Protocol::Grpc, Some(grpc)) = (request.protocol(), self.client.grpc.get()) else {
-            let reply = self.client.store_at(level, message).await?;
+            let reply = self.client.store_at_level(level, message).await?;
             return outcomes_from_rest_reply(&reply, range.clone().map(|at| request.key(at)));
         };
         if let Some(level) = level {
@@ -337,7 +347,10 @@ impl CollectionSink {
             Box::pin(self.replace_deleted_entry_points(batch)).await?;
         }
         match sent {
-            Err(error) => Err(self.client.explain_error(&self.name, error).await),
+            Err(error) => Err(self
+                .client
+                .explain_error_if_unloaded(&self.name, error)
+                .await),
             sent => sent,
         }
     }
@@ -350,7 +363,7 @@ impl CollectionSink {
         let outcomes = self.store(&mut batch.request, &range).await;
         if let Some(error) = outcomes.as_ref().err().filter(|it| it.is_transient()) {
             self.client.note_refusing_replica(error);
-            batch.doubt_range(range.clone());
+            batch.mark_range_for_reindex(range.clone());
             batch.displacements = match error.reaction() {
                 // Further writes would blur the search for the object that causes it.
                 Reaction::Suspect => 0,
@@ -363,7 +376,7 @@ impl CollectionSink {
         if !displaced.is_empty() {
             batch.displacements = MAX_FAILED_DISPLACEMENTS;
         }
-        if let Some(reason) = common_failure(&outcomes) {
+        if let Some(reason) = whole_batch_failure(&outcomes) {
             let refused = self.client.refused(reason);
             return Err(refused.with_reaction(Reaction::Split));
         }
@@ -375,7 +388,7 @@ impl CollectionSink {
         if accepted < outcomes.len() && postponed.is_none() {
             // The server may also refuse an object because the class is not loaded yet.
             let ready = self.client.expect_all_ready("").await;
-            ready.inspect_err(|_| batch.doubt_range(range.clone()))?;
+            ready.inspect_err(|_| batch.mark_range_for_reindex(range.clone()))?;
         }
         self.accepted.fetch_add(accepted as u64, Ordering::Relaxed);
         for (index, outcome) in range.clone().zip(outcomes) {
@@ -393,8 +406,13 @@ impl CollectionSink {
     }
 
     fn protocol(&self) -> Protocol {
-        // A collection that was empty on both ports is enough, because `prove_grpc` comes before the first write.
-        let may_be_same = self.client.confirmations.shown_by(&self.name).is_some();
+        // A collection that was empty on both ports is enough, because `confirm_grpc_by_write` comes before the first
+        // write.
+        let may_be_same = self
+            .client
+            .confirmations
+            .evidence_from(&self.name)
+            .is_some();
         if may_be_same && self.client.reaches_grpc() && self.renaming.is_none() {
             Protocol::Grpc
         } else {
@@ -430,18 +448,18 @@ impl CollectionSink {
         }
         let mut second = match batch.second.take() {
             Some(second) => second,
-            None => Box::new(self.over_rest(batch, &batch.rejected_keys())?),
+            None => Box::new(self.encode_selected_for_rest(batch, &batch.rejected_keys())?),
         };
         let settled = self.settle(&mut second).await;
         if settled.is_ok() {
-            batch.take_over(&second);
+            batch.adopt_retry_outcomes(&second);
         }
         batch.second = Some(second);
         settled
     }
 
     /// The selected objects of a batch, encoded for REST.
-    fn over_rest(&self, batch: &Batch, wanted: &BTreeSet<Key>) -> Result<Batch> {
+    fn encode_selected_for_rest(&self, batch: &Batch, wanted: &BTreeSet<Key>) -> Result<Batch> {
         let mut second = Batch::new(
             self.empty_batch_request(Protocol::Rest),
             batch.lane,
@@ -456,7 +474,7 @@ impl CollectionSink {
         second.refused = batch.rejected_keys();
         for page in &batch.pages {
             self.write(&mut second, |writer| {
-                Masked(page.clone(), Only(wanted)).walk(writer)
+                Masked(page.clone(), SelectionFilter(wanted)).walk(writer)
             })?;
         }
         Ok(second)
@@ -516,7 +534,7 @@ impl Sink for CollectionSink {
         self.write(batch, |writer| objects.walk(writer))?;
         batch.pages.push(objects);
         if batch.is_repeated {
-            batch.doubt_range(0..batch.request.len());
+            batch.mark_range_for_reindex(0..batch.request.len());
         }
         batch.unreadable.extend_from_slice(&page.unreadable);
         if page.is_last && self.protocol() == Protocol::Grpc {
@@ -534,7 +552,7 @@ impl Sink for CollectionSink {
         }
         self.identity.check_if_stale().await?;
         let _writing = self.identity.writes().read().await;
-        let mut proven = self.prove_grpc(batch, alone.is_some()).await;
+        let mut proven = self.confirm_grpc_by_write(batch, alone.is_some()).await;
         if let Some(alone) = alone.take_if(|_| self.accepted.load(Ordering::Relaxed) > 0) {
             alone.end();
         }
@@ -555,7 +573,7 @@ impl Sink for CollectionSink {
         if self.identity.wants_written() {
             self.identity.wrote(batch.accepted_keys()).await?;
         }
-        Box::pin(self.mend_the_rest(batch)).await?;
+        Box::pin(self.reindex_remaining(batch)).await?;
         let flushed = Box::pin(self.flush_replicas(batch)).await;
         flushed.inspect_err(|_| self.identity.distrust())?;
         if batch.request.protocol() == Protocol::Rest && batch.request.len() > 0 {

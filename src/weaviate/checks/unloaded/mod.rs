@@ -30,19 +30,19 @@ use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::index::state::ShardIndexes;
 use crate::weaviate::wire::protobuf::{Fields, Wire};
-pub(in crate::weaviate) use signs::Sign;
+pub(in crate::weaviate) use signs::UnloadedPart;
 
 /// The time after which a count is slow. A count that takes longer may be waiting for a shard that does not load.
 const SLOW_COUNT_THRESHOLD: Duration = Duration::from_secs(3);
 /// No server restarts within this time, so an index that it had is still there.
 const MIN_SERVER_RESTART_TIME: Duration = Duration::from_secs(2);
 /// The maximum number of tenants that one check makes the server load.
-const MOST_TENANTS: usize = 1_000;
-const AT_ONCE: usize = 8;
+const MAX_TENANTS_TO_LOAD: usize = 1_000;
+const PARALLEL_REQUESTS: usize = 8;
 
 /// The flags that a hint recommends for leaving out inactive tenants.
 const SKIP_INACTIVE_ADVICE: &str = "with --skip-inactive and without --activate-tenants, and with --restart if a job is unfinished";
-const FIRST_STEPS: &str = "let the server finish starting; if that does not help, a shard is \
+const FIRST_STEPS_HINT: &str = "let the server finish starting; if that does not help, a shard is \
                            damaged: copy the server's data folder, which may have writes that no \
                            archive holds";
 
@@ -77,7 +77,7 @@ impl Node {
 }
 
 /// What has shown that a collection is not loaded.
-enum Evidence {
+enum UnloadedEvidence {
     /// A node has no index of the collection.
     NoIndex,
     /// These shards have failed to load; with the server's words about the first one.
@@ -88,7 +88,7 @@ enum Evidence {
 
 impl Client {
     /// The first steps for the user of a collection that is not loaded. Nothing may be deleted before them.
-    pub(crate) const FIRST_STEPS_IF_UNLOADED: &str = FIRST_STEPS;
+    pub(crate) const FIRST_STEPS_IF_UNLOADED: &str = FIRST_STEPS_HINT;
 
     /// From now on, a collection that is not loaded gives a permanent error.
     pub(crate) fn stop_waiting_for_shards(&self) {
@@ -124,8 +124,8 @@ impl Client {
         chosen: Option<&'a [Tenant]>,
     ) -> BoxFuture<'a, Result<()>> {
         erased(async move {
-            let evidence = self.find_evidence(name, chosen).await?;
-            self.refuse_if_listed(name, evidence).await
+            let evidence = self.find_unloaded_evidence(name, chosen).await?;
+            self.fail_unless_collection_deleted(name, evidence).await
         })
     }
 
@@ -137,7 +137,9 @@ impl Client {
         erased(async move {
             let asked = self.age();
             if self.lacks_index(name).await? == Some(true) {
-                return self.refuse_if_listed(name, Some(Evidence::NoIndex)).await;
+                return self
+                    .fail_unless_collection_deleted(name, Some(UnloadedEvidence::NoIndex))
+                    .await;
             }
             self.loading.last_seen.lock().insert(name.clone(), asked);
             Ok(())
@@ -147,52 +149,61 @@ impl Client {
     /// Fails if these words of a node say that it has no index of a collection which is listed.
     pub(in crate::weaviate) async fn refuse_missing_index(&self, said: &str) -> Result<()> {
         match signs::collection_without_index(said).map(CollectionName::parse) {
-            Some(Ok(name)) => self.refuse_if_listed(&name, Some(Evidence::NoIndex)).await,
+            Some(Ok(name)) => {
+                self.fail_unless_collection_deleted(&name, Some(UnloadedEvidence::NoIndex))
+                    .await
+            }
             _ => Ok(()),
         }
     }
 
     /// Replaces the answer to a REST request by the error for a collection that is not loaded, if that is its cause.
-    pub(in crate::weaviate) async fn explain_reply(
+    pub(in crate::weaviate) async fn explain_reply_if_unloaded(
         &self,
         path: &str,
         answer: Result<Reply>,
     ) -> Result<Reply> {
-        let Some(Ok(name)) = signs::collection_in(path).map(CollectionName::parse) else {
+        let Some(Ok(name)) = signs::collection_in_path(path).map(CollectionName::parse) else {
             return answer;
         };
         let reply = match answer {
             Ok(reply) => reply,
-            Err(error) => return Err(self.explain_error(&name, error).await),
+            Err(error) => return Err(self.explain_error_if_unloaded(&name, error).await),
         };
-        let mut evidence = Evidence::from_message(&reply.server_message());
+        let mut evidence = UnloadedEvidence::from_message(&reply.server_message());
         if evidence.is_none() && reply.status == StatusCode::NOT_FOUND {
             let last_seen = self.loading.last_seen.lock().get(&name).copied();
             let is_stale = self.age() > last_seen.unwrap_or_default() + MIN_SERVER_RESTART_TIME;
             // A list gives 404 only if the index is missing.
             if path.starts_with("objects?") && self.lacks_index(&name).await? != Some(false) {
-                evidence = Some(Evidence::NoIndex);
+                evidence = Some(UnloadedEvidence::NoIndex);
             } else if path.starts_with("objects/") && is_stale {
                 self.expect_index(&name).await?;
             }
         }
-        self.refuse_if_listed(&name, evidence).await.map(|()| reply)
+        self.fail_unless_collection_deleted(&name, evidence)
+            .await
+            .map(|()| reply)
     }
 
-    /// Like [`Client::explain_reply`], for the error of a gRPC call. Searches and counts have the collection as the
-    /// first field of their message.
-    pub(in crate::weaviate) async fn explain_call(&self, message: &[u8], error: Error) -> Error {
+    /// Like [`Client::explain_reply_if_unloaded`], for the error of a gRPC call. Searches and counts have the
+    /// collection as the first field of their message.
+    pub(in crate::weaviate) async fn explain_call_if_unloaded(
+        &self,
+        message: &[u8],
+        error: Error,
+    ) -> Error {
         let Some(Ok((1, Wire::Bytes(name)))) = Fields::of(message).next() else {
             return error;
         };
         match CollectionName::parse(&String::from_utf8_lossy(name)) {
-            Ok(name) => self.explain_error(&name, error).await,
+            Ok(name) => self.explain_error_if_unloaded(&name, error).await,
             Err(_) => error,
         }
     }
 
-    /// Like [`Client::explain_reply`], for any error about this collection that quotes the server.
-    pub(in crate::weaviate) async fn explain_error(
+    /// Like [`Client::explain_reply_if_unloaded`], for any error about this collection that quotes the server.
+    pub(in crate::weaviate) async fn explain_error_if_unloaded(
         &self,
         name: &CollectionName,
         error: Error,
@@ -200,8 +211,8 @@ impl Client {
         if error.unloaded().is_some() {
             return error;
         }
-        let evidence = Evidence::from_message(error.message());
-        let explained = self.refuse_if_listed(name, evidence).await;
+        let evidence = UnloadedEvidence::from_message(error.message());
+        let explained = self.fail_unless_collection_deleted(name, evidence).await;
         explained.err().unwrap_or(error)
     }
 
@@ -232,18 +243,18 @@ impl Client {
         };
         match counted {
             Err(error) if error.is_time_out() => Err(cause().await.unwrap_or(error)),
-            Err(error) => Err(self.explain_error(name, error).await),
+            Err(error) => Err(self.explain_error_if_unloaded(name, error).await),
             counted => counted,
         }
     }
 
-    async fn find_evidence(
+    async fn find_unloaded_evidence(
         &self,
         name: &CollectionName,
         chosen: Option<&[Tenant]>,
-    ) -> Result<Option<Evidence>> {
+    ) -> Result<Option<UnloadedEvidence>> {
         if self.lacks_index(name).await? == Some(true) {
-            return Ok(Some(Evidence::NoIndex));
+            return Ok(Some(UnloadedEvidence::NoIndex));
         }
         let Collection::Found(definition) = self.collection(name).await? else {
             return Ok(None);
@@ -253,9 +264,10 @@ impl Client {
             .await?;
         // One node without the index makes the whole list fail.
         if reply.status == StatusCode::NOT_FOUND && reply.server_message().starts_with("class \"") {
-            return Ok(Some(Evidence::NoIndex));
+            return Ok(Some(UnloadedEvidence::NoIndex));
         }
-        let (loaded, lazy) = shards_by_state(&nodes_in(&reply).unwrap_or_default(), name);
+        let (loaded, lazy) =
+            loaded_and_unloaded_shards(&parse_nodes(&reply).unwrap_or_default(), name);
         let mut suspects = match chosen {
             Some(chosen) => chosen.to_vec(),
             None => self.active_tenants(name, &definition).await?,
@@ -264,7 +276,7 @@ impl Client {
             Some(shard) => lazy.contains(shard) || !loaded.contains(shard),
             None => !lazy.is_empty() || loaded.is_empty(),
         });
-        suspects.truncate(MOST_TENANTS);
+        suspects.truncate(MAX_TENANTS_TO_LOAD);
         if let Some(evidence) = self.load(name, &suspects).await? {
             return Ok(Some(evidence));
         }
@@ -288,7 +300,11 @@ impl Client {
     }
 
     /// Makes the server load one replica of each of these tenants.
-    async fn load(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Option<Evidence>> {
+    async fn load(
+        &self,
+        name: &CollectionName,
+        tenants: &[Tenant],
+    ) -> Result<Option<UnloadedEvidence>> {
         let list = |tenant: &Tenant| {
             let tenant = tenant.name().map(|it| format!("&tenant={it}"));
             let path = format!("objects?class={name}&limit=1{}", tenant.unwrap_or_default());
@@ -297,15 +313,20 @@ impl Client {
                 let has_failed = !reply.status.is_success();
                 Ok::<_, Error>(
                     has_failed
-                        .then(|| Evidence::from_message(&reply.server_message()))
+                        .then(|| UnloadedEvidence::from_message(&reply.server_message()))
                         .flatten(),
                 )
             })
         };
         let lists = Vec::from_iter(tenants.iter().map(list));
-        let found: Vec<_> = stream::iter(lists).buffered(AT_ONCE).try_collect().await?;
+        let found: Vec<_> = stream::iter(lists)
+            .buffered(PARALLEL_REQUESTS)
+            .try_collect()
+            .await?;
         Ok(found.into_iter().flatten().reduce(|mut first, next| {
-            if let (Evidence::Failed(all, _), Evidence::Failed(more, _)) = (&mut first, next) {
+            if let (UnloadedEvidence::Failed(all, _), UnloadedEvidence::Failed(more, _)) =
+                (&mut first, next)
+            {
                 all.extend(more);
             }
             first
@@ -317,9 +338,9 @@ impl Client {
         &self,
         name: &CollectionName,
         tenants: &[Tenant],
-    ) -> Result<Option<Evidence>> {
+    ) -> Result<Option<UnloadedEvidence>> {
         let mut silent = Vec::new();
-        for some in tenants.chunks(AT_ONCE) {
+        for some in tenants.chunks(PARALLEL_REQUESTS) {
             let is_counted = |tenant: &Tenant| {
                 let tenant = tenant.name().map(|it| format!("(tenant:\"{it}\")"));
                 let query = format!(
@@ -348,13 +369,13 @@ impl Client {
             return Ok(None);
         }
         let nodes = self.verbose_nodes(&format!("nodes/{name}")).await?;
-        let (_, mut lazy) = shards_by_state(&nodes.unwrap_or_default(), name);
+        let (_, mut lazy) = loaded_and_unloaded_shards(&nodes.unwrap_or_default(), name);
         lazy.retain(|shard| {
             silent
                 .iter()
                 .any(|tenant| tenant.name().is_none_or(|name| name == shard))
         });
-        Ok((!lazy.is_empty()).then(|| Evidence::Silent(lazy.into_iter().collect())))
+        Ok((!lazy.is_empty()).then(|| UnloadedEvidence::Silent(lazy.into_iter().collect())))
     }
 
     /// Whether the node has no index of the collection; `None` if the key may not ask.
@@ -364,13 +385,13 @@ impl Client {
             .get_unchecked(&format!("schema/{name}/shards?tenant=-"))
             .await?;
         let is_told = reply.status != StatusCode::FORBIDDEN;
-        let is_missing =
-            !reply.status.is_success() && Sign::of(&reply.server_message()) == Some(Sign::NoIndex);
+        let is_missing = !reply.status.is_success()
+            && UnloadedPart::of(&reply.server_message()) == Some(UnloadedPart::NoIndex);
         Ok(is_told.then_some(is_missing))
     }
 
     async fn verbose_nodes(&self, path: &str) -> Result<Option<Vec<Node>>> {
-        Ok(nodes_in(
+        Ok(parse_nodes(
             &self
                 .get_unchecked(&format!("{path}?output=verbose"))
                 .await?,
@@ -378,10 +399,10 @@ impl Client {
     }
 
     /// Fails with the error for this evidence, unless the collection was deleted.
-    fn refuse_if_listed<'a>(
+    fn fail_unless_collection_deleted<'a>(
         &'a self,
         name: &'a CollectionName,
-        evidence: Option<Evidence>,
+        evidence: Option<UnloadedEvidence>,
     ) -> BoxFuture<'a, Result<()>> {
         erased(async move {
             let Some(evidence) = evidence else {
@@ -408,7 +429,9 @@ impl Client {
             let nodes = self.verbose_nodes("nodes").await?;
             let nodes = nodes.unwrap_or_default();
             let tenants = match &evidence {
-                Evidence::Failed(shards, _) | Evidence::Silent(shards) if has_tenants => {
+                UnloadedEvidence::Failed(shards, _) | UnloadedEvidence::Silent(shards)
+                    if has_tenants =>
+                {
                     shards.clone()
                 }
                 _ => Vec::new(),
@@ -422,18 +445,19 @@ impl Client {
             });
             let is_known = members.are_all_up()
                 && nodes.iter().all(|it| it.status == "HEALTHY")
-                && (is_shown || members.is_single() && matches!(evidence, Evidence::NoIndex));
+                && (is_shown
+                    || members.is_single() && matches!(evidence, UnloadedEvidence::NoIndex));
             let unloaded = Unloaded {
                 server: self.address().to_owned(),
                 collection: name.to_string(),
                 is_whole: is_known
                     && tenants.is_empty()
-                    && shards_by_state(&nodes, &name).0.is_empty(),
+                    && loaded_and_unloaded_shards(&nodes, &name).0.is_empty(),
                 tenants,
             };
             let message = evidence.describe(&unloaded, &name, &nodes);
             let hint = match &evidence {
-                Evidence::Failed(_, said) if signs::needs_restart(said) => format!(
+                UnloadedEvidence::Failed(_, said) if signs::needs_restart(said) => format!(
                     "restart the server, which still holds files from an earlier attempt to load `{name}`; if a restore has \
                      just created it, run `{}` before that, and afterwards the restore with --restart",
                     PrintedCommand::of(Verb::Remove, &name)
@@ -455,13 +479,13 @@ impl Client {
         );
         match self.deactivation_command(unloaded) {
             Some(command) => format!(
-                "{FIRST_STEPS}; after {command}, backups and copies take the other tenants {SKIP_INACTIVE_ADVICE}; {way_back}"
+                "{FIRST_STEPS_HINT}; after {command}, backups and copies take the other tenants {SKIP_INACTIVE_ADVICE}; {way_back}"
             ),
             None if has_tenants => format!(
-                "{FIRST_STEPS}; if the server's log names tenants, deactivate these and restart \
+                "{FIRST_STEPS_HINT}; if the server's log names tenants, deactivate these and restart \
                  it, so that backups and copies take the others {SKIP_INACTIVE_ADVICE}; {way_back}"
             ),
-            None => format!("{FIRST_STEPS}; then {way_back}"),
+            None => format!("{FIRST_STEPS_HINT}; then {way_back}"),
         }
     }
 
@@ -487,16 +511,16 @@ impl Client {
     }
 }
 
-impl Evidence {
+impl UnloadedEvidence {
     fn from_message(said: &str) -> Option<Self> {
-        Some(match Sign::of(said)? {
-            Sign::NoIndex => Evidence::NoIndex,
-            Sign::Shard(name) => {
+        Some(match UnloadedPart::of(said)? {
+            UnloadedPart::NoIndex => UnloadedEvidence::NoIndex,
+            UnloadedPart::Shard(name) => {
                 // What precedes the last of these words only repeats names.
                 let why = said
                     .rsplit_once("init shard \"")
                     .and_then(|(_, rest)| rest.split_once(": "));
-                Evidence::Failed(
+                UnloadedEvidence::Failed(
                     vec![name.to_owned()],
                     why.map_or(said, |(_, cause)| cause).to_owned(),
                 )
@@ -512,8 +536,8 @@ impl Evidence {
             format!("{word}{plural} {names}")
         };
         let shards = match self {
-            Evidence::NoIndex => &[][..],
-            Evidence::Failed(shards, _) | Evidence::Silent(shards) => shards,
+            UnloadedEvidence::NoIndex => &[][..],
+            UnloadedEvidence::Failed(shards, _) | UnloadedEvidence::Silent(shards) => shards,
         };
         let what = match (shards, &unloaded.tenants[..]) {
             ([], _) => "it".to_owned(),
@@ -534,20 +558,23 @@ impl Evidence {
         if (1..nodes.len()).contains(&lacking.len()) {
             text += &format!(" on {}", named("node", &lacking));
         }
-        if let Evidence::Failed(_, why) = self {
+        if let UnloadedEvidence::Failed(_, why) = self {
             text += &format!(": {why}");
         }
         text
     }
 }
 
-fn nodes_in(reply: &Reply) -> Option<Vec<Node>> {
+fn parse_nodes(reply: &Reply) -> Option<Vec<Node>> {
     let listed: Nodes = serde_json::from_slice(&reply.body).ok()?;
     Some(listed.nodes)
 }
 
 /// The names of the shards of a collection that have a loaded replica, and of those that have one which is not loaded.
-fn shards_by_state(nodes: &[Node], name: &CollectionName) -> (BTreeSet<String>, BTreeSet<String>) {
+fn loaded_and_unloaded_shards(
+    nodes: &[Node],
+    name: &CollectionName,
+) -> (BTreeSet<String>, BTreeSet<String>) {
     let names = |is_loaded: bool| {
         let all = nodes.iter().flat_map(|it| it.shards_of(name));
         all.filter(|it| it.is_loaded() == is_loaded)

@@ -2,14 +2,14 @@
 
 /// What a text of the server says is not loaded.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::weaviate) enum Sign<'a> {
+pub(in crate::weaviate) enum UnloadedPart<'a> {
     /// The node has no index of the collection. It says the same of a collection that does not exist.
     NoIndex,
     /// The shard with this name has failed to load. A tenant's shard has the name of the tenant.
     Shard(&'a str),
 }
 
-const NO_INDEX: [&str; 3] = [
+const MISSING_INDEX_TEXTS: [&str; 3] = [
     "non-existing index",
     "could not find index for class",
     "cannot find index for",
@@ -30,10 +30,10 @@ pub(super) fn needs_restart(said: &str) -> bool {
     said.contains("bucket already registered")
 }
 
-impl<'a> Sign<'a> {
+impl<'a> UnloadedPart<'a> {
     pub fn of(said: &'a str) -> Option<Self> {
-        if NO_INDEX.iter().any(|words| said.contains(words)) {
-            return Some(Sign::NoIndex);
+        if MISSING_INDEX_TEXTS.iter().any(|words| said.contains(words)) {
+            return Some(UnloadedPart::NoIndex);
         }
         if TRANSIENT_LOAD_ERRORS
             .iter()
@@ -46,7 +46,7 @@ impl<'a> Sign<'a> {
             .find_map(|it| Some(said.split_once(it)?.1))?;
         let is_of_name = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
         let name = rest.split(|it| !is_of_name(it)).next()?;
-        (!name.is_empty()).then_some(Sign::Shard(name))
+        (!name.is_empty()).then_some(UnloadedPart::Shard(name))
     }
 }
 
@@ -58,7 +58,7 @@ pub(super) fn collection_without_index(said: &str) -> Option<&str> {
 }
 
 /// The collection that a REST path is about.
-pub(super) fn collection_in(path: &str) -> Option<&str> {
+pub(super) fn collection_in_path(path: &str) -> Option<&str> {
     let prefixes = ["schema/", "objects/", "objects?class="];
     let rest = prefixes.iter().find_map(|it| path.strip_prefix(it))?;
     rest.split(['/', '?', '&']).next()
@@ -70,15 +70,15 @@ mod tests {
 
     #[test]
     fn recorded_texts_name_what_is_not_loaded() {
-        let west = || Some(Sign::Shard("west"));
+        let west = || Some(UnloadedPart::Shard("west"));
         for (said, sign) in [
             (
                 "tried to browse non-existing index for Apple",
-                Some(Sign::NoIndex),
+                Some(UnloadedPart::NoIndex),
             ),
             (
                 r#"updating db: TYPE_UPDATE_TENANT: cannot find index for "Crate""#,
-                Some(Sign::NoIndex),
+                Some(UnloadedPart::NoIndex),
             ),
             (
                 concat!(
@@ -100,7 +100,7 @@ mod tests {
             ("memory pressure: cannot init shard", None),
             (r#"tenant not found: "west""#, None),
         ] {
-            assert_eq!(Sign::of(said), sign, "{said}");
+            assert_eq!(UnloadedPart::of(said), sign, "{said}");
         }
     }
 }

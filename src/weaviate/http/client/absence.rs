@@ -10,7 +10,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
 /// The path of the single object that a request writes to, if it does.
-pub(super) fn written_object(path: &str, patience: Patience) -> Option<String> {
+pub(super) fn written_object_path(path: &str, patience: Patience) -> Option<String> {
     let (route, query) = path.split_at(path.find('?').unwrap_or(path.len()));
     let mut parts = route.strip_prefix("objects/")?.split('/');
     let collection = parts.next()?;
@@ -52,7 +52,7 @@ mod tests {
             ("objects/A/1", Patience::Read, None),
             ("batch/objects", Patience::Write, None),
         ] {
-            assert_eq!(written_object(path, patience).as_deref(), object);
+            assert_eq!(written_object_path(path, patience).as_deref(), object);
         }
     }
 

@@ -16,11 +16,11 @@ pub(in crate::weaviate) enum Shown {
     Objects,
 }
 
-type Warn = Box<dyn Fn(&Error) + Send + Sync>;
+type WarningCallback = Box<dyn Fn(&Error) + Send + Sync>;
 
 /// What each collection has shown about the server that gRPC reaches.
 #[derive(Default)]
-pub(in crate::weaviate) struct Confirmations {
+pub(in crate::weaviate) struct GrpcConfirmations {
     shown: Mutex<BTreeMap<CollectionName, Shown>>,
     /// How another server was detected. It overrules what any collection has shown, because a copy may have some
     /// collections unchanged.
@@ -28,10 +28,10 @@ pub(in crate::weaviate) struct Confirmations {
     /// The collections that were compared after their first objects had come over REST. Locked during that comparison.
     pub compared_late: tokio::sync::Mutex<BTreeSet<CollectionName>>,
     /// Tells the user that a comparison in the middle of a job has ruled gRPC out.
-    pub warn: OnceLock<Warn>,
+    pub warn: OnceLock<WarningCallback>,
 }
 
-impl Confirmations {
+impl GrpcConfirmations {
     pub fn add(&self, name: &CollectionName, shown: Shown) {
         let mut all = self.shown.lock();
         let known = all.entry(name.clone()).or_insert(shown);
@@ -40,7 +40,7 @@ impl Confirmations {
 
     /// What this collection has shown over both gRPC and REST. `None` if the protocols were not compared in this
     /// collection, or gRPC belongs to another server.
-    pub fn shown_by(&self, name: &CollectionName) -> Option<Shown> {
+    pub fn evidence_from(&self, name: &CollectionName) -> Option<Shown> {
         let shown = self.shown.lock().get(name).copied()?;
         self.other_server.get().is_none().then_some(shown)
     }

@@ -11,37 +11,37 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 use reqwest::{Method, StatusCode, header};
 
-use super::round_trips::FAR;
+use super::round_trips::LONG_ROUND_TRIP;
 use super::{Client, absence};
 use crate::error::{Error, Reaction, Result};
 use crate::retry::Route;
 use crate::sync::erased;
 use crate::weaviate::http::connection::Patience;
-use crate::weaviate::http::reply::{Reply, SMALL_REPLY, parse_http_date, parse_retry_after};
+use crate::weaviate::http::reply::{Reply, SMALL_REPLY_BYTES, parse_http_date, parse_retry_after};
 use crate::weaviate::http::transfer::Transfer;
 
 /// The maximum size of replies with a single object, which may be very large, or with a list of all tenants. Larger
 /// replies are reported as too large.
-const LONGEST_REPLY: usize = 256 << 20;
+const MAX_REPLY_BYTES: usize = 256 << 20;
 /// The maximum size of a page with several objects. If it is exceeded, a page of half the size is requested.
-const LONGEST_PAGE: usize = 64 << 20;
+const MAX_PAGE_BYTES: usize = 64 << 20;
 /// The maximum size of all other replies: definitions, counts, names.
-const LONGEST_OTHER_REPLY: usize = 32 << 20;
+const MAX_OTHER_REPLY_BYTES: usize = 32 << 20;
 /// The maximum size of a sample of several objects.
-pub(in crate::weaviate) const LONGEST_PROBE: usize = 256 << 10;
+pub(in crate::weaviate) const MAX_SAMPLE_BYTES: usize = 256 << 10;
 /// The maximum size of a refusal. Only its text matters, which is at the start.
-const REFUSAL_LIMIT: usize = 64 << 10;
+const MAX_ERROR_REPLY_BYTES: usize = 64 << 10;
 
 /// The maximum size of a reply, which depends on the request.
-fn longest_reply(path: &str) -> usize {
+fn max_reply_bytes(path: &str) -> usize {
     let is_of_several = path.starts_with("objects?") && !path.contains("&limit=1&");
     let is_of_any_size = ["objects", "batch/objects"]
         .iter()
         .any(|of| path.starts_with(of));
     match (is_of_several, is_of_any_size || path.ends_with("/tenants")) {
-        (true, _) => LONGEST_PAGE,
-        (false, true) => LONGEST_REPLY,
-        (false, false) => LONGEST_OTHER_REPLY,
+        (true, _) => MAX_PAGE_BYTES,
+        (false, true) => MAX_REPLY_BYTES,
+        (false, false) => MAX_OTHER_REPLY_BYTES,
     }
 }
 
@@ -92,8 +92,8 @@ impl Client {
                 } else {
                     self.expect_ready().await?;
                 }
-                if reply.is_unconfirmed_absence() {
-                    match absence::written_object(path, patience) {
+                if reply.is_unexplained_not_found() {
+                    match absence::written_object_path(path, patience) {
                         Some(object) => erased(self.expect_absent(&object)).await?,
                         None => answer = erased(send()).await,
                     }
@@ -104,7 +104,7 @@ impl Client {
                 Ok(reply) => Ok(reply),
                 Err(error) => Err(self.recheck_error(error).await),
             };
-            erased(self.explain_reply(path, answer)).await
+            erased(self.explain_reply_if_unloaded(path, answer)).await
         })
         .await
     }
@@ -176,9 +176,9 @@ impl Client {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
         let longest = if patience == Patience::Probe {
-            LONGEST_PROBE
+            MAX_SAMPLE_BYTES
         } else {
-            longest_reply(path)
+            max_reply_bytes(path)
         };
         let mut transfer = Transfer::new(Route::Rest, silence);
         let began = Instant::now();
@@ -186,7 +186,7 @@ impl Client {
         let (response, transfer) = self.shared.abandoned.track(send).await;
         let response = response.map_err(|why| self.lost_reply_error(why))?;
         self.is_near
-            .fetch_or(began.elapsed() < FAR, Ordering::Relaxed);
+            .fetch_or(began.elapsed() < LONG_ROUND_TRIP, Ordering::Relaxed);
         self.check_gateway(self.read(transfer, response, longest).await?)
     }
 
@@ -217,7 +217,7 @@ impl Client {
             .map_err(|why| self.lost_reply_error(why))?
         {
             let chunk = frame.into_data().unwrap_or_default();
-            if !status.is_success() && body.len() >= REFUSAL_LIMIT {
+            if !status.is_success() && body.len() >= MAX_ERROR_REPLY_BYTES {
                 break;
             }
             if body.len() + chunk.len() > longest {
@@ -229,14 +229,14 @@ impl Client {
                     ))
                     .with_reaction(Reaction::TooLarge));
             }
-            if body.len() <= SMALL_REPLY && body.len() + chunk.len() > SMALL_REPLY {
+            if body.len() <= SMALL_REPLY_BYTES && body.len() + chunk.len() > SMALL_REPLY_BYTES {
                 // Reserves the size of the last reply at once, because growing by doubling could use twice as much
                 // memory.
                 body.reserve(self.usual_reply.load(Ordering::Relaxed));
             }
             body.extend_from_slice(&chunk);
         }
-        if body.len() > SMALL_REPLY {
+        if body.len() > SMALL_REPLY_BYTES {
             let usual = (body.len() + body.len() / 8).min(16 << 20);
             self.usual_reply.store(usual, Ordering::Relaxed);
         }
@@ -253,7 +253,7 @@ impl Client {
     }
 
     /// Makes the refusal of a key transient while a new key may arrive. It stays final if it concerns only some requests.
-    pub(in crate::weaviate) async fn unless_key_expired(&self, refusal: Error) -> Error {
+    pub(in crate::weaviate) async fn transient_if_key_renewable(&self, refusal: Error) -> Error {
         if !self.key.may_be_renewed() {
             return refusal;
         }
@@ -275,20 +275,20 @@ mod tests {
     #[test]
     fn the_maximum_size_of_a_reply_depends_on_the_request() {
         let limits = [
-            ("objects?class=A&limit=1&after=", LONGEST_REPLY),
+            ("objects?class=A&limit=1&after=", MAX_REPLY_BYTES),
             (
                 "objects/A/00000000-0000-0000-0000-000000000000?include=vector",
-                LONGEST_REPLY,
+                MAX_REPLY_BYTES,
             ),
-            ("batch/objects", LONGEST_REPLY),
-            ("schema/A/tenants", LONGEST_REPLY),
-            ("objects?class=A&limit=100&after=", LONGEST_PAGE),
-            ("schema", LONGEST_OTHER_REPLY),
-            ("schema/A/shards", LONGEST_OTHER_REPLY),
-            ("graphql", LONGEST_OTHER_REPLY),
+            ("batch/objects", MAX_REPLY_BYTES),
+            ("schema/A/tenants", MAX_REPLY_BYTES),
+            ("objects?class=A&limit=100&after=", MAX_PAGE_BYTES),
+            ("schema", MAX_OTHER_REPLY_BYTES),
+            ("schema/A/shards", MAX_OTHER_REPLY_BYTES),
+            ("graphql", MAX_OTHER_REPLY_BYTES),
         ];
         for (path, limit) in limits {
-            assert_eq!(longest_reply(path), limit, "{path}");
+            assert_eq!(max_reply_bytes(path), limit, "{path}");
         }
     }
 }

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use super::Client;
 use crate::error::Result;
-use crate::weaviate::http::connection::IDLE;
+use crate::weaviate::http::connection::IDLE_CONNECTION_TIMEOUT;
 
 /// A server whose quickest answer takes longer than this is far away.
-pub(super) const FAR: Duration = Duration::from_millis(30);
+pub(super) const LONG_ROUND_TRIP: Duration = Duration::from_millis(30);
 /// The most questions that the last checks of a job ask at once.
-const QUESTIONS_AT_ONCE: usize = 4;
+const MAX_PARALLEL_CHECKS: usize = 4;
 
 impl Client {
     /// True if every answer so far has shown a long round trip.
@@ -56,11 +56,11 @@ impl Client {
     /// Opens connections in the background for the checks at the end. Those of the start are closed by now.
     pub(in crate::weaviate) fn reopen_connections_for_checks(self: &Arc<Self>) {
         let mut opened = self.connections_opened.lock();
-        if !self.is_far() || opened.elapsed() < IDLE / 2 {
+        if !self.is_far() || opened.elapsed() < IDLE_CONNECTION_TIMEOUT / 2 {
             return;
         }
         *opened = Instant::now();
-        for client in std::iter::repeat_n(self.clone(), QUESTIONS_AT_ONCE) {
+        for client in std::iter::repeat_n(self.clone(), MAX_PARALLEL_CHECKS) {
             tokio::spawn(async move {
                 let asked = client.get_unchecked(".well-known/ready");
                 // The checks connect again if they must.

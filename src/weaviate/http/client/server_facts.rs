@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::sync::Mutex;
 use crate::weaviate::grpc::Method;
-use crate::weaviate::http::abandoned::Abandoned;
+use crate::weaviate::http::abandoned::AbandonedRequests;
 use crate::weaviate::http::activation_pace::ActivationPace;
 use crate::weaviate::http::throttle::Throttle;
 
@@ -22,8 +22,8 @@ pub(crate) struct SharedFacts {
     pub(in crate::weaviate) schema_changes: AtomicU64,
     pub(in crate::weaviate) throttle: Arc<Throttle>,
     pub(in crate::weaviate) activations: ActivationPace,
-    pub(in crate::weaviate) abandoned: Arc<Abandoned>,
-    pub(in crate::weaviate) routes: Routes,
+    pub(in crate::weaviate) abandoned: Arc<AbandonedRequests>,
+    pub(in crate::weaviate) routes: AnsweredRoutes,
     pub(in crate::weaviate) readiness: Readiness,
     /// True if a node has refused gRPC's check of health because of its operational mode.
     pub(in crate::weaviate) has_refused_health: AtomicBool,
@@ -40,13 +40,13 @@ pub(in crate::weaviate) struct Readiness {
 
 /// The routes on which the server has answered. A gateway that no longer knows one of them has lost the server for a while.
 #[derive(Default)]
-pub(in crate::weaviate) struct Routes {
+pub(in crate::weaviate) struct AnsweredRoutes {
     pub has_rest: AtomicBool,
     /// One bit for each method of gRPC.
     methods: AtomicU8,
 }
 
-impl Routes {
+impl AnsweredRoutes {
     pub fn mark_as_routed(&self, method: Method) {
         self.methods.fetch_or(1 << method as u8, Ordering::Relaxed);
     }
@@ -74,12 +74,13 @@ pub(in crate::weaviate) struct CountMethods {
     pub listing_fallback_state: AtomicU8,
 }
 
-/// No objects had to be listed in order to count them. The later states are [`LISTED`] and [`REPORTED`].
-pub(in crate::weaviate) const NOT_LISTED: u8 = 0;
+/// No objects had to be listed in order to count them. The later states are [`COUNT_BY_LISTING_USED`] and
+/// [`COUNT_BY_LISTING_REPORTED`].
+pub(in crate::weaviate) const COUNT_BY_LISTING_UNUSED: u8 = 0;
 /// Objects had to be listed in order to count them, and this was not reported yet.
-pub(in crate::weaviate) const LISTED: u8 = 1;
+pub(in crate::weaviate) const COUNT_BY_LISTING_USED: u8 = 1;
 /// It was reported that objects had to be listed in order to count them.
-pub(in crate::weaviate) const REPORTED: u8 = 2;
+pub(in crate::weaviate) const COUNT_BY_LISTING_REPORTED: u8 = 2;
 
 impl CountMethods {
     /// Changes the state of counting by listing to `to` if it is `from`. True if it has changed.
@@ -116,8 +117,8 @@ pub(in crate::weaviate) struct NextGrpcAttempt {
 }
 
 impl NextGrpcAttempt {
-    const FEWEST_BYTES: usize = 512 << 10;
-    const MOST_BYTES: usize = 64 << 20;
+    const MIN_BYTES_BETWEEN_ATTEMPTS: usize = 512 << 10;
+    const MAX_BYTES_BETWEEN_ATTEMPTS: usize = 64 << 20;
 
     pub fn new(limit: Option<u64>) -> Self {
         NextGrpcAttempt {
@@ -132,9 +133,10 @@ impl NextGrpcAttempt {
     /// a much longer pause.
     pub fn after(self, took: Duration) -> Self {
         NextGrpcAttempt {
-            due: self
-                .moved
-                .saturating_add(self.moved.clamp(Self::FEWEST_BYTES, Self::MOST_BYTES)),
+            due: self.moved.saturating_add(self.moved.clamp(
+                Self::MIN_BYTES_BETWEEN_ATTEMPTS,
+                Self::MAX_BYTES_BETWEEN_ATTEMPTS,
+            )),
             not_before: Instant::now() + took.saturating_sub(Duration::from_secs(4)) * 20,
             ..self
         }

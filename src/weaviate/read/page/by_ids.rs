@@ -11,10 +11,10 @@ use crate::weaviate::grpc::{Grpc, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
-use crate::weaviate::read::search_page::{Parts, SearchPage, add_ids, with_ids};
+use crate::weaviate::read::search_page::{Parts, SearchPage, add_id_filter, with_id_filter};
 
 /// The number of objects that are requested one by one at the same time.
-const AT_ONCE: usize = 8;
+const PARALLEL_OBJECT_READS: usize = 8;
 
 impl Client {
     /// The objects with these keys, which must be of one active tenant. They are sorted; missing objects are left out.
@@ -34,27 +34,32 @@ impl Client {
         let is_replicated = self.checks_replicas(collection);
         let mut page = match (plan, self.grpc_for(collection)) {
             (ReadPlan::Grpc, Some(grpc))
-                if !is_replicated || self.may_list_above_one(collection) =>
+                if !is_replicated || self.may_list_above_level_one(collection) =>
             {
                 let mut lists = Vec::new();
                 if is_replicated {
                     lists.push(
-                        self.stamps_of_these(self.highest_level(), &request, keys)
+                        self.stamps_of_keys(self.highest_level(), &request, keys)
                             .await?,
                     );
                 }
-                let found = self.find_these(grpc, &request, keys, Parts::All).await?;
-                let mut page = self
-                    .reread_inexact(ReadPage::of_searched(found), &request)
+                let found = self
+                    .search_by_keys(grpc, &request, keys, Parts::All)
                     .await?;
-                self.keep_agreed(&mut page, &lists);
+                let mut page = self
+                    .reread_inexact(ReadPage::from_grpc_page(found), &request)
+                    .await?;
+                self.keep_where_replicas_agree(&mut page, &lists);
                 page
             }
             // A filter asks one replica. A request for one object asks a quorum, even if replicas are not compared.
             (ReadPlan::KeysOverGrpc, Some(grpc))
-                if self.replication(collection).is_none() && keys.len() > AT_ONCE =>
+                if self.replication(collection).is_none() && keys.len() > PARALLEL_OBJECT_READS =>
             {
-                ReadPage::of_searched(self.find_these(grpc, &request, keys, Parts::Keys).await?)
+                ReadPage::from_grpc_page(
+                    self.search_by_keys(grpc, &request, keys, Parts::Keys)
+                        .await?,
+                )
             }
             _ => ReadPage::empty(),
         };
@@ -65,21 +70,23 @@ impl Client {
         let others: Vec<Key> = others.cloned().collect();
         let others = stream::iter(others).map(async |key| {
             let body = self.object(collection, &key).await?;
-            let alone = body.map(|body| ListedPage::of_one(body, tenant));
+            let alone = body.map(|body| ListedPage::parse_single_object(body, tenant));
             Ok::<_, crate::error::Error>((key, alone.transpose()?))
         });
-        let others: Vec<(Key, Option<ListedPage>)> =
-            others.buffer_unordered(AT_ONCE).try_collect().await?;
+        let others: Vec<(Key, Option<ListedPage>)> = others
+            .buffer_unordered(PARALLEL_OBJECT_READS)
+            .try_collect()
+            .await?;
         for (key, alone) in others {
             let place = alone.map(|alone| ObjectOrigin::Alone(Box::new(alone)));
             page.objects.extend(place.map(|place| (key, place)));
         }
         page.objects.sort_by(|one, two| one.0.cmp(&two.0));
-        Ok(page.without_too_deep())
+        Ok(page.mark_too_deep_unreadable())
     }
 
     /// The keys that one filter finds for all spellings of these ids, which must be of this active tenant.
-    pub(in crate::weaviate) async fn find_spellings(
+    pub(in crate::weaviate) async fn find_ids_in_any_spelling(
         &self,
         grpc: &Grpc,
         collection: &CollectionName,
@@ -93,12 +100,12 @@ impl Client {
             limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
         };
         let mut search = request.search(Parts::Keys).to_vec();
-        add_ids(&mut search, keys.iter().flat_map(|key| key.id.spellings()));
+        add_id_filter(&mut search, keys.iter().flat_map(|key| key.id.spellings()));
         let reply = self.call(grpc, Method::Search, search.into()).await?;
         Ok(SearchPage::parse(reply, tenant)?.keys().cloned().collect())
     }
 
-    async fn find_these(
+    async fn search_by_keys(
         &self,
         grpc: &Grpc,
         request: &PageRequest<'_>,
@@ -106,7 +113,7 @@ impl Client {
         parts: Parts,
     ) -> Result<SearchPage> {
         let search = request.search(parts);
-        let reply = self.call(grpc, Method::Search, with_ids(&search, keys));
+        let reply = self.call(grpc, Method::Search, with_id_filter(&search, keys));
         SearchPage::parse(reply.await?, request.tenant)
     }
 }

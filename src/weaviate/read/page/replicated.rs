@@ -14,16 +14,16 @@ use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
 use crate::weaviate::read::read_ahead::ReadAhead;
 use crate::weaviate::replicas::stamps::Stamps;
 use crate::weaviate::replicas::state::{ReplicatedCollection, ids_within};
-use crate::weaviate::replicas::unlisted::round_end;
+use crate::weaviate::replicas::unlisted::prefix_aligned_end;
 
 /// The number of objects that are requested one by one at the same time.
-const AT_ONCE: usize = 8;
+const PARALLEL_OBJECT_READS: usize = 8;
 /// If the server calls more objects of a page inconsistent, the cause may be a node that has just gone down.
-const FEW_INCONSISTENT: usize = 32;
+const MAX_EXPECTED_INCONSISTENT: usize = 32;
 
 /// The id up to which a page searches for objects that no listing shows. If the `longest` listing has reached the
 /// `limit`, that is a round id shortly before `last`; otherwise the search covers all remaining ids.
-fn end_of_search(
+fn end_of_unlisted_search(
     ids: &BTreeSet<ObjectId>,
     last: Option<ObjectId>,
     longest: usize,
@@ -32,7 +32,7 @@ fn end_of_search(
     match last {
         Some(last) if longest >= limit as usize => {
             let near_last = ids.range(..=last).nth_back(longest / 16).copied();
-            round_end(near_last.unwrap_or(last)..=last)
+            prefix_aligned_end(near_last.unwrap_or(last)..=last)
         }
         _ => ObjectId::MAX,
     }
@@ -40,7 +40,7 @@ fn end_of_search(
 
 impl Client {
     /// Like [`Client::read_page`], with the true version of each object that any listing shows.
-    pub(in crate::weaviate) async fn read_checked_page(
+    pub(in crate::weaviate) async fn read_page_comparing_replicas(
         &self,
         collection: &ReplicatedCollection,
         plan: ReadPlan,
@@ -70,7 +70,7 @@ impl Client {
             .or(ids.last().copied());
         let mut has_all_ids = self.lists_each_node() && self.degraded().is_none();
         if !has_all_ids && collection.is_blocked() {
-            let end = end_of_search(&ids, last, longest, request.limit);
+            let end = end_of_unlisted_search(&ids, last, longest, request.limit);
             let range = first..=end.max(first);
             let listed = ids.range(range.clone()).copied().collect();
             if let Some(unlisted) = self
@@ -88,7 +88,7 @@ impl Client {
         let has_more = ids.last().is_some_and(|id| id > range.end());
         ids.retain(|id| id <= range.end());
 
-        let was_stale = self.keep_agreed(&mut page, &lists);
+        let was_stale = self.keep_where_replicas_agree(&mut page, &lists);
         page.objects
             .retain(|(key, _)| ids.contains(&key.id) && disputed.binary_search(&key.id).is_err());
         let mut listed = Stamps::new();
@@ -115,7 +115,8 @@ impl Client {
             .add_by_id(collection, &mut page, request, ids, plan)
             .await?;
         let was_missed = |(id, updated): (&ObjectId, &Option<i64>)| {
-            listed.get(id) != Some(updated) && updated.is_some_and(|it| self.is_before_run(it))
+            listed.get(id) != Some(updated)
+                && updated.is_some_and(|it| self.was_replicated_before_run(it))
         };
         {
             let mut evidence = collection.evidence.lock();
@@ -141,7 +142,7 @@ impl Client {
             tenant: request.tenant.clone(),
             id,
         });
-        Ok(page.without_too_deep())
+        Ok(page.mark_too_deep_unreadable())
     }
 
     /// The id at which the first of the `page` and the replicas' `lists` ends. The others cannot be compared beyond it.
@@ -179,14 +180,14 @@ impl Client {
             .iter()
             .flat_map(Stamps::values)
             .filter(|it| it.is_none());
-        if inconsistent.count() > FEW_INCONSISTENT {
+        if inconsistent.count() > MAX_EXPECTED_INCONSISTENT {
             self.check_all_up(collection, request.tenant).await?;
         }
         Ok(Vec::from_iter(stamps))
     }
 
     /// Removes the objects that a list lacks or has in another version. True if one of them is older than this run.
-    pub(super) fn keep_agreed(&self, page: &mut ReadPage, lists: &[Stamps]) -> bool {
+    pub(super) fn keep_where_replicas_agree(&self, page: &mut ReadPage, lists: &[Stamps]) -> bool {
         let mut was_stale = false;
         for (key, place) in std::mem::take(&mut page.objects) {
             let updated = page.update_time_at(&place);
@@ -199,7 +200,9 @@ impl Client {
             } else {
                 let newest = lists.iter().filter_map(stamp).max();
                 was_stale |= newest.is_some()
-                    && newest.max(updated).is_some_and(|it| self.is_before_run(it));
+                    && newest
+                        .max(updated)
+                        .is_some_and(|it| self.was_replicated_before_run(it));
             }
         }
         was_stale
@@ -224,10 +227,12 @@ impl Client {
             let body = self
                 .read_true_version(collection, wanted, self.highest_level())
                 .await?;
-            let alone = body.map(|body| ListedPage::of_one(body, request.tenant));
+            let alone = body.map(|body| ListedPage::parse_single_object(body, request.tenant));
             Ok::<_, crate::error::Error>(alone.transpose()?.map(|alone| (key, alone)))
         };
-        let mut objects = stream::iter(ids).map(read).buffer_unordered(AT_ONCE);
+        let mut objects = stream::iter(ids)
+            .map(read)
+            .buffer_unordered(PARALLEL_OBJECT_READS);
         let mut stamps = Stamps::new();
         while let Some(object) = objects.try_next().await? {
             if let Some((key, alone)) = object {

@@ -13,12 +13,12 @@ use crate::weaviate::read::page::ReadPlan;
 use crate::weaviate::read::source::{CollectionSource, collect};
 
 /// The maximum number of ids in one request.
-const MAX_IDS: usize = 1_000;
+const MAX_IDS_PER_REQUEST: usize = 1_000;
 /// The size of the objects in one request.
 const OBJECT_BYTES_PER_REQUEST: usize = 16 << 20;
 
 /// The whole collection is read instead of single ids if it has fewer than this many objects for each wanted id.
-const WORTH_READING_ALL: u64 = 50;
+const FULL_SCAN_OBJECTS_PER_ID: u64 = 50;
 
 /// The reason that is reported for an object that was to be read again and no longer exists.
 const DELETED_FROM_SOURCE_REASON: &str = "it was deleted from the source in the meantime";
@@ -35,7 +35,7 @@ impl CollectionSource {
     pub(crate) async fn without_unindexed(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let mut unanswered = keys.to_vec();
         let mut found = Vec::new();
-        let mut at_once = MAX_IDS;
+        let mut at_once = MAX_IDS_PER_REQUEST;
         while let Some(grpc) = self.client.grpc_for(&self.name)
             && let Some(Key { tenant, .. }) = unanswered.first()
         {
@@ -43,7 +43,7 @@ impl CollectionSource {
             let asked = &unanswered[..count];
             let hits = match self
                 .client
-                .find_spellings(grpc, &self.name, tenant, asked)
+                .find_ids_in_any_spelling(grpc, &self.name, tenant, asked)
                 .await
             {
                 Err(error) if error.reaction() == Reaction::TooLarge && count > 1 => {
@@ -68,11 +68,11 @@ impl CollectionSource {
 
     /// True if reading all of this many `objects` is faster than requesting this many `ids` among them.
     pub(crate) fn is_worth_reading_all(ids: u64, objects: u64) -> bool {
-        ids > objects / WORTH_READING_ALL
+        ids > objects / FULL_SCAN_OBJECTS_PER_ID
     }
 
     /// The ids to read, if it is faster to request each of them than to read the whole collection.
-    pub(super) fn few_ids(&self) -> Option<&IdSet> {
+    pub(super) fn ids_to_read_directly(&self) -> Option<&IdSet> {
         if self.tenants != [Tenant::NONE] {
             return None;
         }
@@ -89,7 +89,9 @@ impl CollectionSource {
         budget: Budget,
     ) -> Result<Page> {
         let ids = ids.between(from.map(|key| key.id), until.map(|key| key.id));
-        let count = ids.len().min((budget.objects as usize).clamp(1, MAX_IDS));
+        let count = ids
+            .len()
+            .min((budget.objects as usize).clamp(1, MAX_IDS_PER_REQUEST));
         let keys: Vec<Key> = ids[..count].iter().copied().map(Key::of).collect();
         let page = self.these(&keys).await?;
         Ok(Page {
@@ -103,7 +105,7 @@ impl CollectionSource {
     }
 
     /// Skips the next of these ids, which makes every request fail.
-    pub(super) fn unreadable_id(
+    pub(super) fn skip_unreadable_id(
         &self,
         ids: &IdSet,
         from: Option<&Key>,
@@ -120,10 +122,10 @@ impl CollectionSource {
 
     /// The number of objects to ask for together, so that they fit into memory and into one reply.
     pub(crate) fn ids_at_once(&self) -> usize {
-        let fitting = OBJECT_BYTES_PER_REQUEST / self.client.usual_object().max(1);
+        let fitting = OBJECT_BYTES_PER_REQUEST / self.client.typical_object_bytes().max(1);
         fitting
             .min(self.most_ids.load(Ordering::Relaxed) as usize)
-            .clamp(1, MAX_IDS)
+            .clamp(1, MAX_IDS_PER_REQUEST)
     }
 
     async fn by_keys(&self, keys: &[Key]) -> Result<Page> {
@@ -169,7 +171,7 @@ impl CollectionSource {
 
     /// The objects of a batch that was read before. Those that were deleted since then are reported as unreadable, and
     /// new ones are left out.
-    pub(super) async fn batch_again(&self, keys: &[Key]) -> Result<Page> {
+    pub(super) async fn reread_batch(&self, keys: &[Key]) -> Result<Page> {
         let mut sorted = keys.to_vec();
         sorted.sort();
         // They were selected when they were read first.

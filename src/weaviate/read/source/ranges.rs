@@ -14,10 +14,10 @@ use crate::weaviate::read::source::CollectionSource;
 const IDS_PER_SAMPLE: u32 = 500;
 
 /// Of a sample, only one id in this number is kept.
-const STRIDE: usize = 10;
+const SAMPLE_STRIDE: usize = 10;
 
 /// A range of ids of which the first ones were listed.
-struct Piece {
+struct SampledRange {
     /// Listed ids, each with the number of listed objects up to it. Never empty.
     known: Vec<(u128, f64)>,
     /// The distance between the ids of the range; `None` if all were listed.
@@ -25,7 +25,7 @@ struct Piece {
     until: u128,
 }
 
-impl Piece {
+impl SampledRange {
     /// The piece that starts with these listed `ids` and ends at `until`. `None` if the ids after the start of the
     /// range lie beyond it. `is_full` if more may follow them.
     fn of(ids: &[u128], is_full: bool, until: u128) -> Option<Self> {
@@ -34,8 +34,8 @@ impl Piece {
         let spacing_of =
             |count: usize| within[last].abs_diff(within[last - count]) as f64 / count as f64;
         let is_open = is_full && within.len() == ids.len() && last > 0;
-        let kept = (0..last).step_by(STRIDE).chain([last]);
-        Some(Piece {
+        let kept = (0..last).step_by(SAMPLE_STRIDE).chain([last]);
+        Some(SampledRange {
             known: kept.map(|at| (within[at], at as f64 + 1.0)).collect(),
             // The sample may end in a sequence that is far denser than its start.
             spacing: is_open.then(|| spacing_of(last).min(3.0 * spacing_of(last.min(40)))),
@@ -65,7 +65,7 @@ impl Piece {
 }
 
 /// The piece to halve next; `None` if the estimates are good enough for shares of this size.
-fn next_piece_to_halve(pieces: &[Piece], count: f64, share: f64) -> Option<usize> {
+fn next_range_to_halve(pieces: &[SampledRange], count: f64, share: f64) -> Option<usize> {
     let total: f64 = pieces
         .iter()
         .map(|it| it.last().1 + it.estimated_unlisted_objects())
@@ -78,14 +78,14 @@ fn next_piece_to_halve(pieces: &[Piece], count: f64, share: f64) -> Option<usize
     let is_plausible = (total - count).abs() <= noise + share / 4.0;
     let rests = pieces
         .iter()
-        .map(Piece::estimated_unlisted_objects)
+        .map(SampledRange::estimated_unlisted_objects)
         .enumerate();
     let (at, rest) = rests.max_by(|one, two| one.1.total_cmp(&two.1))?;
     (rest > 0.0 && (rest > share / 4.0 || !is_plausible)).then_some(at)
 }
 
 /// For each of these fractions, the id up to which that fraction of the objects is estimated to lie.
-fn quantiles(pieces: &[Piece], fractions: &[f64]) -> Vec<u128> {
+fn quantiles(pieces: &[SampledRange], fractions: &[f64]) -> Vec<u128> {
     let mut points = Vec::new();
     let mut total = 0.0;
     for piece in pieces {
@@ -137,7 +137,7 @@ impl CollectionSource {
             let ids = match count_of(tenant).filter(|count| *count > (lane / 16.0).max(1.0)) {
                 _ if fractions.is_empty() => continue,
                 Some(count) => {
-                    let pieces = self.pieces(policy, tenant, count, share).await?;
+                    let pieces = self.sample_ranges(policy, tenant, count, share).await?;
                     quantiles(&pieces, &fractions)
                 }
                 None => vec![u128::MAX],
@@ -152,13 +152,13 @@ impl CollectionSource {
 
     /// Samples the ids of a tenant with `count` objects, and returns their ranges in order. `share` is the number of
     /// objects for one process.
-    async fn pieces(
+    async fn sample_ranges(
         &self,
         policy: &Policy,
         tenant: &Tenant,
         count: f64,
         share: f64,
-    ) -> Result<Vec<Piece>> {
+    ) -> Result<Vec<SampledRange>> {
         let sample = async |after: Option<u128>, until: u128| {
             let list = || {
                 self.list(
@@ -180,12 +180,16 @@ impl CollectionSource {
             super::check_order(&page, after.as_ref())?;
             let ids: Vec<u128> = page.keys().map(|key| key.id.to_u128()).collect();
             let asked = IDS_PER_SAMPLE.min(self.cap.load(std::sync::atomic::Ordering::Relaxed));
-            Ok::<_, crate::error::Error>(Piece::of(&ids, page.returned() >= asked as usize, until))
+            Ok::<_, crate::error::Error>(SampledRange::of(
+                &ids,
+                page.returned() >= asked as usize,
+                until,
+            ))
         };
         let mut pieces = Vec::from_iter(sample(None, u128::MAX).await?);
         // While applications write, the estimates may never agree with the count.
         for _ in 0..200 + 40 * (count / share) as usize {
-            let Some(at) = next_piece_to_halve(&pieces, count, share) else {
+            let Some(at) = next_range_to_halve(&pieces, count, share) else {
                 break;
             };
             let middle = pieces[at].next_listing_point(count);

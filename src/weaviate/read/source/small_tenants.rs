@@ -10,10 +10,10 @@ use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::api::tenants::for_each_tenant;
 use crate::weaviate::read::page::ReadPage;
 use crate::weaviate::read::read_ahead::ReadAhead;
-use crate::weaviate::read::source::{CollectionSource, Purpose};
+use crate::weaviate::read::source::{CollectionSource, ListingPurpose};
 
 /// The outcome of one request for the objects of a tenant, with its parameters.
-pub(super) struct EarlyReply {
+pub(super) struct PrefetchedReply {
     tenant: Tenant,
     after: Option<ObjectId>,
     pub limit: u32,
@@ -22,16 +22,16 @@ pub(super) struct EarlyReply {
 
 /// The replies for the next tenants of a page, in the order of their keys.
 #[derive(Default)]
-pub(super) struct EarlyReplies(VecDeque<EarlyReply>);
+pub(super) struct PrefetchedReplies(VecDeque<PrefetchedReply>);
 
-impl EarlyReplies {
+impl PrefetchedReplies {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Takes the reply with the objects of `tenant` that follow the id `after`, if they were requested.
-    pub fn take(&mut self, tenant: &Tenant, after: Option<ObjectId>) -> Option<EarlyReply> {
-        let is_next = |it: &&EarlyReply| it.tenant == *tenant && it.after == after;
+    pub fn take(&mut self, tenant: &Tenant, after: Option<ObjectId>) -> Option<PrefetchedReply> {
+        let is_next = |it: &&PrefetchedReply| it.tenant == *tenant && it.after == after;
         self.0.front().filter(is_next)?;
         self.0.pop_front()
     }
@@ -46,7 +46,7 @@ impl CollectionSource {
         counts: &BTreeMap<Tenant, u64>,
         until: Option<&Key>,
         mut room: u32,
-    ) -> EarlyReplies {
+    ) -> PrefetchedReplies {
         let mut small = Vec::new();
         for tenant in tenants {
             // One more object is requested, so that a short page shows the end of the tenant.
@@ -60,12 +60,12 @@ impl CollectionSource {
             small.push((tenant, limit));
         }
         if small.len() < 2 {
-            return EarlyReplies::default();
+            return PrefetchedReplies::default();
         }
         let reads =
             (small.into_iter()).map(|(it, limit)| self.read_small_tenant(it, limit, counts));
         let replies = for_each_tenant(reads).await;
-        EarlyReplies(replies.into_iter().flatten().collect())
+        PrefetchedReplies(replies.into_iter().flatten().collect())
     }
 
     /// Requests the first `limit` objects of a tenant. If they are fewer and their count does not prove the end of the
@@ -75,28 +75,28 @@ impl CollectionSource {
         tenant: &Tenant,
         limit: u32,
         counts: &BTreeMap<Tenant, u64>,
-    ) -> Vec<EarlyReply> {
-        let first = self.request_early(tenant, None, limit).await;
+    ) -> Vec<PrefetchedReply> {
+        let first = self.prefetch_tenant(tenant, None, limit).await;
         let is_open = |page: &&ReadPage| {
             page.returned() < limit as usize
-                && !self.is_whole(tenant, limit, page.returned(), counts)
+                && !self.is_whole_tenant(tenant, limit, page.returned(), counts)
         };
         let open = first.page.as_ref().ok().filter(is_open);
         let Some(last) = open.and_then(ReadPage::last_returned).map(|it| it.id) else {
             return vec![first];
         };
-        vec![first, self.request_early(tenant, Some(last), 1).await]
+        vec![first, self.prefetch_tenant(tenant, Some(last), 1).await]
     }
 
-    async fn request_early(
+    async fn prefetch_tenant(
         &self,
         tenant: &Tenant,
         after: Option<ObjectId>,
         limit: u32,
-    ) -> EarlyReply {
+    ) -> PrefetchedReply {
         let read_ahead = &mut ReadAhead::default();
-        let purpose = Purpose::Page(read_ahead);
-        EarlyReply {
+        let purpose = ListingPurpose::Page(read_ahead);
+        PrefetchedReply {
             page: self.list_for(tenant, after, limit, purpose).await,
             tenant: tenant.clone(),
             after,

@@ -13,12 +13,12 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Key, plain_json_string};
 use crate::pipe::{Vector, decode_vector};
 use crate::weaviate::wire::members::members;
-use crate::weaviate::wire::protobuf::Add;
+use crate::weaviate::wire::protobuf::AddFields;
 use crate::weaviate::write::request::WriteObject;
 
 /// The field numbers of BatchObject.Properties and of ObjectPropertiesValue, which have the same content.
 #[derive(Clone, Copy)]
-struct Containers {
+struct ContainerFieldNumbers {
     plain: u32,
     numbers: u32,
     texts: u32,
@@ -28,7 +28,7 @@ struct Containers {
     empty: u32,
 }
 
-const TOP_LEVEL_CONTAINERS: Containers = Containers {
+const TOP_LEVEL_CONTAINERS: ContainerFieldNumbers = ContainerFieldNumbers {
     plain: 1,
     numbers: 4,
     texts: 6,
@@ -38,7 +38,7 @@ const TOP_LEVEL_CONTAINERS: Containers = Containers {
     empty: 10,
 };
 
-const NESTED_CONTAINERS: Containers = Containers {
+const NESTED_CONTAINERS: ContainerFieldNumbers = ContainerFieldNumbers {
     plain: 1,
     numbers: 2,
     texts: 4,
@@ -99,7 +99,7 @@ impl WriteObject for GrpcObject {
             Some(Vector::Single(bytes)) => (bytes, SINGLE_FP32),
             Some(Vector::Multi { dimensions, rows }) => {
                 self.floats.clear();
-                add_rows(&mut self.floats, dimensions, rows)?;
+                add_multi_vector(&mut self.floats, dimensions, rows)?;
                 (&self.floats[..], MULTI_FP32)
             }
             Some(Vector::Json(_)) | None => return Ok(None),
@@ -131,7 +131,7 @@ impl WriteObject for GrpcObject {
 }
 
 /// Adds a multi-vector: the number of dimensions, then the rows.
-fn add_rows(floats: &mut Vec<u8>, dimensions: usize, rows: &[u8]) -> Result<()> {
+fn add_multi_vector(floats: &mut Vec<u8>, dimensions: usize, rows: &[u8]) -> Result<()> {
     let dimensions = u16::try_from(dimensions).map_err(|_| {
         Error::new(
             Kind::Failed,
@@ -145,7 +145,7 @@ fn add_rows(floats: &mut Vec<u8>, dimensions: usize, rows: &[u8]) -> Result<()> 
 
 /// The properties of an object or a nested object, sorted into their containers.
 struct Properties {
-    containers: Containers,
+    containers: ContainerFieldNumbers,
     /// The fields of a Struct.
     plain: Vec<u8>,
     /// All other containers.
@@ -153,7 +153,7 @@ struct Properties {
 }
 
 impl Properties {
-    fn new(containers: Containers) -> Self {
+    fn new(containers: ContainerFieldNumbers) -> Self {
         Properties {
             containers,
             plain: Vec::new(),
@@ -252,7 +252,7 @@ impl ListKind {
         }
     }
 
-    fn field(self, containers: Containers) -> u32 {
+    fn field(self, containers: ContainerFieldNumbers) -> u32 {
         match self {
             ListKind::Numbers => containers.numbers,
             ListKind::Texts => containers.texts,

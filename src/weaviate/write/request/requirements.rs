@@ -44,7 +44,7 @@ impl Requirements {
     }
 
     /// Why an object with this property cannot be sent.
-    pub(super) fn refuse_property(&self, name: &str) -> Option<String> {
+    pub(super) fn why_property_is_refused(&self, name: &str) -> Option<String> {
         let known = self.properties.as_ref()?;
         (!known.contains(name)).then(|| {
             format!("property `{name}` was added to the source after the start of the job")
@@ -52,7 +52,7 @@ impl Requirements {
     }
 
     /// Why an object with only these vectors cannot be sent.
-    pub(super) fn refuse_vectors(&self, vectors: &[String]) -> Option<String> {
+    pub(super) fn why_vectors_are_refused(&self, vectors: &[String]) -> Option<String> {
         let is_missing = |(name, _): &&(String, String)| !vectors.contains(name);
         let (name, module) = self.vectors.iter().find(is_missing)?;
         let which = match name.as_str() {

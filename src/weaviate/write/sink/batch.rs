@@ -102,7 +102,7 @@ impl Batch {
         self.doubted.lock().extend(keys);
     }
 
-    pub(super) fn doubt_range(&self, range: Range<usize>) {
+    pub(super) fn mark_range_for_reindex(&self, range: Range<usize>) {
         self.doubt(range.map(|at| self.request.key(at).clone()));
     }
 
@@ -118,7 +118,7 @@ impl Batch {
         self.displacements = MAX_FAILED_DISPLACEMENTS;
     }
 
-    pub(super) fn doubted_in(&self, range: &Range<usize>) -> BTreeSet<Key> {
+    pub(super) fn keys_to_reindex_in(&self, range: &Range<usize>) -> BTreeSet<Key> {
         let doubted = self.doubted.lock();
         let keys = range.clone().map(|at| self.request.key(at));
         keys.filter(|key| doubted.contains(key)).cloned().collect()
@@ -150,7 +150,7 @@ impl Batch {
     }
 
     /// Takes the results of the second attempt. If a batch has a key twice, the last object is stored.
-    pub(super) fn take_over(&mut self, second: &Batch) {
+    pub(super) fn adopt_retry_outcomes(&mut self, second: &Batch) {
         let outcomes = second.request.keys().zip(&second.settled);
         let ended: BTreeMap<&Key, &Option<Outcome>> = outcomes
             .filter(|(_, outcome)| matches!(outcome, Some(Outcome::Accepted | Outcome::Skipped)))
@@ -242,9 +242,9 @@ fn tally_per_tenant(batch: &Batch) -> Vec<TenantTally> {
 }
 
 /// Shows only the selected objects.
-pub(super) struct Only<'a>(pub &'a BTreeSet<Key>);
+pub(super) struct SelectionFilter<'a>(pub &'a BTreeSet<Key>);
 
-impl Mask for Only<'_> {
+impl Mask for SelectionFilter<'_> {
     fn shows(&self, _: usize, key: &Key) -> bool {
         self.0.contains(key)
     }

@@ -100,7 +100,7 @@ impl FirstBatchPermit<'_> {
             return Ok(());
         }
         let state = &mut *self.state;
-        let Some((refused, words)) = refused_alike(batch) else {
+        let Some((refused, words)) = common_schema_rejection(batch) else {
             self.end();
             return Ok(());
         };
@@ -120,7 +120,7 @@ impl FirstBatchPermit<'_> {
 }
 
 /// Why all objects of a batch were rejected, if the definition is the only reason; with the text of the reason.
-fn refused_alike(batch: &Batch) -> Option<(FirstBatchRefused, String)> {
+fn common_schema_rejection(batch: &Batch) -> Option<(FirstBatchRefused, String)> {
     let mut found = None;
     for outcome in &batch.settled {
         let Some(Outcome::Rejected(words)) = outcome else {

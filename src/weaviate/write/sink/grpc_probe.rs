@@ -12,7 +12,7 @@ use crate::weaviate::write::request::Protocol;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 /// The maximum number of objects that are tried for this check.
-const PROBES: usize = 4;
+const MAX_PROBE_OBJECTS: usize = 4;
 
 /// The server that gRPC reaches, according to the effect of a write.
 #[derive(Debug, PartialEq)]
@@ -30,7 +30,11 @@ impl CollectionSink {
     /// Before gRPC is used for objects, one object is stored over REST, and gRPC must return it. Until then, two
     /// servers with the same empty collection look the same, and so does a copy. The other lanes wait. A batch that
     /// proves nothing is sent over REST. `is_first` for the first batch of a job.
-    pub(super) async fn prove_grpc(&self, batch: &mut Batch, is_first: bool) -> Result<()> {
+    pub(super) async fn confirm_grpc_by_write(
+        &self,
+        batch: &mut Batch,
+        is_first: bool,
+    ) -> Result<()> {
         let Some(grpc) = self.client.grpc.get() else {
             return Ok(());
         };
@@ -45,7 +49,7 @@ impl CollectionSink {
             .into_iter()
             .rev()
             .flatten()
-            .take(PROBES)
+            .take(MAX_PROBE_OBJECTS)
         {
             if is_hidden || matches!(*lead, GrpcTarget::Here | GrpcTarget::Elsewhere(_)) {
                 break;
@@ -68,7 +72,7 @@ impl CollectionSink {
     /// Encodes the batch again for REST. Nothing of it was sent over gRPC.
     fn reencode_for_rest(&self, batch: &mut Batch) -> Result<()> {
         let all = batch.request.keys().cloned().collect();
-        let mut over_rest = self.over_rest(batch, &all)?;
+        let mut over_rest = self.encode_selected_for_rest(batch, &all)?;
         over_rest.unreadable = std::mem::take(&mut batch.unreadable);
         over_rest.outages = batch.outages;
         *batch = over_rest;
@@ -93,7 +97,7 @@ impl CollectionSink {
         let Some(before) = ignore_object_failure(before)? else {
             return Ok(GrpcTarget::Unknown);
         };
-        let mut alone = self.over_rest(batch, &BTreeSet::from([key.clone()]))?;
+        let mut alone = self.encode_selected_for_rest(batch, &BTreeSet::from([key.clone()]))?;
         // REST may be unable to encode the object.
         let Some(range) = alone.unsettled_ranges().pop() else {
             return Ok(GrpcTarget::Unknown);

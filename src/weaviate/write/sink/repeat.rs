@@ -11,9 +11,9 @@ use crate::error::{Reaction, Result};
 use crate::model::Key;
 use crate::pipe::{Masked, Walk};
 use crate::weaviate::index::mender::Mender;
-use crate::weaviate::index::points::{Points, Replacing};
+use crate::weaviate::index::points::{PointReplacer, Points};
 use crate::weaviate::write::outcomes::Outcome;
-use crate::weaviate::write::sink::batch::Only;
+use crate::weaviate::write::sink::batch::SelectionFilter;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 /// How a sink repeats writes with an unknown outcome.
@@ -35,13 +35,13 @@ impl CollectionSink {
         if batch.displacements == 0 {
             return Ok(BTreeSet::new());
         }
-        let mut doubted = batch.doubted_in(range);
+        let mut doubted = batch.keys_to_reindex_in(range);
         let (Some(Repeats { mender, may_delete }), Some(first)) = (&self.repeats, doubted.first())
         else {
             return Ok(BTreeSet::new());
         };
         self.client
-            .expect_replicas(&self.name, &first.tenant)
+            .expect_all_replicas_up(&self.name, &first.tenant)
             .await?;
         let mut nudged = self.batch_of_nudged_objects(mender, batch, &doubted)?;
         let mut displaced = BTreeSet::new();
@@ -79,7 +79,9 @@ impl CollectionSink {
         let mut values = BTreeMap::new();
         let mut nudges = Vec::new();
         for page in &batch.pages {
-            for mut points in Points::of(&Masked(page.clone(), Only(keys)), &indexes.geo)? {
+            for mut points in
+                Points::of(&Masked(page.clone(), SelectionFilter(keys)), &indexes.geo)?
+            {
                 if let Some((index, nudge)) = points.nudge(&indexes)
                     && let Some(value) = points.values.remove_entry(&index)
                 {
@@ -99,10 +101,11 @@ impl CollectionSink {
         let keys = values.keys().cloned().collect();
         for page in &batch.pages {
             self.write(&mut nudged, |writer| {
-                Masked(page.clone(), Only(&keys)).walk(&mut Replacing::new(&values, writer))
+                Masked(page.clone(), SelectionFilter(&keys))
+                    .walk(&mut PointReplacer::new(&values, writer))
             })?;
         }
-        mender.intend_nudges(nudges)?;
+        mender.record_planned_nudges(nudges)?;
         Ok(nudged)
     }
 
@@ -171,13 +174,13 @@ impl CollectionSink {
     }
 
     /// Has the stored objects indexed again that may still be missing from an index after every object has its result.
-    pub(super) async fn mend_the_rest(&self, batch: &mut Batch) -> Result<()> {
+    pub(super) async fn reindex_remaining(&self, batch: &mut Batch) -> Result<()> {
         let Some(Repeats { mender, .. }) = &self.repeats else {
             return Ok(());
         };
         let rest = Vec::from_iter(&*batch.doubted.lock() - &batch.rejected_keys());
         for some in rest.chunks(Mender::AT_ONCE) {
-            mender.note_unmended(mender.mend(some).await?.len())?;
+            mender.note_not_reindexed(mender.mend(some).await?.len())?;
             batch
                 .doubted
                 .lock()

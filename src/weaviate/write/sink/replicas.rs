@@ -11,7 +11,7 @@ use crate::weaviate::index::mender::Mender;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 /// The number of tenants that are flushed at the same time.
-const AT_ONCE: usize = 8;
+const PARALLEL_TENANT_FLUSHES: usize = 8;
 
 impl CollectionSink {
     /// The sink's [`Mender`], if it has one; `None` if the batch is empty or replicas are not checked.
@@ -76,7 +76,7 @@ impl CollectionSink {
                 break;
             }
             batch.flushed += flushed.len();
-            at_once = AT_ONCE.min(at_once * 2);
+            at_once = PARALLEL_TENANT_FLUSHES.min(at_once * 2);
         }
         Ok(())
     }
