@@ -52,7 +52,7 @@ pub(super) fn home(environment: &Environment) -> Option<PathBuf> {
         .filter(|home| home.is_absolute())
 }
 
-// By the XDG rules, a relative path is ignored.
+/// The path in `variable`, or else `folder` in the home directory. By the XDG rules, a relative path is ignored.
 fn xdg_folder(
     environment: &Environment,
     variable: &str,
