@@ -20,7 +20,7 @@ use crate::weaviate::api::calls::{Collection, ObjectRequest, PageRequest};
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::hints::WITH_GRPC_FLAG;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::confirmations::Shown;
+use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::http::connection::Transport;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::search_page::{Parts, SearchPage};
@@ -170,7 +170,7 @@ impl Client {
             && self.grpc_for(name).is_none()
             && self.agrees_at_all_cursors(grpc, name, tenant).await?
         {
-            self.confirmations.add(name, Shown::Objects);
+            self.confirmations.add(name, SameServerEvidence::Objects);
         }
         Ok(self.grpc_for(name).is_some())
     }
@@ -181,7 +181,7 @@ impl Client {
         grpc: &Grpc,
         collection: &CollectionName,
         tenant: &Tenant,
-    ) -> Result<Option<Shown>> {
+    ) -> Result<Option<SameServerEvidence>> {
         let request = first_page_request(collection, tenant);
         let unreadable = match self
             .compare_protocols(grpc, &request, may_be_one_server)
@@ -201,7 +201,7 @@ impl Client {
                 .compare_protocols(grpc, &single, may_be_one_server)
                 .await
             {
-                Ok(shown @ (Some(Shown::Objects) | None)) => return Ok(shown),
+                Ok(shown @ (Some(SameServerEvidence::Objects) | None)) => return Ok(shown),
                 Err(error) if error.reaction() != Reaction::Suspect => return Err(error),
                 _ => {}
             }
@@ -226,8 +226,8 @@ impl Client {
                 .compare_protocols(grpc, &request, pages_prove_same_server)
                 .await
             {
-                Ok(Some(Shown::Nothing)) if after.is_none() => return Ok(false),
-                Ok(Some(shown)) => has_objects |= shown == Shown::Objects,
+                Ok(Some(SameServerEvidence::Nothing)) if after.is_none() => return Ok(false),
+                Ok(Some(shown)) => has_objects |= shown == SameServerEvidence::Objects,
                 Ok(None) => return Ok(false),
                 // An object at this position may be unreadable. The other positions are sufficient.
                 Err(error) if error.reaction() == Reaction::Suspect => {}
@@ -244,7 +244,7 @@ impl Client {
         grpc: &Grpc,
         request: &PageRequest<'_>,
         is_alike: fn(&[KeyWithTimes], &[KeyWithTimes]) -> bool,
-    ) -> Result<Option<Shown>> {
+    ) -> Result<Option<SameServerEvidence>> {
         const TRIES: u32 = 3;
         let mut request = PageRequest { ..*request };
         let mut tries = 0;
@@ -267,9 +267,9 @@ impl Client {
                     found.truncate(sample.limit as usize);
                     if is_alike(&listed, &found) {
                         return Ok(Some(if listed.is_empty() {
-                            Shown::Nothing
+                            SameServerEvidence::Nothing
                         } else {
-                            Shown::Objects
+                            SameServerEvidence::Objects
                         }));
                     }
                 }
@@ -280,11 +280,11 @@ impl Client {
         if matches!(self.collection(request.collection).await?, Collection::Found(found) if found.has_ttl()?)
             && self.find(grpc, &request, Parts::Keys).await?.len() == 0
         {
-            return Ok(Some(Shown::Nothing));
+            return Ok(Some(SameServerEvidence::Nothing));
         }
         let is_same = self.replication(request.collection).is_some()
             && self.grpc_shows_quorum_version(grpc, &request).await?;
-        Ok(is_same.then_some(Shown::Objects))
+        Ok(is_same.then_some(SameServerEvidence::Objects))
     }
 
     /// True if gRPC returns an object with the times that a quorum has. Behind a balancer the two listings may come from

@@ -32,7 +32,7 @@ pub(in crate::weaviate) mod requests;
 mod round_trips;
 pub(in crate::weaviate) mod server_facts;
 
-use confirmations::{GrpcConfirmations, Shown};
+use confirmations::{GrpcConfirmations, SameServerEvidence};
 use server_facts::{CachedAnswers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
@@ -401,7 +401,7 @@ impl Client {
 
     /// The gRPC client, if the objects of this collection have confirmed it.
     pub(in crate::weaviate) fn grpc_for(&self, name: &CollectionName) -> Option<&Grpc> {
-        if self.confirmations.evidence_from(name) != Some(Shown::Objects) {
+        if self.confirmations.evidence_from(name) != Some(SameServerEvidence::Objects) {
             return None;
         }
         self.grpc.get().map(Arc::as_ref)

@@ -397,7 +397,7 @@ impl CollectionSink {
                 outcome => Some(outcome),
             };
         }
-        self.update_doubts(batch, range, &displaced)?;
+        self.update_possibly_unindexed(batch, range, &displaced)?;
         postponed.map_or(Ok(()), Err)
     }
 

@@ -92,7 +92,7 @@ impl Scene {
         assert!(created.await.expect("a reply").status.is_success());
         let name = CollectionName::parse("Kind").expect("a name");
         // The empty collection could not confirm gRPC.
-        let objects = crate::weaviate::http::client::confirmations::Shown::Objects;
+        let objects = crate::weaviate::http::client::confirmations::SameServerEvidence::Objects;
         client.confirmations.add(&name, objects);
         Scene {
             sandbox,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::error::{Reaction, Result};
 
 use crate::weaviate::grpc::Grpc;
-use crate::weaviate::http::client::confirmations::Shown;
+use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::write::request::Protocol;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
@@ -62,7 +62,9 @@ impl CollectionSink {
         match &*lead {
             GrpcTarget::Elsewhere(seen) => Err(self.client.wrong_grpc_server_error(grpc, seen)),
             GrpcTarget::Here => {
-                self.client.confirmations.add(&self.name, Shown::Objects);
+                self.client
+                    .confirmations
+                    .add(&self.name, SameServerEvidence::Objects);
                 Ok(())
             }
             GrpcTarget::Unknown | GrpcTarget::Hidden => self.reencode_for_rest(batch),

@@ -152,7 +152,7 @@ impl CollectionSink {
 
     /// Updates which objects may be missing from the indexes, after the server has answered the write of their true
     /// values. One that it refuses may be stored all the same.
-    pub(super) fn update_doubts(
+    pub(super) fn update_possibly_unindexed(
         &self,
         batch: &Batch,
         range: Range<usize>,
