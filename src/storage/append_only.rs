@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use super::revisions::Revisions;
 use super::staging::{APPEND_ONLY_MARK as MARK, is_staged};
-use super::{AppendFile, Durable, Handle, Storage, Swapped, Written};
+use super::{AlreadyDurable, AppendFile, Handle, Storage, Swapped, Written};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::sync::Mutex;
 
@@ -20,7 +20,7 @@ const MARKER_TEXT: &[u8] =
     b"Backups only create objects here. Later contents of the hidden files are in .revisions.\n";
 
 /// A storage wrapper that enforces `--append-only`, and keeps hidden files as revisions at a marked destination.
-pub(super) struct AppendAware {
+pub(super) struct AppendOnlyGuard {
     inner: Arc<dyn Storage>,
     /// True if this run may only create objects.
     is_append_only: bool,
@@ -28,9 +28,9 @@ pub(super) struct AppendAware {
     is_marked: Mutex<Option<bool>>,
 }
 
-impl AppendAware {
+impl AppendOnlyGuard {
     pub fn new(inner: Arc<dyn Storage>, is_append_only: bool) -> Self {
-        AppendAware {
+        AppendOnlyGuard {
             inner,
             is_append_only,
             is_marked: Mutex::new(is_append_only.then_some(true)),
@@ -49,11 +49,11 @@ impl AppendAware {
         Ok(is_marked.then_some(Revisions { storage, key }))
     }
 
-    fn read_present<T>(&self, key: &str, read: impl Fn(&str) -> Result<T>) -> Result<T> {
+    fn read_current_revision<T>(&self, key: &str, read: impl Fn(&str) -> Result<T>) -> Result<T> {
         let Some(revisions) = self.revisions(key)? else {
             return read(key);
         };
-        revisions.present(read)?.1.ok_or_else(|| {
+        revisions.read_current(read)?.1.ok_or_else(|| {
             let message = format!("cannot read `{}`: not found", self.path(key).display());
             Error::new(Kind::NotFound, message)
         })
@@ -76,7 +76,7 @@ impl AppendAware {
     }
 }
 
-impl Storage for AppendAware {
+impl Storage for AppendOnlyGuard {
     fn is_append_only(&self) -> bool {
         self.is_append_only
     }
@@ -120,13 +120,13 @@ impl Storage for AppendAware {
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
         if self.is_append_only || self.revisions(key)?.is_some() {
             self.put(key, bytes)?;
-            return Ok(Box::new(Durable));
+            return Ok(Box::new(AlreadyDurable));
         }
         self.inner.write(key, bytes)
     }
 
     fn impatient(&self) -> Option<Arc<dyn Storage>> {
-        Some(Arc::new(AppendAware::new(
+        Some(Arc::new(AppendOnlyGuard::new(
             self.inner.impatient()?,
             self.is_append_only,
         )))
@@ -137,7 +137,7 @@ impl Storage for AppendAware {
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
-        self.read_present(key, |key| self.inner.read(key))
+        self.read_current_revision(key, |key| self.inner.read(key))
     }
 
     fn keep_downloads(&self, file: std::fs::File) {
@@ -145,7 +145,7 @@ impl Storage for AppendAware {
     }
 
     fn read_whole(&self, key: &str, limit: u64) -> Result<Vec<u8>> {
-        self.read_present(key, |key| self.inner.read_whole(key, limit))
+        self.read_current_revision(key, |key| self.inner.read_whole(key, limit))
     }
 
     fn exists(&self, key: &str) -> Result<bool> {

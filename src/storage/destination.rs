@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::append_only::AppendAware;
+use super::append_only::AppendOnlyGuard;
 use super::remote::Remote;
 use super::remote::address::Address;
 use super::remote::service::Service;
@@ -39,26 +39,27 @@ impl Destination {
     /// Parses what the user typed. Does not access the disk.
     pub fn parse(typed: &str) -> Result<Self> {
         let path = match typed.strip_prefix("file:") {
-            Some(rest) => after_authority(rest)
-                .ok_or_else(|| refused(typed, "names another host", "write `file:` and a path"))?,
+            Some(rest) => after_authority(rest).ok_or_else(|| {
+                invalid_location_error(typed, "names another host", "write `file:` and a path")
+            })?,
             None => typed,
         };
         if path.is_empty() {
-            return Err(refused(
+            return Err(invalid_location_error(
                 typed,
                 "is empty",
                 "write a path, such as `./backups`",
             ));
         }
         if path == "-" {
-            return Err(refused(
+            return Err(invalid_location_error(
                 typed,
                 "is standard input or output, which only `col backup -o -` and `col restore -` support",
                 "write a path; `./-` is a file or folder of that name",
             ));
         }
         if path.starts_with('~') {
-            return Err(refused(
+            return Err(invalid_location_error(
                 typed,
                 "begins with `~`, which the shell did not replace",
                 "write `$HOME` or the path in full; `./~` is a file or folder of that name",
@@ -71,7 +72,7 @@ impl Destination {
             return Err(usage_error(message)
                 .with_hint("remove it; otherwise the address would name a local folder"));
         }
-        if let Some(address) = address(typed) {
+        if let Some(address) = parse_store_url(typed) {
             return Ok(Destination {
                 typed: typed.to_owned(),
                 path: PathBuf::from(address?.to_string()),
@@ -104,7 +105,7 @@ impl Destination {
     pub fn into_folder(self) -> Result<PathBuf> {
         let lower = self.typed.to_ascii_lowercase();
         match FILE_EXTENSIONS.iter().find(|end| lower.ends_with(**end)) {
-            Some(end) => Err(refused(
+            Some(end) => Err(invalid_location_error(
                 &self.typed,
                 &format!("ends in `{end}`, but must be a folder"),
                 &format!(
@@ -119,7 +120,9 @@ impl Destination {
 
 /// True if the location is an object store.
 pub fn is_remote(place: &Path) -> bool {
-    place.to_str().is_some_and(|text| address(text).is_some())
+    place
+        .to_str()
+        .is_some_and(|text| parse_store_url(text).is_some())
 }
 
 /// Opens the storage at a location that [`Destination::parse`] returned. Requests to an object store are retried as
@@ -169,7 +172,7 @@ impl Places {
         writing: Writing,
     ) -> Result<Arc<dyn Storage>> {
         let bare = self.open_bare(place, policy, writing.is_group_readable)?;
-        Ok(Arc::new(AppendAware::new(bare, writing.is_append_only)))
+        Ok(Arc::new(AppendOnlyGuard::new(bare, writing.is_append_only)))
     }
 
     fn open_bare(
@@ -178,7 +181,7 @@ impl Places {
         policy: &Policy,
         is_group_readable: bool,
     ) -> Result<Arc<dyn Storage>> {
-        let Some(address) = place.to_str().and_then(address) else {
+        let Some(address) = place.to_str().and_then(parse_store_url) else {
             let mut folders = self.folders.lock();
             let local = folders
                 .entry(place.to_owned())
@@ -223,7 +226,7 @@ pub fn hurried() -> Policy {
 }
 
 /// Parses the URL of a supported object store; `None` if the text is not one.
-fn address(text: &str) -> Option<Result<Address>> {
+fn parse_store_url(text: &str) -> Option<Result<Address>> {
     let (scheme, rest) = text.split_once("://")?;
     let service = Service::of_scheme(&scheme.to_ascii_lowercase())?;
     let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
@@ -276,7 +279,7 @@ fn scheme(path: &str) -> Option<String> {
     }
 }
 
-fn refused(typed: &str, why: &str, hint: &str) -> Error {
+fn invalid_location_error(typed: &str, why: &str, hint: &str) -> Error {
     usage_error(format!("`{typed}` {why}")).with_hint(hint)
 }
 

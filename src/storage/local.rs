@@ -16,14 +16,14 @@ use crate::disk;
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::sync::Mutex;
-use names::{Names, unless_missing};
+use names::{FolderNameCache, unless_missing};
 
 /// A local folder.
 #[derive(Clone, Debug)]
 pub struct Local {
     root: PathBuf,
     is_group_readable: bool,
-    names: Arc<Mutex<Names>>,
+    names: Arc<Mutex<FolderNameCache>>,
 }
 
 impl Local {
@@ -59,10 +59,14 @@ impl Local {
 
     /// Opens `path` for writing with `open`, which makes the file private. Then lets the group read it, if that is
     /// enabled.
-    fn writable(&self, path: &Path, open: fn(&Path) -> io::Result<File>) -> Result<LocalFile> {
-        let file = opened(path, open(path))?;
+    fn open_for_writing(
+        &self,
+        path: &Path,
+        open: fn(&Path) -> io::Result<File>,
+    ) -> Result<LocalFile> {
+        let file = to_local_file(path, open(path))?;
         if self.is_group_readable {
-            let doing = cannot("let the group read", path);
+            let doing = failure_message("let the group read", path);
             disk::share_with_group(&file.file).doing(doing)?;
         }
         Ok(file)
@@ -78,7 +82,7 @@ impl Local {
         let path = self.path(key);
         let temporary = disk::temporary(&path);
         // Locked until it has its final name, because other processes may write the same object.
-        let file = self.writable(&temporary, disk::lock_temporary)?;
+        let file = self.open_for_writing(&temporary, disk::lock_temporary)?;
         let filled = file
             .write_at(bytes, 0)
             .and_then(|()| AppendFile::sync(&file))
@@ -98,8 +102,8 @@ impl Local {
     }
 }
 
-fn opened(path: &Path, file: io::Result<File>) -> Result<LocalFile> {
-    let file = file.doing(cannot("open", path))?;
+fn to_local_file(path: &Path, file: io::Result<File>) -> Result<LocalFile> {
+    let file = file.doing(failure_message("open", path))?;
     Ok(LocalFile {
         file,
         path: path.to_owned(),
@@ -114,12 +118,12 @@ impl Storage for Local {
         } else {
             disk::make_folders(&path)
         };
-        made.doing(cannot("create the folder", &path))
+        made.doing(failure_message("create the folder", &path))
     }
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         self.put_via_temporary(key, bytes, |temporary, path| {
-            fs::rename(temporary, path).doing(cannot("write", path))
+            fs::rename(temporary, path).doing(failure_message("write", path))
         })
     }
 
@@ -135,7 +139,7 @@ impl Storage for Local {
 
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
         let path = self.path(key);
-        let file = self.writable(&path, disk::open_private)?;
+        let file = self.open_for_writing(&path, disk::open_private)?;
         // An earlier attempt may have left a longer file.
         file.truncate(0)?;
         file.write_at(bytes, 0)?;
@@ -144,19 +148,19 @@ impl Storage for Local {
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
         let path = self.path(key);
-        Ok(Box::new(self.writable(&path, disk::open_private)?))
+        Ok(Box::new(self.open_for_writing(&path, disk::open_private)?))
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
         let path = self.path(key);
-        Ok(Box::new(opened(&path, disk::open_regular(&path))?))
+        Ok(Box::new(to_local_file(&path, disk::open_regular(&path))?))
     }
 
     fn exists(&self, key: &str) -> Result<bool> {
         let path = self.path(key);
         // A dangling symbolic link also occupies the name.
         let about = unless_missing(fs::symlink_metadata(&path));
-        Ok(about.doing(cannot("access", &path))?.is_some())
+        Ok(about.doing(failure_message("access", &path))?.is_some())
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
@@ -165,7 +169,7 @@ impl Storage for Local {
 
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
         let path = self.path(folder);
-        let doing = cannot("list", &path);
+        let doing = failure_message("list", &path);
         let entries = unless_missing(fs::read_dir(&path)).doing(doing)?;
         let mut found = Vec::new();
         for entry in entries.into_iter().flatten() {
@@ -187,7 +191,7 @@ impl Storage for Local {
     fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
         let root = self.path("");
         let found = self.names.lock().starting(&root, start);
-        found.doing(cannot("list", &root))
+        found.doing(failure_message("list", &root))
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
@@ -198,7 +202,7 @@ impl Storage for Local {
     fn replace(&self, from: &str, to: &str) -> Result<()> {
         let from = self.path(from);
         let path = self.path(to);
-        fs::rename(&from, &path).doing(|| cannot_rename(&from, &path))?;
+        fs::rename(&from, &path).doing(|| rename_failure_message(&from, &path))?;
         sync_folder(&self.parent(to))
     }
 
@@ -211,7 +215,7 @@ impl Storage for Local {
         };
         match outcome {
             Err(cause) if cause.kind() == ErrorKind::NotFound => Ok(()),
-            outcome => outcome.doing(cannot("remove", &path)),
+            outcome => outcome.doing(failure_message("remove", &path)),
         }
     }
 
@@ -226,7 +230,7 @@ impl Storage for Local {
             {
                 Ok(())
             }
-            outcome => outcome.doing(cannot("remove", &path)),
+            outcome => outcome.doing(failure_message("remove", &path)),
         }
     }
 
@@ -235,10 +239,10 @@ impl Storage for Local {
     }
 
     fn check_permitted(&self) -> Result<()> {
-        let path = std::path::absolute(&self.root).doing(cannot("use", &self.root))?;
+        let path = std::path::absolute(&self.root).doing(failure_message("use", &self.root))?;
         let there = path.ancestors().find(|folder| folder.exists());
         let there = there.unwrap_or(Path::new("/"));
-        let doing = cannot("write into", there);
+        let doing = failure_message("write into", there);
         if !there.is_dir() {
             return Err(io::Error::from(ErrorKind::NotADirectory)).doing(doing);
         }
@@ -250,7 +254,7 @@ impl Storage for Local {
         self.check_permitted()?;
         self.make_folder("")?;
         let root = self.path("");
-        let doing = cannot("write into", &root);
+        let doing = failure_message("write into", &root);
         disk::probe(&root, |file| file.sync_contents().doing(doing))?;
         let can_sync = disk::sync_folder(&root).doing(doing)?;
         Ok((!can_sync).then(|| disk::unsynced_folder(&root)))
@@ -259,7 +263,7 @@ impl Storage for Local {
     fn free_bytes(&self) -> Result<u64> {
         let root = self.path("");
         let about = rustix::fs::statvfs(&root).map_err(io::Error::from);
-        let about = about.doing(cannot("read the free space of", &root))?;
+        let about = about.doing(failure_message("read the free space of", &root))?;
         Ok(about.f_bavail.saturating_mul(about.f_frsize))
     }
 
@@ -286,20 +290,20 @@ fn rename_without_replacing(from: &Path, to: &Path) -> Result<()> {
         // Network file systems and old kernels do not support this flag. There, check the name before the rename.
         Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => match fs::symlink_metadata(to) {
             Ok(_) => Err(already_exists_error(to)),
-            Err(_) => fs::rename(from, to).doing(|| cannot_rename(from, to)),
+            Err(_) => fs::rename(from, to).doing(|| rename_failure_message(from, to)),
         },
         outcome => outcome
             .map_err(io::Error::from)
-            .doing(|| cannot_rename(from, to)),
+            .doing(|| rename_failure_message(from, to)),
     }
 }
 
 /// The start of an error message about `path`, which is only built if the call fails.
-fn cannot(what: &str, path: &Path) -> impl Fn() -> String + Copy {
+fn failure_message(what: &str, path: &Path) -> impl Fn() -> String + Copy {
     move || format!("cannot {what} `{}`", path.display())
 }
 
-fn cannot_rename(from: &Path, to: &Path) -> String {
+fn rename_failure_message(from: &Path, to: &Path) -> String {
     format!("cannot rename `{}` to `{}`", from.display(), to.display())
 }
 
@@ -327,7 +331,7 @@ impl Handle for LocalFile {
                     offset + buffer.len() as u64
                 ),
             )),
-            outcome => outcome.doing(cannot("read", &self.path)),
+            outcome => outcome.doing(failure_message("read", &self.path)),
         }
     }
 
@@ -337,20 +341,22 @@ impl Handle for LocalFile {
 
     fn length(&self) -> Result<u64> {
         let about = self.file.metadata();
-        Ok(about.doing(cannot("read the size of", &self.path))?.len())
+        Ok(about
+            .doing(failure_message("read the size of", &self.path))?
+            .len())
     }
 }
 
 impl AppendFile for LocalFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> Result<()> {
         let outcome = self.file.write_all_at(bytes, offset);
-        outcome.doing(cannot("write", &self.path))
+        outcome.doing(failure_message("write", &self.path))
     }
 
     fn truncate(&self, length: u64) -> Result<()> {
         self.file
             .set_len(length)
-            .doing(cannot("truncate", &self.path))
+            .doing(failure_message("truncate", &self.path))
     }
 
     fn sync(&self) -> Result<()> {

@@ -101,7 +101,7 @@ pub trait Storage: Send + Sync {
         let object = self.read(key)?;
         let length = object.length()?;
         if length > limit {
-            return Err(too_long(&self.path(key), length));
+            return Err(file_too_long_error(&self.path(key), length));
         }
         let mut bytes = vec![0; length as usize];
         object.read_exact_at(&mut bytes, 0)?;
@@ -175,7 +175,7 @@ pub trait Storage: Send + Sync {
     fn path(&self, key: &str) -> PathBuf;
 }
 
-fn too_long(path: &Path, length: u64) -> Error {
+fn file_too_long_error(path: &Path, length: u64) -> Error {
     let message = format!(
         "`{}` has {length} bytes, more than any archive needs",
         path.display()
@@ -226,26 +226,26 @@ pub trait Written: Send {
 }
 
 /// An object that is durable already.
-struct Durable;
+struct AlreadyDurable;
 
-impl Written for Durable {
+impl Written for AlreadyDurable {
     fn sync(&self) -> Result<()> {
         Ok(())
     }
 }
 
 /// The maximum size of a text file that is read into memory, in bytes.
-const LONGEST_TEXT: u64 = 64 << 20;
+const MAX_TEXT_FILE_BYTES: u64 = 64 << 20;
 
 /// Reads a small file of the user. Fails if it is too long or endless.
 pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
-    file.take(LONGEST_TEXT + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > LONGEST_TEXT {
+    file.take(MAX_TEXT_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_TEXT_FILE_BYTES {
         Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("it is longer than {LONGEST_TEXT} bytes"),
+            format!("it is longer than {MAX_TEXT_FILE_BYTES} bytes"),
         ))
     } else {
         Ok(bytes)
@@ -263,8 +263,11 @@ pub fn read_small_text(path: &Path) -> io::Result<String> {
 pub(crate) fn text_lines(path: &Path) -> io::Result<io::Lines<impl io::BufRead + use<>>> {
     let mut file = std::fs::File::open(path)?;
     let mut start = Vec::new();
-    let is_whole =
-        file.by_ref().take(LONGEST_TEXT).read_to_end(&mut start)? < LONGEST_TEXT as usize;
+    let is_whole = file
+        .by_ref()
+        .take(MAX_TEXT_FILE_BYTES)
+        .read_to_end(&mut start)?
+        < MAX_TEXT_FILE_BYTES as usize;
     if is_whole && let Some(text) = decode_text(&start) {
         start = text.into_bytes();
     } else if start.starts_with("\u{feff}".as_bytes()) {

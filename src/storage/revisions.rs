@@ -10,13 +10,13 @@ use super::{Storage, Swapped, is_locked};
 use crate::error::{Error, Kind, Result};
 
 const FOLDER: &str = ".revisions";
-const ENDING: &str = ".rev";
+const REVISION_EXTENSION: &str = ".rev";
 
 /// The maximum size of a revision that is read, in bytes. No file beside the archives is longer.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
 /// The maximum number of attempts to read or change a file that other runs keep changing.
-const TRIES: u32 = 20;
+const MAX_ATTEMPTS: u32 = 20;
 
 /// All contents that the file `key` has had.
 pub(super) struct Revisions<'a> {
@@ -34,15 +34,15 @@ impl Revisions<'_> {
     fn key_of(&self, number: u64) -> String {
         match number {
             0 => self.key.to_owned(),
-            number => format!("{FOLDER}/{}/{number:08}{ENDING}", self.key),
+            number => format!("{FOLDER}/{}/{number:08}{REVISION_EXTENSION}", self.key),
         }
     }
 
     /// The revisions after the first content, oldest first.
-    fn later(&self) -> Result<Vec<Revision>> {
+    fn list_after_first(&self) -> Result<Vec<Revision>> {
         let files = self.storage.list(&format!("{FOLDER}/{}", self.key))?;
         let revision = |(name, length): (String, u64)| {
-            let number: u32 = name.strip_suffix(ENDING)?.parse().ok()?;
+            let number: u32 = name.strip_suffix(REVISION_EXTENSION)?.parse().ok()?;
             (number > 0).then_some(Revision {
                 number: number.into(),
                 is_removal: length == 0,
@@ -54,16 +54,16 @@ impl Revisions<'_> {
     }
 
     pub fn exists(&self) -> Result<bool> {
-        match self.later()?.last() {
+        match self.list_after_first()?.last() {
             Some(last) => Ok(!last.is_removal),
             None => self.storage.exists(self.key),
         }
     }
 
     /// The number of the next revision, and what `read` returns for the present one, if the file exists.
-    pub fn present<T>(&self, read: impl Fn(&str) -> Result<T>) -> Result<(u64, Option<T>)> {
-        for _ in 0..TRIES {
-            let number = match self.later()?.last() {
+    pub fn read_current<T>(&self, read: impl Fn(&str) -> Result<T>) -> Result<(u64, Option<T>)> {
+        for _ in 0..MAX_ATTEMPTS {
+            let number = match self.list_after_first()?.last() {
                 Some(last) if last.is_removal => return Ok((last.number + 1, None)),
                 last => last.map_or(0, |last| last.number),
             };
@@ -86,9 +86,9 @@ impl Revisions<'_> {
         to: Option<&[u8]>,
         is_wanted: impl Fn(Option<&[u8]>) -> bool,
     ) -> Result<Swapped> {
-        for _ in 0..TRIES {
+        for _ in 0..MAX_ATTEMPTS {
             let (next, present) =
-                self.present(|key| self.storage.read_whole(key, MAX_FILE_BYTES))?;
+                self.read_current(|key| self.storage.read_whole(key, MAX_FILE_BYTES))?;
             if present.as_deref() == to {
                 return Ok(Swapped::Yes);
             }
@@ -123,7 +123,7 @@ impl Revisions<'_> {
     /// Deletes superseded revisions, and all objects of a removed file. The revision that records the removal is
     /// deleted last.
     fn compact(&self) -> Result<()> {
-        let later = self.later()?;
+        let later = self.list_after_first()?;
         let Some((last, earlier)) = later.split_last() else {
             return Ok(());
         };
@@ -158,7 +158,9 @@ impl OldRevisions {
             compacted => compacted?,
         }
         let entries = storage.list(&folder)?;
-        let mut below = entries.iter().filter(|(name, _)| !name.ends_with(ENDING));
+        let mut below = entries
+            .iter()
+            .filter(|(name, _)| !name.ends_with(REVISION_EXTENSION));
         below.try_for_each(|(name, _)| self.remove(&format!("{key}/{name}")))?;
         // Only a local destination keeps empty folders.
         if storage.can_rename() {

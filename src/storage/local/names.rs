@@ -8,13 +8,13 @@ use std::path::Path;
 use crate::disk::Watch;
 
 #[derive(Debug, Default)]
-pub(super) struct Names {
+pub(super) struct FolderNameCache {
     watch: Watch,
     /// The names of all entries of the folder, and of some that were deleted since.
     seen: BTreeSet<String>,
 }
 
-impl Names {
+impl FolderNameCache {
     /// Lists the entries of `folder` whose names start with `start`, sorted, with their lengths in bytes.
     pub fn starting(&mut self, folder: &Path, start: &str) -> io::Result<Vec<(String, u64)>> {
         if let Some(names) = self.watch.new_names(folder) {

@@ -41,7 +41,7 @@ impl fmt::Display for Address {
 
 /// The optional features of S3 that a client uses. Some S3-compatible stores lack them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Features {
+pub(super) struct S3Features {
     pub bulk_delete: bool,
     pub checksums: bool,
 }
@@ -53,7 +53,7 @@ impl<T: ObjectStore + PaginatedListStore> Bucket for T {}
 
 impl Address {
     /// Creates a client for the bucket. Sends no request.
-    pub(super) fn connect(&self, features: Features) -> Result<Arc<dyn Bucket>> {
+    pub(super) fn connect(&self, features: S3Features) -> Result<Arc<dyn Bucket>> {
         // The client of the crate uses the installed provider. Installing it twice changes nothing.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let store: object_store::Result<Arc<dyn Bucket>> = match self.service {
@@ -85,7 +85,10 @@ impl Address {
             }
         };
         store.map_err(|cause| {
-            let message = format!("cannot use `{self}`: {}", meaning::innermost(&cause));
+            let message = format!(
+                "cannot use `{self}`: {}",
+                meaning::innermost_message(&cause)
+            );
             Error::new(Kind::Usage, message)
                 .with_hint("correct the setting of the object store, or remove it")
                 .with_cause(cause)
@@ -106,7 +109,7 @@ impl Address {
 
     /// Configures an S3 client from the environment and the AWS profile. Environment variables win over the profile, as
     /// in the AWS tools.
-    fn s3_builder(&self, features: Features) -> Result<AmazonS3Builder> {
+    fn s3_builder(&self, features: S3Features) -> Result<AmazonS3Builder> {
         let profile = Profile::of_environment()?;
         // The variables are checked first, so only a value of the profile can fail here.
         let check = |setting, value: &str| {

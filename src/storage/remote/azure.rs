@@ -31,7 +31,7 @@ pub(super) fn of_environment(options: ClientOptions) -> Result<MicrosoftAzureBui
     let Some(text) = variable(CONNECTION_STRING) else {
         return Ok(builder);
     };
-    match parse(&text) {
+    match parse_connection_string(&text) {
         Ok(found) => Ok(with_missing_settings(builder, found)),
         Err(_) if has_account => Ok(builder),
         Err(error) => Err(error.within(format_args!("`{CONNECTION_STRING}`"))),
@@ -67,7 +67,7 @@ fn with_missing_settings(
 }
 
 /// Parses an Azure connection string into settings. Errors never quote the string, because it holds a secret.
-fn parse(text: &str) -> Result<Vec<(Key, String)>> {
+fn parse_connection_string(text: &str) -> Result<Vec<(Key, String)>> {
     let pairs = text.split(';').filter_map(|it| it.split_once('='));
     let pairs = BTreeMap::from_iter(
         pairs.map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim())),
@@ -149,7 +149,8 @@ mod tests {
                 "me k http://127.0.0.1:1/me true",
             ),
         ] {
-            let (keys, values): (Vec<_>, Vec<_>) = parse(text).unwrap().into_iter().unzip();
+            let (keys, values): (Vec<_>, Vec<_>) =
+                parse_connection_string(text).unwrap().into_iter().unzip();
             assert_eq!((keys[1], values.join(" ").as_str()), (kind, expected));
         }
         for wrong in [
@@ -157,7 +158,12 @@ mod tests {
             "AccountKey=s3cret",
             "AccountName=a b;AccountKey=s3cret",
         ] {
-            assert!(!parse(wrong).unwrap_err().to_string().contains("s3cret"));
+            assert!(
+                !parse_connection_string(wrong)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("s3cret")
+            );
         }
     }
 
@@ -165,8 +171,10 @@ mod tests {
     fn the_key_of_another_account_is_not_used() {
         for (account, is_used) in [("me", true), ("other", false)] {
             let builder = MicrosoftAzureBuilder::new().with_account(account);
-            let builder =
-                with_missing_settings(builder, parse("AccountName=me;AccountKey=k").unwrap());
+            let builder = with_missing_settings(
+                builder,
+                parse_connection_string("AccountName=me;AccountKey=k").unwrap(),
+            );
             assert_eq!(has_credentials(&builder), is_used);
         }
     }

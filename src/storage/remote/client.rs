@@ -6,16 +6,16 @@ use std::time::Instant;
 
 use object_store::{Error as Cause, ObjectStore};
 
-use super::address::{Address, Bucket, Features};
+use super::address::{Address, Bucket, S3Features};
 use super::meaning::{self, Action};
-use super::reply::{Reply, Trouble};
+use super::reply::{RefusalReason, Reply};
 use super::service::Service;
 use crate::error::Result;
 use crate::sync::Mutex;
 
 /// For each [`Service`], whether a request of this process has succeeded. All clients of a service have the same source
 /// of credentials, and later jobs of a command get new clients.
-static HAS_SERVED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
+static HAS_REQUEST_SUCCEEDED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
 
 pub(super) struct Client {
     pub address: Address,
@@ -26,13 +26,13 @@ pub(super) struct Client {
 #[derive(Clone)]
 struct Connection {
     bucket: Arc<dyn Bucket>,
-    features: Features,
+    features: S3Features,
     /// The hash of the credentials that the AWS profile had when the connection was made.
     credentials: Option<blake3::Hash>,
 }
 
 impl Connection {
-    fn to(address: &Address, features: Features) -> Result<Self> {
+    fn to(address: &Address, features: S3Features) -> Result<Self> {
         Ok(Connection {
             credentials: address.credentials_in_file(),
             bucket: address.connect(features)?,
@@ -44,7 +44,7 @@ impl Connection {
 impl Client {
     /// Creates a client for the bucket at `address`. Sends no request.
     pub fn new(address: &Address) -> Result<Self> {
-        let features = Features {
+        let features = S3Features {
             bulk_delete: true,
             checksums: true,
         };
@@ -71,7 +71,7 @@ impl Client {
         F: Future<Output = object_store::Result<T>>,
     {
         let service = self.address.service;
-        let has_served = &HAS_SERVED[service as usize];
+        let has_served = &HAS_REQUEST_SUCCEEDED[service as usize];
         loop {
             let Connection {
                 bucket,
@@ -85,12 +85,14 @@ impl Client {
                 }
                 Err(cause) => cause,
             };
-            let fewer = without_refused(features, action, &cause);
+            let fewer = without_refused_features(features, action, &cause);
             // MinIO calls expired credentials unknown, and denies revoked ones.
             let has_expired = |it: Reply| {
                 matches!(
-                    it.trouble(),
-                    Trouble::ExpiredToken | Trouble::WrongCredentials | Trouble::Denied
+                    it.refusal_reason(),
+                    RefusalReason::ExpiredToken
+                        | RefusalReason::WrongCredentials
+                        | RefusalReason::Denied
                 )
             };
             let is_renewed = Reply::of(&cause).is_some_and(has_expired)
@@ -107,8 +109,9 @@ impl Client {
     }
 }
 
-fn without_refused(mut features: Features, action: Action, cause: &Cause) -> Features {
-    let Some(reply) = Reply::of(cause).filter(|it| it.trouble() == Trouble::Unknown) else {
+fn without_refused_features(mut features: S3Features, action: Action, cause: &Cause) -> S3Features {
+    let Some(reply) = Reply::of(cause).filter(|it| it.refusal_reason() == RefusalReason::Unknown)
+    else {
         return features;
     };
     match (action, reply.status) {

@@ -12,14 +12,14 @@ use object_store::{
     Error as Cause, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload, UpdateVersion,
 };
 
-use super::reply::{Reply, Trouble};
+use super::reply::{RefusalReason, Reply};
 use crate::storage::Swapped;
 
 /// The maximum number of attempts at a conditional write, when the object changes between the read and the write.
-const TRIES: u32 = 8;
+const MAX_WRITE_ATTEMPTS: u32 = 8;
 
 /// The pause before a throttled write is repeated. Google and R2 allow one write of a key in a second.
-const BETWEEN_WRITES: Duration = Duration::from_millis(1_100);
+const THROTTLED_WRITE_PAUSE: Duration = Duration::from_millis(1_100);
 
 type Outcome<T> = object_store::Result<T>;
 
@@ -31,12 +31,12 @@ pub(super) async fn swap(
     from: Option<Bytes>,
     to: Bytes,
 ) -> Outcome<Swapped> {
-    let mut tries = TRIES;
+    let mut tries = MAX_WRITE_ATTEMPTS;
     let mut refused = None;
     // How often the store has refused the tag that it still shows.
     let mut false_refusals = 0;
     loop {
-        let found = value(&store, &location).await?;
+        let found = read_with_version(&store, &location).await?;
         let tag = found.as_ref().and_then(|(_, it)| it.e_tag.clone());
         false_refusals = if tag.is_some() && tag == refused {
             false_refusals + 1
@@ -47,7 +47,7 @@ pub(super) async fn swap(
         let mode = match found {
             // Also after a write whose answer was lost.
             Some((value, _)) if value == to => return Ok(Swapped::Yes),
-            Some(_) if false_refusals == TRIES - 1 => return Ok(Swapped::Unsupported),
+            Some(_) if false_refusals == MAX_WRITE_ATTEMPTS - 1 => return Ok(Swapped::Unsupported),
             Some((value, mut version)) if Some(&value) == from.as_ref() => {
                 // Some versions of Ceph accept a tag only without its quotes.
                 if is_bare {
@@ -62,7 +62,7 @@ pub(super) async fn swap(
         tries -= 1;
         match written.await {
             Ok(_) => return Ok(Swapped::Yes),
-            Err(cause) if is_refusal(&cause) && tries > 0 => {
+            Err(cause) if is_failed_precondition(&cause) && tries > 0 => {
                 refused = if has_status(&cause, 412) { tag } else { None };
             }
             Err(cause) if is_bare && is_unsupported(&cause) && tries > 0 => {}
@@ -83,23 +83,31 @@ pub(super) async fn create(
         return Ok(Swapped::Yes);
     };
     // A store may check the permission to replace an object before the condition.
-    let may_exist = |it: Reply| matches!(it.trouble(), Trouble::Denied | Trouble::Locked);
-    if !is_refusal(&cause) && !is_unsupported(&cause) && !Reply::of(&cause).is_some_and(may_exist) {
+    let may_exist = |it: Reply| {
+        matches!(
+            it.refusal_reason(),
+            RefusalReason::Denied | RefusalReason::Locked
+        )
+    };
+    if !is_failed_precondition(&cause)
+        && !is_unsupported(&cause)
+        && !Reply::of(&cause).is_some_and(may_exist)
+    {
         return Err(cause);
     }
-    match value(&store, &location).await {
+    match read_with_version(&store, &location).await {
         // Also after a write whose answer was lost.
         Ok(Some((value, _))) if value == bytes => Ok(Swapped::Yes),
         Ok(Some((value, _))) => Ok(Swapped::No(Some(value.to_vec()))),
         Ok(None) if is_unsupported(&cause) => Ok(Swapped::Unsupported),
         // Another write of the object is under way.
-        Ok(None) if is_refusal(&cause) => Err(super::not_shown_yet()),
+        Ok(None) if is_failed_precondition(&cause) => Err(super::not_yet_visible_error()),
         Ok(None) => Err(cause),
         Err(unread) => Err(unread),
     }
 }
 
-async fn value(
+async fn read_with_version(
     store: &Arc<dyn ObjectStore>,
     location: &Path,
 ) -> Outcome<Option<(Bytes, UpdateVersion)>> {
@@ -132,7 +140,7 @@ async fn put_probe(store: &dyn ObjectStore, probe: &Path, mode: PutMode) -> Outc
     let put = || store.put_opts(probe, PutPayload::new(), mode.clone().into());
     match put().await {
         Err(cause) if has_status(&cause, 429) => {
-            tokio::time::sleep(BETWEEN_WRITES).await;
+            tokio::time::sleep(THROTTLED_WRITE_PAUSE).await;
             put().await.map(drop)
         }
         outcome => outcome.map(drop),
@@ -146,7 +154,7 @@ fn has_status(cause: &Cause, status: u16) -> bool {
 fn is_refused<T>(outcome: Outcome<T>) -> Outcome<bool> {
     match outcome {
         Ok(_) => Ok(false),
-        Err(cause) if is_refusal(&cause) => Ok(true),
+        Err(cause) if is_failed_precondition(&cause) => Ok(true),
         Err(cause) if is_unsupported(&cause) => Ok(false),
         Err(cause) => Err(cause),
     }
@@ -154,14 +162,15 @@ fn is_refused<T>(outcome: Outcome<T>) -> Outcome<bool> {
 
 /// True if the error says that the store does not support the condition of a write.
 fn is_unsupported(cause: &Cause) -> bool {
-    let says_so = |it: Reply| matches!(it.status, 400 | 501) && it.trouble() == Trouble::Unknown;
+    let says_so =
+        |it: Reply| matches!(it.status, 400 | 501) && it.refusal_reason() == RefusalReason::Unknown;
     matches!(cause, Cause::NotImplemented { .. }) || Reply::of(cause).is_some_and(says_so)
 }
 
 /// True if a write failed because its condition does not hold. False for a locked object, for which some stores answer
 /// with the same status.
-fn is_refusal(cause: &Cause) -> bool {
-    let is_locked = Reply::of(cause).is_some_and(|it| it.trouble() == Trouble::Locked);
+fn is_failed_precondition(cause: &Cause) -> bool {
+    let is_locked = Reply::of(cause).is_some_and(|it| it.refusal_reason() == RefusalReason::Locked);
     let is_conflict = matches!(
         cause,
         Cause::AlreadyExists { .. } | Cause::Precondition { .. } | Cause::NotModified { .. }

@@ -26,7 +26,7 @@ pub(super) struct Download {
 
 /// What to download.
 #[derive(Clone)]
-pub(super) struct Wanted {
+pub(super) struct DownloadRequest {
     /// `None` for the whole object.
     pub range: Option<Range<u64>>,
     /// The maximum length of the object, in bytes. Nothing of a longer object is downloaded.
@@ -38,7 +38,7 @@ pub(super) struct Wanted {
 pub(super) async fn attempt(
     store: &dyn ObjectStore,
     location: &Path,
-    wanted: Wanted,
+    wanted: DownloadRequest,
 ) -> Result<Download> {
     let options = GetOptions::new().with_range(wanted.range);
     let found = store.get_opts(location, options).await?;

@@ -44,7 +44,7 @@ impl DownloadCache {
     pub fn get(&self, name: &blake3::Hash) -> Option<Bytes> {
         let mut contents = self.contents.lock();
         // Others have filled the disk since.
-        if contents.length > SMALL_CACHE_BYTES && self.room() <= SMALL_CACHE_BYTES {
+        if contents.length > SMALL_CACHE_BYTES && self.max_cache_bytes() <= SMALL_CACHE_BYTES {
             *contents = Contents::default();
             self.file.set_len(0).ok()?;
         }
@@ -60,7 +60,7 @@ impl DownloadCache {
         let offset = contents.length;
         let length = bytes.len();
         let end = offset + length as u64;
-        if end <= self.room() && self.file.write_all_at(bytes, offset).is_ok() {
+        if end <= self.max_cache_bytes() && self.file.write_all_at(bytes, offset).is_ok() {
             let hash = blake3::hash(bytes);
             contents.places.insert(
                 name,
@@ -75,7 +75,7 @@ impl DownloadCache {
     }
 
     /// The size in bytes to which the cache file may grow, given the current free space.
-    fn room(&self) -> u64 {
+    fn max_cache_bytes(&self) -> u64 {
         let Ok(disk) = rustix::fs::fstatvfs(&self.file) else {
             return 0;
         };

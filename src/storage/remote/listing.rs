@@ -7,7 +7,7 @@ use object_store::client::HttpRequest;
 use object_store::path::Path;
 
 /// The entries in listings of S3, Google and Azure, each with the element that has its name.
-const ENTRIES: [(&str, &str); 4] = [
+const ENTRY_AND_NAME_TAGS: [(&str, &str); 4] = [
     ("Contents", "Key"),
     ("CommonPrefixes", "Prefix"),
     ("Blob", "Name"),
@@ -19,9 +19,9 @@ pub(super) fn is_listing(request: &HttpRequest) -> bool {
     request.method() == Method::GET && query.any(|it| matches!(it, "list-type=2" | "comp=list"))
 }
 
-pub(super) fn without_foreign_keys(listing: &[u8]) -> String {
+pub(super) fn without_unrepresentable_keys(listing: &[u8]) -> String {
     let mut text = String::from_utf8_lossy(listing).into_owned();
-    for (entry, name) in ENTRIES {
+    for (entry, name) in ENTRY_AND_NAME_TAGS {
         let [start, end, name] = [
             format!("<{entry}>"),
             format!("</{entry}>"),
@@ -31,7 +31,7 @@ pub(super) fn without_foreign_keys(listing: &[u8]) -> String {
             let before_foreign = || {
                 let (before, entry) = piece.strip_suffix(&end)?.split_once(&start)?;
                 let (key, _) = entry.split_once(&name)?.1.split_once('<')?;
-                is_foreign(key).then_some(before)
+                is_unrepresentable_key(key).then_some(before)
             };
             before_foreign().unwrap_or(piece)
         });
@@ -41,7 +41,7 @@ pub(super) fn without_foreign_keys(listing: &[u8]) -> String {
 }
 
 /// True if the client cannot represent this key, such as `a//b`. `key` is escaped for XML.
-fn is_foreign(key: &str) -> bool {
+fn is_unrepresentable_key(key: &str) -> bool {
     let mut escaped = key.split("&#").skip(1).filter_map(|rest| {
         let (number, _) = rest.split_once(';')?;
         let (digits, base) = number.strip_prefix('x').map_or((number, 10), |it| (it, 16));

@@ -6,7 +6,7 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use object_store::Error as Cause;
 use object_store::client::{HttpError, HttpErrorKind};
 
-use super::reply::{Reply, Trouble, causes};
+use super::reply::{RefusalReason, Reply, causes};
 use super::service::Service;
 use crate::error::{Error, Kind, Reaction};
 
@@ -54,8 +54,11 @@ pub(super) fn of(
             .with_reaction(Reaction::Transient { after: None })
     };
     let Some(reply) = Reply::of(&cause) else {
-        let is_of_certificate = innermost(&cause).contains(WRONG_CERTIFICATE);
-        return outage_if(is_of_certificate, unanswered(cause, doing, service));
+        let is_of_certificate = innermost_message(&cause).contains(WRONG_CERTIFICATE);
+        return outage_if(
+            is_of_certificate,
+            error_without_reply(cause, doing, service),
+        );
     };
     // If the machine's service for credentials fails or does not respond, that may be temporary.
     if is_of_credential_service(&cause) {
@@ -69,11 +72,11 @@ pub(super) fn of(
         return Error::new(Kind::Unauthorised, message)
             .with_hint(format!("set {}", service.credentials()));
     }
-    let error = refused(&reply, doing, action, service);
-    outage_if(reply.trouble() == Trouble::WrongClock, error).with_cause(reply)
+    let error = error_from_reply(&reply, doing, action, service);
+    outage_if(reply.refusal_reason() == RefusalReason::WrongClock, error).with_cause(reply)
 }
 
-fn refused(reply: &Reply, doing: &str, action: Action, service: Service) -> Error {
+fn error_from_reply(reply: &Reply, doing: &str, action: Action, service: Service) -> Error {
     let code = match reply.code.as_str() {
         "" => String::new(),
         code => format!(" ({code})"),
@@ -85,52 +88,52 @@ fn refused(reply: &Reply, doing: &str, action: Action, service: Service) -> Erro
         Action::Write | Action::Remove => Kind::TargetRefused,
     };
     let credentials = service.credentials();
-    let trouble = match reply.trouble() {
-        Trouble::WrongCredentials if service == Service::S3 && has_session_ended() => {
-            Trouble::ExpiredToken
+    let trouble = match reply.refusal_reason() {
+        RefusalReason::WrongCredentials if service == Service::S3 && has_session_ended() => {
+            RefusalReason::ExpiredToken
         }
         trouble => trouble,
     };
     match trouble {
-        Trouble::NoBucket => error(Kind::NotFound, "the bucket does not exist")
+        RefusalReason::NoBucket => error(Kind::NotFound, "the bucket does not exist")
             .with_hint("check the name of the bucket and the endpoint, or create the bucket"),
         // New credentials are all that a resume needs.
-        Trouble::ExpiredToken => error(Kind::Exhausted, "the credentials have expired")
-            .with_hint(format!("renew the credentials, such as {}", service.token())),
-        Trouble::WrongClock => error(
+        RefusalReason::ExpiredToken => error(Kind::Exhausted, "the credentials have expired")
+            .with_hint(format!("renew the credentials, such as {}", service.token_variable())),
+        RefusalReason::WrongClock => error(
             Kind::Unauthorised,
             "the clocks of this machine and of the store differ too much",
         )
         .with_hint("correct the clock, for example with NTP, then run the command again"),
-        Trouble::WrongRegion => error(Kind::Usage, "the bucket is in another region").with_hint(
+        RefusalReason::WrongRegion => error(Kind::Usage, "the bucket is in another region").with_hint(
             match reply.region.as_str() {
                 "" => "set AWS_REGION to the region of the bucket".to_owned(),
                 region => format!("set AWS_REGION={region}"),
             },
         ),
-        Trouble::WrongCredentials => error(Kind::Unauthorised, "the credentials are not accepted")
+        RefusalReason::WrongCredentials => error(Kind::Unauthorised, "the credentials are not accepted")
             .with_hint(format!(
                 "check the credentials in the environment, such as {credentials}; temporary ones may have expired"
             )),
-        Trouble::Denied => error(Kind::Unauthorised, "the credentials do not allow it")
+        RefusalReason::Denied => error(Kind::Unauthorised, "the credentials do not allow it")
             .with_hint(permission_hint(action, service)),
-        Trouble::Locked => error(Kind::TargetRefused, "the store has locked the object").with_hint(
+        RefusalReason::Locked => error(Kind::TargetRefused, "the store has locked the object").with_hint(
             "wait until the lock ends; with --append-only, a backup neither replaces nor deletes objects",
         ),
-        Trouble::ColdStorage => error(Kind::SourceRefused, "the object is in cold storage")
+        RefusalReason::ColdStorage => error(Kind::SourceRefused, "the object is in cold storage")
             .with_hint(format!(
                 "{} for every object of the archive, wait until they can be read, then run the command again",
                 service.cold_storage_hint()
             )),
-        Trouble::Encryption => error(refusal, "the settings for server-side encryption do not fit")
-            .with_hint(service.encryption()),
-        Trouble::Full => error(Kind::Exhausted, "the bucket or the store is full")
+        RefusalReason::Encryption => error(refusal, "the settings for server-side encryption do not fit")
+            .with_hint(service.encryption_hint()),
+        RefusalReason::Full => error(Kind::Exhausted, "the bucket or the store is full")
             .with_hint("free space in the store, or raise its quota"),
-        Trouble::Transient => Error::transient(format!("{doing}: {answered}{code}")),
-        Trouble::Directory | Trouble::Unknown if reply.status == 404 => {
+        RefusalReason::Transient => Error::transient(format!("{doing}: {answered}{code}")),
+        RefusalReason::Directory | RefusalReason::Unknown if reply.status == 404 => {
             Error::new(Kind::NotFound, format!("{doing}: not found"))
         }
-        Trouble::Directory | Trouble::Unknown => error(Kind::Failed, &answered),
+        RefusalReason::Directory | RefusalReason::Unknown => error(Kind::Failed, &answered),
     }
 }
 
@@ -138,7 +141,7 @@ fn refused(reply: &Reply, doing: &str, action: Action, service: Service) -> Erro
 /// and calls them unknown. Its session tokens are JSON web tokens.
 fn has_session_ended() -> bool {
     let end = || {
-        let token = std::env::var(Service::S3.token()).ok()?;
+        let token = std::env::var(Service::S3.token_variable()).ok()?;
         let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?);
         let claims: serde_json::Value = serde_json::from_slice(&claims.ok()?).ok()?;
         claims["exp"].as_i64()
@@ -173,8 +176,8 @@ fn is_of_credential_service(cause: &Cause) -> bool {
     CREDENTIAL_SERVICES.iter().any(|it| text.contains(it))
 }
 
-fn unanswered(cause: Cause, doing: &str, service: Service) -> Error {
-    let why = innermost(&cause);
+fn error_without_reply(cause: Cause, doing: &str, service: Service) -> Error {
+    let why = innermost_message(&cause);
     let message = format!("{doing}: {why}");
     let error = match &cause {
         Cause::NotFound { .. } => Error::new(Kind::NotFound, format!("{doing}: not found")),
@@ -199,28 +202,28 @@ fn is_network_error(cause: &Cause) -> bool {
 }
 
 /// True if a request was under way when its connection broke or its time was up.
-pub(super) fn is_cut(error: &Error) -> bool {
+pub(super) fn is_broken_or_timed_out(error: &Error) -> bool {
     let mut of_http = causes(error).filter_map(|error| error.downcast_ref::<HttpError>());
     error.is_transient() && of_http.any(|it| it.kind() != HttpErrorKind::Connect)
 }
 
 /// The message of the innermost error, as a short reason. The full chain is available as the cause.
-pub(super) fn innermost(cause: &Cause) -> String {
+pub(super) fn innermost_message(cause: &Cause) -> String {
     causes(cause).last().unwrap_or(cause).to_string()
 }
 
 /// True if the store refused to change an object because it has locked it.
 pub(crate) fn is_locked(error: &Error) -> bool {
-    trouble_of(error) == Some(Trouble::Locked)
+    refusal_reason_of(error) == Some(RefusalReason::Locked)
 }
 
 /// True if the error says that the object is in cold storage, such as Glacier.
 pub(crate) fn is_cold(error: &Error) -> bool {
-    trouble_of(error) == Some(Trouble::ColdStorage)
+    refusal_reason_of(error) == Some(RefusalReason::ColdStorage)
 }
 
-fn trouble_of(error: &Error) -> Option<Trouble> {
-    error.source()?.downcast_ref().map(Reply::trouble)
+fn refusal_reason_of(error: &Error) -> Option<RefusalReason> {
+    error.source()?.downcast_ref().map(Reply::refusal_reason)
 }
 
 #[cfg(test)]

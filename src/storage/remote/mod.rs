@@ -37,19 +37,21 @@ use object_store::{
 
 use self::address::Address;
 use self::client::Client;
-use self::download::Wanted;
+use self::download::DownloadRequest;
 use self::kept::DownloadCache;
 use self::meaning::Action;
 use self::reply::Reply;
 use self::requests::Requests;
-use self::transport::{InArchiveTier, Lock};
-use super::{AppendFile, Durable, Handle, Storage, Swapped, Written, if_found, too_long};
+use self::transport::{InArchiveTier, LockedUntil};
+use super::{
+    AlreadyDurable, AppendFile, Handle, Storage, Swapped, Written, file_too_long_error, if_found,
+};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
 use crate::sync::Mutex;
 
 /// The minimum number of bytes that a read of a large object requests.
-const WINDOW: u64 = 4 << 20;
+const MIN_READ_BYTES: u64 = 4 << 20;
 
 /// How often a read is retried if the store does not find an object that this process has written.
 const NOT_FOUND_RETRIES: u32 = 3;
@@ -58,7 +60,7 @@ const NOT_FOUND_RETRIES: u32 = 3;
 const CLIENT_REUSE_TIME: Duration = Duration::from_mins(5);
 
 /// The key of the test object for write checks. If a killed run leaves the object behind, the next run removes it.
-const PROBE: &str = ".elysiactl-probe";
+const WRITE_PROBE_KEY: &str = ".elysiactl-probe";
 
 /// A prefix of a bucket, used as a destination. Cheap to clone.
 #[derive(Clone)]
@@ -126,7 +128,7 @@ impl Remote {
                 let (client, location, doing, request) = &*shared;
                 let request = |store| request(store, location.clone());
                 match client.send(action, doing, request).await {
-                    Err(error) if is_impatient && meaning::is_cut(&error) => {
+                    Err(error) if is_impatient && meaning::is_broken_or_timed_out(&error) => {
                         Ok(Err(error.with_reaction(Reaction::TimedOut { after: None })))
                     }
                     outcome => outcome.map(Ok),
@@ -159,7 +161,7 @@ impl Remote {
                             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take_one)
                             .is_ok() =>
                     {
-                        Err(not_shown_yet())
+                        Err(not_yet_visible_error())
                     }
                     outcome => outcome,
                 }
@@ -171,7 +173,7 @@ impl Remote {
     /// After a broken connection, the download continues at its offset.
     fn download(&self, key: &str, range: Option<Range<u64>>, limit: u64) -> Result<Vec<u8>> {
         let attempt = |range, may_continue| {
-            let wanted = Wanted {
+            let wanted = DownloadRequest {
                 range,
                 limit,
                 may_continue,
@@ -194,13 +196,13 @@ impl Remote {
             }
         }
         if all.length > limit {
-            return Err(too_long(&self.path(key), all.length));
+            return Err(file_too_long_error(&self.path(key), all.length));
         }
         Ok(all.bytes)
     }
 
     /// True if the store honours conditional writes. Asks the store once; the answer holds for all clones.
-    fn has_conditions(&self) -> Result<bool> {
+    fn supports_conditional_writes(&self) -> Result<bool> {
         if let Some(known) = *self.has_conditions.lock() {
             return Ok(known);
         }
@@ -209,8 +211,8 @@ impl Remote {
             self.remove_file(key).map(|()| are_honoured)
         };
         // Another run may remove the common probe at any moment, which makes a store look careless.
-        let own = format!("{PROBE}-{}", uuid::Uuid::new_v4().simple());
-        let are_honoured = probe(PROBE)? || probe(&own)?;
+        let own = format!("{WRITE_PROBE_KEY}-{}", uuid::Uuid::new_v4().simple());
+        let are_honoured = probe(WRITE_PROBE_KEY)? || probe(&own)?;
         *self.has_conditions.lock() = Some(are_honoured);
         Ok(are_honoured)
     }
@@ -276,7 +278,7 @@ fn hash(key: &str) -> u64 {
 }
 
 /// The transient error for an object that was written but is not visible yet.
-fn not_shown_yet() -> object_store::Error {
+fn not_yet_visible_error() -> object_store::Error {
     let why = std::io::Error::other("the store does not show the object yet");
     object_store::Error::Generic {
         store: "store",
@@ -318,7 +320,7 @@ impl Storage for Remote {
     }
 
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
-        if !self.has_conditions()? {
+        if !self.supports_conditional_writes()? {
             return Ok(Swapped::Unsupported);
         }
         let from = from.map(Bytes::copy_from_slice);
@@ -334,7 +336,7 @@ impl Storage for Remote {
 
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
         self.put(key, bytes)?;
-        Ok(Box::new(Durable))
+        Ok(Box::new(AlreadyDurable))
     }
 
     fn impatient(&self) -> Option<Arc<dyn Storage>> {
@@ -475,7 +477,7 @@ impl Storage for Remote {
     fn locked_until(&self, key: &str) -> Result<Option<Timestamp>> {
         let lock = self.send_read(key, |store, location| async move {
             let about = head(&*store, &location).await?;
-            Ok(about.extensions.get::<Lock>().map(|lock| lock.0))
+            Ok(about.extensions.get::<LockedUntil>().map(|lock| lock.0))
         });
         Ok(if_found(lock)?.flatten())
     }
@@ -489,7 +491,7 @@ impl Storage for Remote {
     }
 
     fn check_writable(&self) -> Result<Option<String>> {
-        Ok((!self.has_conditions()?).then(|| {
+        Ok((!self.supports_conditional_writes()?).then(|| {
             format!(
                 "`{}` ignores conditions on writes; a backup waits 5 seconds for others that start at the same time",
                 self.client.address
@@ -576,7 +578,7 @@ impl Handle for RemoteObject {
             if offset >= self.length || buffer.is_empty() {
                 return Ok(0);
             }
-            let to = offset + WINDOW.max(buffer.len() as u64);
+            let to = offset + MIN_READ_BYTES.max(buffer.len() as u64);
             let bytes = self.range(offset, to);
             *window = (offset, bytes.map_err(std::io::Error::other)?);
         }

@@ -7,7 +7,7 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::read_small_text;
 
 /// Ways to get credentials that need the AWS tools themselves.
-const INDIRECT: [&str; 5] = [
+const INDIRECT_CREDENTIAL_SETTINGS: [&str; 5] = [
     "credential_process",
     "credential_source",
     "role_arn",
@@ -33,8 +33,8 @@ impl Profile {
             let usual = || Some(Path::new(&variable("HOME")?).join(".aws").join(usual));
             variable(name).map(PathBuf::from).or_else(usual)
         };
-        let config = text(file("AWS_CONFIG_FILE", "config"))?;
-        let credentials = text(file("AWS_SHARED_CREDENTIALS_FILE", "credentials"))?;
+        let config = read_text_or_empty(file("AWS_CONFIG_FILE", "config"))?;
+        let credentials = read_text_or_empty(file("AWS_SHARED_CREDENTIALS_FILE", "credentials"))?;
         Profile::parse(&config, &credentials, named.as_deref())
     }
 
@@ -90,7 +90,10 @@ impl Profile {
         if let (Some(key), Some(secret)) = (key, self.get("aws_secret_access_key")) {
             return Ok(Some((key, secret, self.get("aws_session_token"))));
         }
-        match INDIRECT.iter().find(|name| self.get(name).is_some()) {
+        match INDIRECT_CREDENTIAL_SETTINGS
+            .iter()
+            .find(|name| self.get(name).is_some())
+        {
             None => Ok(None),
             Some(way) => {
                 let name = &self.name;
@@ -107,7 +110,7 @@ impl Profile {
 }
 
 /// Reads a text file. Returns an empty string if there is no path or no such file.
-fn text(path: Option<PathBuf>) -> Result<String> {
+fn read_text_or_empty(path: Option<PathBuf>) -> Result<String> {
     let Some(path) = path else {
         return Ok(String::new());
     };

@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{Error as Cause, ObjectStore, ObjectStoreExt as _, Result};
 
-use super::reply::{Reply, Trouble};
+use super::reply::{RefusalReason, Reply};
 use super::service::Service;
 use crate::retry::Progress;
 
@@ -43,7 +43,7 @@ pub(super) async fn remove(
 /// Treats a delete as successful if the object is missing or is a directory. Another run may have been faster, and a
 /// directory that stays holds nothing of what was to be removed.
 pub(super) fn ignore_missing<T>(outcome: Result<T>) -> Result<()> {
-    let is_directory = |it: Reply| it.trouble() == Trouble::Directory;
+    let is_directory = |it: Reply| it.refusal_reason() == RefusalReason::Directory;
     match outcome {
         Ok(_) | Err(Cause::NotFound { .. }) => Ok(()),
         Err(cause) if Reply::of(&cause).is_some_and(is_directory) => Ok(()),

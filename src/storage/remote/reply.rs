@@ -27,7 +27,7 @@ pub(super) struct Reply {
 
 /// Why a store refuses a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Trouble {
+pub(super) enum RefusalReason {
     NoBucket,
     ExpiredToken,
     WrongClock,
@@ -48,44 +48,44 @@ pub(super) enum Trouble {
 }
 
 /// The codes of S3, MinIO, R2, Google and Azure whose meaning does not depend on the message.
-const CODES: [(Trouble, &str); 11] = [
-    (Trouble::NoBucket, "NoSuchBucket ContainerNotFound"),
+const CODES_BY_REASON: [(RefusalReason, &str); 11] = [
+    (RefusalReason::NoBucket, "NoSuchBucket ContainerNotFound"),
     (
-        Trouble::ExpiredToken,
+        RefusalReason::ExpiredToken,
         "ExpiredToken ExpiredTokenException TokenRefreshRequired",
     ),
-    (Trouble::WrongClock, "RequestTimeTooSkewed"),
+    (RefusalReason::WrongClock, "RequestTimeTooSkewed"),
     (
-        Trouble::WrongRegion,
+        RefusalReason::WrongRegion,
         "PermanentRedirect IllegalLocationConstraintException InvalidRegion InvalidRegionName",
     ),
     (
-        Trouble::WrongCredentials,
+        RefusalReason::WrongCredentials,
         "InvalidAccessKeyId SignatureDoesNotMatch InvalidToken InvalidTokenId InvalidSecurity",
     ),
     (
-        Trouble::Locked,
+        RefusalReason::Locked,
         "ObjectLocked ObjectLockedByBucketPolicy RetentionPolicyNotMet ObjectUnderActiveHold \
          BlobImmutableDueToPolicy BlobImmutableDueToLegalHold",
     ),
     (
-        Trouble::ColdStorage,
+        RefusalReason::ColdStorage,
         "InvalidObjectState BlobArchived BlobBeingRehydrated",
     ),
     (
-        Trouble::Encryption,
+        RefusalReason::Encryption,
         "ServerSideEncryptionConfigurationNotFoundError InvalidEncryptionAlgorithmError",
     ),
     (
-        Trouble::Full,
+        RefusalReason::Full,
         "QuotaExceeded XMinioAdminBucketQuotaExceeded XMinioStorageFull",
     ),
     (
-        Trouble::Directory,
+        RefusalReason::Directory,
         "DirectoryIsNotEmpty OperationNotSupportedOnDirectory",
     ),
     (
-        Trouble::Transient,
+        RefusalReason::Transient,
         "InternalError SlowDown ServiceUnavailable RequestTimeout OperationAborted IncompleteBody KMS.ThrottlingException \
          IDPCommunicationError Throttling BadDigest Md5Mismatch XAmzContentSHA256Mismatch XAmzContentChecksumMismatch",
     ),
@@ -93,9 +93,9 @@ const CODES: [(Trouble, &str); 11] = [
 
 /// The phrases that identify a trouble in a store's message. Stores report these troubles under general codes, such as
 /// `AccessDenied` and `InvalidRequest`.
-const PHRASES: [(Trouble, &[&str]); 6] = [
+const PHRASES_BY_REASON: [(RefusalReason, &[&str]); 6] = [
     (
-        Trouble::Locked,
+        RefusalReason::Locked,
         &[
             "protected by object lock",
             "worm protected",
@@ -105,7 +105,7 @@ const PHRASES: [(Trouble, &[&str]); 6] = [
         ],
     ),
     (
-        Trouble::ExpiredToken,
+        RefusalReason::ExpiredToken,
         &[
             "token is expired",
             "token has expired",
@@ -114,10 +114,13 @@ const PHRASES: [(Trouble, &[&str]); 6] = [
             "not valid in the specified key time frame",
         ],
     ),
-    (Trouble::WrongClock, &["date header too"]),
-    (Trouble::WrongRegion, &["region is wrong", "the region '"]),
+    (RefusalReason::WrongClock, &["date header too"]),
     (
-        Trouble::Encryption,
+        RefusalReason::WrongRegion,
+        &["region is wrong", "the region '"],
+    ),
+    (
+        RefusalReason::Encryption,
         &[
             "server side encryption",
             "server-side encryption",
@@ -129,7 +132,7 @@ const PHRASES: [(Trouble, &[&str]); 6] = [
         ],
     ),
     (
-        Trouble::Directory,
+        RefusalReason::Directory,
         &["non-empty directory", "on a directory"],
     ),
 ];
@@ -154,8 +157,8 @@ impl Reply {
         let status = code.parse().ok();
         Some(Reply {
             status: status.unwrap_or(200),
-            code: status.map_or_else(|| line(code), |_| String::new()),
-            message: line(words.split_once(": ")?.1),
+            code: status.map_or_else(|| first_line_unescaped(code), |_| String::new()),
+            message: first_line_unescaped(words.split_once(": ")?.1),
             ..Reply::default()
         })
     }
@@ -163,7 +166,7 @@ impl Reply {
     fn with_body(status: u16, body: &str) -> Reply {
         let element = |name: &str| {
             let (_, rest) = body.split_once(&format!("<{name}>"))?;
-            Some(line(rest.split_once('<')?.0))
+            Some(first_line_unescaped(rest.split_once('<')?.0))
         };
         let details = element("AuthenticationErrorDetail").or_else(|| element("Details"));
         Reply {
@@ -175,24 +178,27 @@ impl Reply {
         }
     }
 
-    pub fn trouble(&self) -> Trouble {
+    pub fn refusal_reason(&self) -> RefusalReason {
         let has_code = |codes: &str| codes.split_whitespace().any(|code| code == self.code);
-        if let Some((trouble, _)) = CODES.iter().find(|(_, codes)| has_code(codes)) {
+        if let Some((trouble, _)) = CODES_BY_REASON.iter().find(|(_, codes)| has_code(codes)) {
             return *trouble;
         }
         if matches!(self.status, 408 | 429 | 500 | 502..) {
-            return Trouble::Transient;
+            return RefusalReason::Transient;
         }
         let is_said = |phrases: &[&str]| phrases.iter().any(|phrase| self.mentions(phrase));
-        if let Some((trouble, _)) = PHRASES.iter().find(|(_, phrases)| is_said(phrases)) {
+        if let Some((trouble, _)) = PHRASES_BY_REASON
+            .iter()
+            .find(|(_, phrases)| is_said(phrases))
+        {
             return *trouble;
         }
         match (self.status, self.code.as_str()) {
-            (_, code) if code.to_lowercase().starts_with("kms") => Trouble::Encryption,
-            (301, _) => Trouble::WrongRegion,
-            (401, _) | (_, "AuthenticationFailed") => Trouble::WrongCredentials,
-            (403, _) | (_, "AccessDenied") => Trouble::Denied,
-            _ => Trouble::Unknown,
+            (_, code) if code.to_lowercase().starts_with("kms") => RefusalReason::Encryption,
+            (301, _) => RefusalReason::WrongRegion,
+            (401, _) | (_, "AuthenticationFailed") => RefusalReason::WrongCredentials,
+            (403, _) | (_, "AccessDenied") => RefusalReason::Denied,
+            _ => RefusalReason::Unknown,
         }
     }
 
@@ -204,7 +210,7 @@ impl Reply {
 }
 
 /// The first line of an XML text, unescaped and cut to [`MAX_MESSAGE_CHARS`] characters.
-fn line(text: &str) -> String {
+fn first_line_unescaped(text: &str) -> String {
     let first = text.trim().chars().take_while(|it| !it.is_control());
     let entities = [
         ("&#39;", "'"),
@@ -253,7 +259,7 @@ mod tests {
             return false;
         };
         assert!(!reply.to_string().contains(char::is_control));
-        reply.trouble() != Trouble::Unknown
+        reply.refusal_reason() != RefusalReason::Unknown
     }
 
     crate::fuzz::fuzz!(

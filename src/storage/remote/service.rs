@@ -40,7 +40,7 @@ impl Service {
     }
 
     /// The environment variable with a temporary token.
-    pub fn token(self) -> &'static str {
+    pub fn token_variable(self) -> &'static str {
         match self {
             Service::S3 => "AWS_SESSION_TOKEN",
             Service::Google => "GOOGLE_BEARER_TOKEN",
@@ -58,7 +58,7 @@ impl Service {
     }
 
     /// What to do about an error of server-side encryption.
-    pub fn encryption(self) -> &'static str {
+    pub fn encryption_hint(self) -> &'static str {
         match self {
             Service::S3 => {
                 "set AWS_SERVER_SIDE_ENCRYPTION to AES256, to aws:kms with an AWS_SSE_KMS_KEY_ID that the credentials may use, \

@@ -8,7 +8,7 @@ use crate::error::{Error, Kind, Result};
 use crate::storage::read_small_text;
 
 /// The names of the settings that hold an endpoint URL, without the prefix of their service.
-const ENDPOINTS: [&str; 10] = [
+const ENDPOINT_SETTINGS: [&str; 10] = [
     "endpoint",
     "endpoint_url",
     "endpoint_url_s3",
@@ -20,8 +20,8 @@ const ENDPOINTS: [&str; 10] = [
     "authority_host",
     "msi_endpoint",
 ];
-const REGIONS: [&str; 2] = ["region", "default_region"];
-const CREDENTIALS: [&str; 8] = [
+const REGION_SETTINGS: [&str; 2] = ["region", "default_region"];
+const CREDENTIAL_SETTINGS: [&str; 8] = [
     "access_key_id",
     "secret_access_key",
     "session_token",
@@ -57,11 +57,11 @@ pub(super) fn check(setting: &str, value: &str) -> Result<()> {
     let is_name = value
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
-    let why = if ENDPOINTS.contains(&setting) && !(is_word && is_url(value)) {
+    let why = if ENDPOINT_SETTINGS.contains(&setting) && !(is_word && is_url(value)) {
         "the endpoint must look like `https://host:9000`, without blanks, user name or password"
-    } else if REGIONS.contains(&setting) && !is_name {
+    } else if REGION_SETTINGS.contains(&setting) && !is_name {
         "the region must look like `eu-central-1`, without blanks or line breaks"
-    } else if CREDENTIALS.contains(&setting) && value.contains(char::is_control) {
+    } else if CREDENTIAL_SETTINGS.contains(&setting) && value.contains(char::is_control) {
         "the value contains a line break or another control character"
     } else {
         return Ok(());

@@ -37,18 +37,18 @@ const MIN_UPLOAD_RATE: usize = 16 << 10;
 /// The time after which the upload of a part of the usual size counts as stalled, in spite of [`MIN_UPLOAD_RATE`].
 /// A read timeout above the default replaces it, and later attempts after a time-out get more time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
-const USUAL_PART: usize = 8 << 20;
+const USUAL_PART_BYTES: usize = 8 << 20;
 
 /// The time for an upload doubles after each of its time-outs, at most this often.
-const MOST_DOUBLINGS: u32 = 6;
+const MAX_TIMEOUT_DOUBLINGS: u32 = 6;
 
 /// The headers with the end of a retention period, and those of a legal hold.
-const RETENTIONS: [&str; 3] = [
+const RETENTION_HEADERS: [&str; 3] = [
     "x-amz-object-lock-retain-until-date",
     "x-goog-object-lock-retain-until-date",
     "x-ms-immutability-policy-until-date",
 ];
-const HOLDS: [&str; 2] = ["x-amz-object-lock-legal-hold", "x-ms-legal-hold"];
+const LEGAL_HOLD_HEADERS: [&str; 2] = ["x-amz-object-lock-legal-hold", "x-ms-legal-hold"];
 
 /// Makes the HTTP clients of one store.
 #[derive(Clone, Debug)]
@@ -105,14 +105,14 @@ impl HttpService for Transport {
             };
             Route::Store.note_data();
             if response.status() == StatusCode::MOVED_PERMANENTLY {
-                let region = text(response.headers(), "x-amz-bucket-region");
-                return Err(failed(Reply {
+                let region = header_text(response.headers(), "x-amz-bucket-region");
+                return Err(to_http_error(Reply {
                     status: response.status().as_u16(),
                     region: region.unwrap_or_default().to_owned(),
                     ..Reply::default()
                 }));
             }
-            if let Some(lock) = Lock::of(response.headers()) {
+            if let Some(lock) = LockedUntil::of(response.headers()) {
                 response.extensions_mut().insert(lock);
             }
             if response.headers().contains_key("x-amz-archive-status") {
@@ -120,7 +120,7 @@ impl HttpService for Transport {
             }
             if is_listing && response.status().is_success() {
                 let (head, body) = response.into_parts();
-                let body = listing::without_foreign_keys(&body.bytes().await?);
+                let body = listing::without_unrepresentable_keys(&body.bytes().await?);
                 response = HttpResponse::from_parts(head, body.into());
             }
             Ok(response)
@@ -147,7 +147,7 @@ impl Transport {
         let client = match options {
             Some(options) => ReqwestConnector::default()
                 .connect(&options)
-                .map_err(failed)?,
+                .map_err(to_http_error)?,
             None => self.usual.clone(),
         };
         Ok(others.entry(key).or_insert(client).clone())
@@ -182,17 +182,17 @@ impl Transport {
         }
         let body = request.body().clone().collect().await?.to_bytes();
         let checksum = BASE64_STANDARD.encode(Md5::digest(&body));
-        let checksum = HeaderValue::try_from(checksum).map_err(failed)?;
+        let checksum = HeaderValue::try_from(checksum).map_err(to_http_error)?;
         request.headers_mut().insert("content-md5", checksum);
 
-        let signature = text(request.headers(), AUTHORIZATION.as_str());
+        let signature = header_text(request.headers(), AUTHORIZATION.as_str());
         let signer = signature.and_then(|it| it.strip_prefix("SharedKey ")?.split_once(':'));
         let account = signer.map(|(account, _)| account.to_owned());
         if let (Connector::Azure(credentials), Some(account)) = (&self.connector, account) {
-            let credential = credentials.get_credential().await.map_err(failed)?;
+            let credential = credentials.get_credential().await.map_err(to_http_error)?;
             request.headers_mut().remove(AUTHORIZATION);
             let authorizer = AzureAuthorizer::new(&credential, &account);
-            authorizer.try_authorize(request).map_err(failed)?;
+            authorizer.try_authorize(request).map_err(to_http_error)?;
         }
         Ok(())
     }
@@ -243,8 +243,8 @@ fn upload_time(bytes: usize, for_reply: Duration, time_outs: u32) -> Duration {
     } else {
         STALL_TIMEOUT
     };
-    let first = at_slowest.min(stall.saturating_mul(bytes.div_ceil(USUAL_PART) as u32));
-    first.saturating_mul(1 << time_outs.min(MOST_DOUBLINGS))
+    let first = at_slowest.min(stall.saturating_mul(bytes.div_ceil(USUAL_PART_BYTES) as u32));
+    first.saturating_mul(1 << time_outs.min(MAX_TIMEOUT_DOUBLINGS))
 }
 
 /// Adds `Connection: close` to an empty conditional write. MinIO closes the connection after a condition that does not
@@ -259,11 +259,11 @@ fn close_after_probe(request: &mut HttpRequest) {
     }
 }
 
-fn failed(cause: impl std::error::Error + Send + Sync + 'static) -> HttpError {
+fn to_http_error(cause: impl std::error::Error + Send + Sync + 'static) -> HttpError {
     HttpError::new(HttpErrorKind::Unknown, cause)
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
@@ -273,17 +273,21 @@ pub(super) struct InArchiveTier;
 
 /// The end of the lock on an object, among the extensions of a reply. A legal hold has the last possible time.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lock(pub Timestamp);
+pub(super) struct LockedUntil(pub Timestamp);
 
-impl Lock {
-    fn of(headers: &HeaderMap) -> Option<Lock> {
-        let mut holds = HOLDS.iter().filter_map(|name| text(headers, name));
+impl LockedUntil {
+    fn of(headers: &HeaderMap) -> Option<LockedUntil> {
+        let mut holds = LEGAL_HOLD_HEADERS
+            .iter()
+            .filter_map(|name| header_text(headers, name));
         if holds.any(|hold| matches!(hold, "ON" | "true")) {
-            return Some(Lock(Timestamp::MAX));
+            return Some(LockedUntil(Timestamp::MAX));
         }
-        let until = RETENTIONS.iter().find_map(|name| text(headers, name))?;
+        let until = RETENTION_HEADERS
+            .iter()
+            .find_map(|name| header_text(headers, name))?;
         let of_azure = || Some(jiff::fmt::rfc2822::parse(until).ok()?.timestamp());
-        until.parse().ok().or_else(of_azure).map(Lock)
+        until.parse().ok().or_else(of_azure).map(LockedUntil)
     }
 }
 
