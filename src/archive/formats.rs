@@ -74,7 +74,10 @@ pub(super) fn folder_layout_of(header: &Header) -> Result<Folder> {
 }
 
 /// The collections of a server's export; `None` if there is none.
-pub(super) fn exported(storage: &dyn Storage, key: &str) -> Result<Option<Vec<String>>> {
+pub(super) fn exported_collections(
+    storage: &dyn Storage,
+    key: &str,
+) -> Result<Option<Vec<String>>> {
     if storage.is_folder(key)? {
         foreign::exported(storage, key)
     } else {
@@ -108,7 +111,7 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<LayoutContents>> {
         return Ok(None);
     };
     if head.features.is_some() {
-        return Ok(Some(envelope(at, head)?.whole()?.into_contents()));
+        return Ok(Some(read_envelope(at, head)?.whole()?.into_contents()));
     }
     folder_layout_of(&head.header)?
         .open_with(at, head)
@@ -139,14 +142,14 @@ pub(super) fn open(at: &Location, file_options: &FileOptions) -> Result<LayoutCo
     }
 }
 
-pub(super) fn envelope(at: &Location, head: Head) -> Result<Envelope> {
+pub(super) fn read_envelope(at: &Location, head: Head) -> Result<Envelope> {
     let format = folder_layout_of(&head.header)?;
     Envelope::read(at, head, format)
 }
 
 /// Opens a folder of version 2.0 and its base.
 fn open_version_2(at: &Location, head: Head) -> Result<LayoutContents> {
-    let own = envelope(at, head)?.whole()?;
+    let own = read_envelope(at, head)?.whole()?;
     let open_base = |base: &Base| -> Result<Unlocked> {
         let opened = envelope_of_base(at, base)?
             .whole()
@@ -174,7 +177,7 @@ pub(super) fn envelope_of_base(at: &Location, base: &Base) -> Result<Envelope> {
     if !head.features.as_ref().is_some_and(|it| it.is_base()) {
         return Err(lost("was replaced by another archive"));
     }
-    let found = envelope(&at, head);
+    let found = read_envelope(&at, head);
     match found.map_err(|error| error.within(format_args!("its base `{}`", base.name)))? {
         found if found.seal == base.seal => Ok(found),
         _ => Err(lost("was replaced by another archive")),

@@ -371,7 +371,7 @@ pub(super) fn is_foreign_schema_only(metadata: &Value) -> bool {
 }
 
 /// The `sealed` member, which only our headers have.
-pub(crate) fn mark(metadata: &str) -> Option<bool> {
+pub(crate) fn sealed_flag(metadata: &str) -> Option<bool> {
     let metadata: Value = serde_json::from_str(metadata).ok()?;
     metadata
         .get("sealed")

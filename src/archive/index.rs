@@ -64,13 +64,13 @@ pub(crate) struct IndexFile {
 }
 
 /// Returns the content of the file with a name.
-type Load = Arc<dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync>;
+type LoadFile = Arc<dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync>;
 
 /// The keys, update times and hashes of objects, in files that are sorted by key. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Index {
     files: Arc<[IndexFile]>,
-    load: Load,
+    load: LoadFile,
 }
 
 impl Index {
@@ -135,11 +135,11 @@ pub(super) fn merged(one: Entries, two: Entries) -> Entries {
 }
 
 /// Stores the file with a number, and returns its name.
-type Save<'a> = dyn FnMut(usize, &[u8]) -> Result<String> + Send + 'a;
+type SaveFile<'a> = dyn FnMut(usize, &[u8]) -> Result<String> + Send + 'a;
 
 /// Cuts entries, which must come in order, into files.
 pub(crate) struct IndexWriter<'a> {
-    save: Box<Save<'a>>,
+    save: Box<SaveFile<'a>>,
     entries: Vec<Indexed>,
     files: Vec<IndexFile>,
 }

@@ -183,7 +183,7 @@ impl Archive {
     /// The archives at `path`: each collection of a server's export, or `path` itself.
     pub fn all_at(path: &Path, policy: &Policy) -> Result<Vec<PathBuf>> {
         let (storage, name) = split_path(path, policy)?;
-        let collections = formats::exported(&*storage, name)?;
+        let collections = formats::exported_collections(&*storage, name)?;
         Ok(match collections {
             Some(collections) => collections.iter().map(|name| path.join(name)).collect(),
             None => vec![path.to_owned()],
@@ -341,7 +341,7 @@ impl Archive {
             let options = &found.header.options;
             let selected_tenants = match &mut found.trailer {
                 Some(trailer) => tenants::narrow_to_selected_tenants(options, trailer)?,
-                None => tenants::of_foreign(options),
+                None => tenants::selected_in_foreign_document(options),
             };
             Ok(Opened {
                 at: at.clone(),

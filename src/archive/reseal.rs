@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::ends::sink::{ArchiveSink, SinkOptions};
 use super::formats::{Format, folder_layout_of};
-use super::header::{Header, mark};
+use super::header::{Header, sealed_flag};
 use super::layout::folder::manifest::read_all;
 use super::layout::foreign::{Objects, Reading, Survey};
 use super::layout::{Location, Sealed, UnitPage, UnitReader as _};
@@ -30,7 +30,7 @@ use crate::pipe::{Budget, Page, Sink as _};
 use crate::printed;
 use crate::storage::{Storage, hurried};
 
-const BUDGET: Budget = Budget::of(1000, 2 << 20);
+const PAGE_BUDGET: Budget = Budget::of(1000, 2 << 20);
 
 /// Writes new checksums for the archive at `path` in its current state. Converts a document of another program to our
 /// format.
@@ -132,7 +132,7 @@ impl Copy {
             unreadable: Vec::new(),
             ..taken.into_page(Cursor::Start, false)
         };
-        let mut batch = self.sink.begin(&only_lane(self.receipts.len() as u64));
+        let mut batch = self.sink.begin(&single_lane_at(self.receipts.len() as u64));
         self.sink.append(&mut batch, &page)?;
         self.receipts
             .push(self.sink.apply(&mut batch).await?.receipt);
@@ -160,7 +160,7 @@ impl Copy {
 async fn copy_objects(mut objects: Objects, sink: ArchiveSink) -> Result<Vec<Receipt>> {
     let mut copy = Copy::new(sink);
     loop {
-        let taken = objects.take(BUDGET)?;
+        let taken = objects.take(PAGE_BUDGET)?;
         if taken.keys.is_empty() {
             return Ok(copy.receipts);
         }
@@ -168,7 +168,7 @@ async fn copy_objects(mut objects: Objects, sink: ArchiveSink) -> Result<Vec<Rec
     }
 }
 
-fn only_lane(seq: u64) -> Lane {
+fn single_lane_at(seq: u64) -> Lane {
     Lane {
         seq,
         ..Lane::alone(Bounds::ALL_KEYS)
@@ -233,7 +233,7 @@ fn reseal_folder(at: &Location) -> Result<Sealed> {
     }
     let metadata = head.get("metadata").cloned().unwrap_or_default();
     let metadata = metadata.to_string();
-    if mark(&metadata) != Some(true) {
+    if sealed_flag(&metadata) != Some(true) {
         return Err(damaged("the backup was never finished"));
     }
     let header = Header::parse(&metadata, Definition::parse(text("schema.json")?)?)?;

@@ -145,7 +145,7 @@ impl Archive {
                 status: OLDER_TENANT_STATE.to_owned(),
             }));
         trailer.tenants.sort_by(|one, two| one.name.cmp(&two.name));
-        let places = describe_parts(&mut trailer, &mut parts);
+        let places = merge_into_trailer(&mut trailer, &mut parts);
         header.object_count = trailer.object_count;
         let (storage, name) = self.place();
         let found = LayoutContents {
@@ -156,7 +156,7 @@ impl Archive {
             doubt: self.doubt().map(str::to_owned),
             foreign: None,
             trailer: Some(Arc::new(trailer)),
-            units: Box::new(PointUnits {
+            units: Box::new(RestorePointUnits {
                 newest: self.clone(),
                 tenants_by_archive: parts,
                 places,
@@ -174,7 +174,7 @@ impl Archive {
 }
 
 /// Moves the units, counts and notes of all parts into one table of contents. Returns where each of its units is stored.
-fn describe_parts(trailer: &mut Trailer, parts: &mut [HeldTenants]) -> Vec<StoredUnit> {
+fn merge_into_trailer(trailer: &mut Trailer, parts: &mut [HeldTenants]) -> Vec<StoredUnit> {
     let integrity = &mut trailer.integrity;
     integrity.digest = None;
     integrity.tenants.clear();
@@ -223,7 +223,7 @@ struct StoredUnit {
 }
 
 /// The units of a restore point.
-struct PointUnits {
+struct RestorePointUnits {
     newest: Archive,
     /// The tenants that each archive supplies. The first entry is that of the newest archive.
     tenants_by_archive: Vec<HeldTenants>,
@@ -234,7 +234,7 @@ struct PointUnits {
     damaged: Mutex<BTreeSet<String>>,
 }
 
-impl PointUnits {
+impl RestorePointUnits {
     fn archive_holding_part(&self, part: usize) -> Result<Archive> {
         let known = self
             .open
@@ -258,7 +258,7 @@ impl PointUnits {
     }
 
     /// Does `work` with the units of the archive that stores unit `index`, and with its number there.
-    fn with_stored<T>(
+    fn with_stored_unit<T>(
         &self,
         index: u64,
         work: impl FnOnce(&dyn Units, u64) -> Result<T>,
@@ -302,7 +302,7 @@ fn lost_holder_error(error: Error) -> Error {
     )
 }
 
-impl Units for PointUnits {
+impl Units for RestorePointUnits {
     fn count(&self) -> u64 {
         self.places.len() as u64
     }
@@ -316,7 +316,7 @@ impl Units for PointUnits {
         if stored.is_some_and(|it| self.tenants_by_archive[it.part].is_checked) {
             return Ok(());
         }
-        self.with_stored(index, |units, index| units.check(index))
+        self.with_stored_unit(index, |units, index| units.check(index))
     }
 
     fn shown(&self, index: u64) -> Option<&Arc<Selection>> {
@@ -340,6 +340,6 @@ impl Units for PointUnits {
     }
 
     fn read(&self, index: u64) -> Result<Box<dyn UnitReader>> {
-        self.with_stored(index, |units, index| units.read(index))
+        self.with_stored_unit(index, |units, index| units.read(index))
     }
 }

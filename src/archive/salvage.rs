@@ -15,10 +15,10 @@ use std::sync::Arc;
 
 use blocks::Blocks;
 use differential::Doubts;
-use remains::{Block, Remains, read_range, read_remaining_bytes};
-use secret::Secret;
+use remains::{Block, DamagedBlockReader, read_range, read_remaining_bytes};
+use secret::ArchiveKeys;
 
-use super::encryption::ENDING;
+use super::encryption::ENCRYPTED_EXTENSION;
 use super::ends::sink::SinkOptions;
 use super::formats::{Format, find_unfinished, folder_layout_of};
 use super::header::Header;
@@ -36,7 +36,7 @@ use crate::pipe::Budget;
 use crate::storage::{self, Storage, hurried};
 use crate::sync::Mutex;
 
-const BUDGET: Budget = Budget::of(1000, 2 << 20);
+const PAGE_BUDGET: Budget = Budget::of(1000, 2 << 20);
 
 /// The result of [`salvage`].
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
     let target = storage::open(into, &policy)?;
     target.make_folder("")?;
     let (copy, sink) = begin_new_archive(damaged.draft(target)?)?;
-    let written = write(damaged, &copy, Copy::new(sink)).await;
+    let written = copy_remaining_objects(damaged, &copy, Copy::new(sink)).await;
     if written.is_err() {
         // Nobody resumes the copy. The first error is the one to report.
         let _ = copy.discard();
@@ -86,7 +86,7 @@ fn begin_new_archive(draft: UnfinishedArchive) -> Result<(UnfinishedArchive, sup
     }
 }
 
-async fn write(
+async fn copy_remaining_objects(
     mut damaged: DamagedArchive,
     copy: &UnfinishedArchive,
     mut objects: Copy,
@@ -103,7 +103,7 @@ async fn write(
     let mut ending = damaged.ending(objects.tenants());
     ending.lost = lost.unwrap_or(0);
     ending.doubts.extend(match lost {
-        Some(0) if damaged.is_listed() => None,
+        Some(0) if damaged.has_trailer() => None,
         Some(0) => {
             Some("the archive was salvaged without its list of tenants and aliases".to_owned())
         }
@@ -140,10 +140,10 @@ async fn write(
 /// A damaged or unfinished archive whose remaining objects are read block by block.
 struct DamagedArchive {
     header: Header,
-    remains: Remains,
+    remains: DamagedBlockReader,
     blocks: Source,
     /// The keys of the archive, if it is encrypted.
-    secret: Option<Secret>,
+    secret: Option<ArchiveKeys>,
     /// What the damaged files of a differential and its base leave in doubt.
     doubts: Arc<Mutex<Doubts>>,
 }
@@ -172,7 +172,7 @@ impl DamagedArchive {
         let head = head.filter(|head| head.features.is_some());
         let features = head.as_ref().and_then(|head| head.features.clone());
         let encryption = features.and_then(|features| features.encryption);
-        let secret = encryption.map(|it| Secret::of(at, it)).transpose()?;
+        let secret = encryption.map(|it| ArchiveKeys::of(at, it)).transpose()?;
         let doubts = Arc::default();
         let opened = match head {
             // Its table of contents is of use even if files are missing.
@@ -181,7 +181,7 @@ impl DamagedArchive {
         };
         match opened {
             Ok(archive) if archive.is_ours() => {
-                return DamagedArchive::listed(archive, secret, doubts);
+                return DamagedArchive::with_trailer(archive, secret, doubts);
             }
             Ok(_) => {
                 let message = "it was written by another program and has no frames to save";
@@ -206,12 +206,15 @@ impl DamagedArchive {
             let folder = at.within(format.folder());
             let mut parts = Vec::new();
             for (name, _) in at.storage.list(&folder)? {
-                if name.trim_end_matches(ENDING).ends_with(&format.extension()) {
+                if name
+                    .trim_end_matches(ENCRYPTED_EXTENSION)
+                    .ends_with(&format.extension())
+                {
                     parts.push(format!("{folder}/{name}"));
                 }
             }
             let blocks = Source::Folder(at.clone(), parts.into_iter());
-            return DamagedArchive::unlisted(header, blocks, secret);
+            return DamagedArchive::without_trailer(header, blocks, secret);
         }
         let header = match read_opening(&*at.storage, &at.key) {
             Ok(Some(opening)) => opening.header,
@@ -219,12 +222,12 @@ impl DamagedArchive {
             _ => unfinished()?,
         };
         let blocks = Source::Document(Blocks::open(at, &header)?);
-        DamagedArchive::unlisted(header, blocks, None)
+        DamagedArchive::without_trailer(header, blocks, None)
     }
 
-    fn listed(
+    fn with_trailer(
         archive: Archive,
-        secret: Option<Secret>,
+        secret: Option<ArchiveKeys>,
         doubts: Arc<Mutex<Doubts>>,
     ) -> Result<Self> {
         let header = archive.header().clone();
@@ -233,7 +236,7 @@ impl DamagedArchive {
             .and_then(|trailer| trailer.definition_at_end.as_ref());
         let definitions: Vec<_> = at_end.into_iter().chain([&header.definition]).collect();
         Ok(DamagedArchive {
-            remains: Remains::of(&header, &definitions)?,
+            remains: DamagedBlockReader::of(&header, &definitions)?,
             header,
             blocks: Source::Listed {
                 archive,
@@ -245,9 +248,13 @@ impl DamagedArchive {
         })
     }
 
-    fn unlisted(header: Header, blocks: Source, secret: Option<Secret>) -> Result<Self> {
+    fn without_trailer(
+        header: Header,
+        blocks: Source,
+        secret: Option<ArchiveKeys>,
+    ) -> Result<Self> {
         Ok(DamagedArchive {
-            remains: Remains::of(&header, &[&header.definition])?,
+            remains: DamagedBlockReader::of(&header, &[&header.definition])?,
             header,
             blocks,
             secret,
@@ -256,14 +263,14 @@ impl DamagedArchive {
     }
 
     /// True if the table of contents is intact.
-    fn is_listed(&self) -> bool {
+    fn has_trailer(&self) -> bool {
         matches!(self.blocks, Source::Listed { .. })
     }
 
     /// The header of the new archive. Without the table of contents, nobody knows which tenants were selected.
     fn new_header(&self) -> Header {
         let mut header = self.header.clone();
-        if !self.is_listed() {
+        if !self.has_trailer() {
             header.options.tenants.clear();
             header.options.tenants_hash.clear();
         }
@@ -392,7 +399,7 @@ fn damaged_header_error() -> Error {
 fn read_all_objects(mut unit: Box<dyn UnitReader>) -> Result<Vec<UnitPage>> {
     let mut all = Vec::new();
     loop {
-        let taken = unit.take(BUDGET)?;
+        let taken = unit.take(PAGE_BUDGET)?;
         if taken.keys.is_empty() {
             return Ok(all);
         }

@@ -42,7 +42,7 @@ pub(super) fn narrow_to_selected_tenants(
         return Ok(None);
     }
     match options.tenants_hash.as_str() {
-        "" => match_again(&options.tenants, Arc::make_mut(trailer)),
+        "" => reapply_tenant_patterns(&options.tenants, Arc::make_mut(trailer)),
         hash if hash == hash_of(&trailer.tenants) => {}
         _ => {
             return Err(damaged(
@@ -54,7 +54,7 @@ pub(super) fn narrow_to_selected_tenants(
     Ok(Some(names.collect()))
 }
 
-fn match_again(patterns: &[String], trailer: &mut Trailer) {
+fn reapply_tenant_patterns(patterns: &[String], trailer: &mut Trailer) {
     let names = trailer.tenants.iter().map(|tenant| tenant.name.as_str());
     let selected: BTreeSet<String> = patterns
         .iter()
@@ -71,7 +71,7 @@ fn match_again(patterns: &[String], trailer: &mut Trailer) {
 
 /// The tenants that a document of another program was made of, if it has names. Patterns cannot be used, because the
 /// document does not list all tenants.
-pub(super) fn of_foreign(options: &Options) -> Option<BTreeSet<String>> {
+pub(super) fn selected_in_foreign_document(options: &Options) -> Option<BTreeSet<String>> {
     let is_name = |pattern: &String| !pattern.contains(['*', '?']);
     let names = &options.tenants;
     let are_names = !names.is_empty() && names.iter().all(is_name);

@@ -17,7 +17,7 @@ use crate::pipe::Selection;
 use crate::printed;
 
 /// The maximum size of a table of contents.
-pub(super) const MAX_CONTENTS: usize = 1 << 30;
+pub(super) const MAX_TRAILER_BYTES: usize = 1 << 30;
 
 /// A tenant with its state, as spelled by the server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -348,7 +348,7 @@ impl Trailer {
     /// Refuses a table of contents that readers cannot work with.
     pub(super) fn checked(self) -> Result<Self> {
         match self.integrity.version {
-            1 if !self.is_countable() => {
+            1 if !self.has_plausible_totals() => {
                 Err(damaged("the table of contents has invalid counts or sizes"))
             }
             1 => Ok(self),
@@ -359,7 +359,7 @@ impl Trailer {
     }
 
     /// True if no sum of the counts and sizes can overflow, because readers add them up.
-    fn is_countable(&self) -> bool {
+    fn has_plausible_totals(&self) -> bool {
         /// More objects or bytes than any archive has.
         const MOST: u64 = 1 << 60;
         let frames = &self.integrity.frames;
@@ -421,16 +421,16 @@ pub(super) fn check_counts(header: &Header, is_sealed: bool, trailer: &Trailer) 
     if fits && is_sealed {
         Ok(())
     } else {
-        Err(broken_seal())
+        Err(broken_seal_error())
     }
 }
 
-pub(super) fn broken_seal() -> Error {
-    damaged_or_edited("the checksum is wrong: the archive is damaged or was edited")
+pub(super) fn broken_seal_error() -> Error {
+    damaged_or_edited_error("the checksum is wrong: the archive is damaged or was edited")
 }
 
 /// The error for an archive whose checksums cannot be trusted, with the ways to salvage or reseal it.
-pub(super) fn damaged_or_edited(message: &str) -> Error {
+pub(super) fn damaged_or_edited_error(message: &str) -> Error {
     damaged(message).with_salvage_hint(format!(
         "use an undamaged copy, or save what is intact with `{}`; if you edited it on \
              purpose, run `{}`",

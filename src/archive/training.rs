@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use crate::model::Tenant;
 
-const NOTE: &str = "quantizer: ";
-const STATES: [(Option<bool>, &str); 3] = [
+const NOTE_PREFIX: &str = "quantizer: ";
+const STATE_NAMES: [(Option<bool>, &str); 3] = [
     (Some(true), "trained"),
     (Some(false), "untrained"),
     (None, "unknown"),
@@ -24,7 +24,7 @@ impl Training {
     /// Summarises the states of all tenants that are read.
     pub fn of(mut states: BTreeMap<Tenant, Option<bool>>) -> Self {
         let tenants_in = |state: &Option<bool>| states.values().filter(|it| *it == state).count();
-        let usual = STATES
+        let usual = STATE_NAMES
             .map(|(state, _)| state)
             .into_iter()
             .max_by_key(tenants_in);
@@ -53,13 +53,13 @@ impl Training {
     /// The notes that record these states in an archive.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
-        for (state, word) in STATES {
+        for (state, word) in STATE_NAMES {
             let named = self.exceptions.iter().filter(|(_, own)| **own == state);
             let names = Vec::from_iter(named.map(|(tenant, _)| tenant.as_str()));
             if state.is_some() && state == self.usual {
-                notes.push(format!("{NOTE}{word}"));
+                notes.push(format!("{NOTE_PREFIX}{word}"));
             } else if !names.is_empty() {
-                notes.push(format!("{NOTE}{word} in {}", names.join(" ")));
+                notes.push(format!("{NOTE_PREFIX}{word} in {}", names.join(" ")));
             }
         }
         notes
@@ -68,9 +68,9 @@ impl Training {
     /// Reads the training states from the notes of an archive.
     pub fn among(notes: &[String]) -> Self {
         let mut found = Training::default();
-        for note in notes.iter().filter_map(|it| it.strip_prefix(NOTE)) {
+        for note in notes.iter().filter_map(|it| it.strip_prefix(NOTE_PREFIX)) {
             let (word, names) = note.split_once(" in ").unwrap_or((note, ""));
-            let state = STATES
+            let state = STATE_NAMES
                 .iter()
                 .find(|(_, name)| *name == word)
                 .and_then(|(state, _)| *state);
@@ -92,7 +92,7 @@ mod tests {
     fn the_notes_keep_the_state_of_every_tenant() {
         let tenants = ["a", "in", "trained", "z"].map(Tenant::named);
         for number in 0..81 {
-            let state = |at: usize| STATES[number / 3usize.pow(at as u32) % 3].0;
+            let state = |at: usize| STATE_NAMES[number / 3usize.pow(at as u32) % 3].0;
             let states = BTreeMap::from_iter((0..4).map(|at| (tenants[at].clone(), state(at))));
             let read = Training::among(&Training::of(states.clone()).notes());
             for (tenant, state) in &states {

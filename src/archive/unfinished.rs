@@ -153,7 +153,7 @@ impl UnfinishedArchive {
     /// The highest number that a finished archive of the same collection, contents and second has in its name, in any
     /// format; 0 if there is none. A later archive needs a higher number, because nothing else shows the order.
     pub(crate) fn last_number_in_second(&self) -> Result<u32> {
-        last_number(&*self.storage, &name_stem(&self.header, &*self.layout))
+        highest_name_number(&*self.storage, &name_stem(&self.header, &*self.layout))
     }
 
     /// True if an unfinished archive will get this name. A listing does not show such an archive in a local folder, where
@@ -240,7 +240,7 @@ impl UnfinishedArchive {
     /// Writes the end of the archive and makes all of it durable. `receipts` are those of the objects pass.
     pub fn seal(&self, receipts: &[&Receipt], ending: &Ending, has_digest: bool) -> Result<Sealed> {
         if !self.is_unfinished()? {
-            return self.sealed_before();
+            return self.existing_seal();
         }
         if self.is_held {
             self.check_header()?;
@@ -261,7 +261,7 @@ impl UnfinishedArchive {
     }
 
     /// The seal of an archive that an earlier run published.
-    fn sealed_before(&self) -> Result<Sealed> {
+    fn existing_seal(&self) -> Result<Sealed> {
         if !self.storage.exists(&self.name)? {
             return Err(vanished_error(&self.place()));
         }
@@ -303,7 +303,7 @@ impl UnfinishedArchive {
             staging.publish()?;
             return Ok(self.is_held.then_some(archive));
         }
-        self.sealed_before()?;
+        self.existing_seal()?;
         // After a crash, the new name may not be durable yet.
         self.storage.sync_folder("").map(|()| None)
     }
@@ -316,7 +316,7 @@ impl UnfinishedArchive {
 
 /// The highest number among the names in a storage that consist of `stem`, a number and an extension. A name without a
 /// number counts as 1, and no name as 0.
-fn last_number(storage: &dyn Storage, stem: &str) -> Result<u32> {
+fn highest_name_number(storage: &dyn Storage, stem: &str) -> Result<u32> {
     let number = |(name, _): &(String, u64)| match name.strip_prefix(stem)?.split('.').next()? {
         "" => Some(1),
         suffix => suffix.strip_prefix('_')?.parse().ok(),
@@ -352,11 +352,11 @@ fn name_stem(header: &Header, layout: &dyn Layout) -> String {
 
 /// The maximum length of a collection's name within the name of an archive. A collection's name may be as long as a
 /// file name can be, so it is shortened to leave room for the rest.
-const LONGEST_COLLECTION: usize = 180;
+const MAX_COLLECTION_NAME_LENGTH: usize = 180;
 
 /// The name of a collection in the names of its files.
 pub fn short_name(collection: &str) -> String {
-    disk::fitting(collection, LONGEST_COLLECTION)
+    disk::fitting(collection, MAX_COLLECTION_NAME_LENGTH)
 }
 
 fn vanished_error(place: &Location) -> Error {

@@ -42,10 +42,10 @@ pub fn verify(path: &Path) -> Result<Verdict> {
 const NOT_DECRYPTED_NOTE: &str = "every stored byte was checked, but decryption was not tried; pass --decrypt-with FILE for that";
 
 /// How much is decoded at a time: little enough to stay in the cache of a core.
-const BUDGET: Budget = Budget::of(1000, 512 << 10);
+const PAGE_BUDGET: Budget = Budget::of(1000, 512 << 10);
 
 /// The maximum number of threads that verify an archive. Each thread holds a unit in memory.
-const MOST_THREADS: u64 = 6;
+const MAX_THREADS: u64 = 6;
 
 impl Archive {
     /// Reads the whole archive; see [`verify`].
@@ -126,7 +126,7 @@ impl Archive {
         let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         // A file of another program may be a single stream.
         let threads = if self.is_ours() {
-            cores.min(MOST_THREADS).min(units).max(1)
+            cores.min(MAX_THREADS).min(units).max(1)
         } else {
             1
         };
@@ -251,7 +251,7 @@ impl Archive {
         let mut unit = Unit::open(&*self.0.units, index, 0)?;
         let mut passed = 0;
         loop {
-            let taken = unit.take(BUDGET)?;
+            let taken = unit.take(PAGE_BUDGET)?;
             taken.objects.walk(digester)?;
             passed += taken.unreadable.len() as u64;
             if unit.is_over() {

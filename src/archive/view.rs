@@ -47,7 +47,7 @@ impl MovedTenant {
                 entry.tenant = moved.to.clone();
             }
             for frame in &mut integrity.frames {
-                move_span(frame, &moved);
+                narrow_frame_to_tenant(frame, &moved);
             }
         }
         let stored = Arc::new(Selection {
@@ -70,7 +70,7 @@ impl MovedTenant {
 }
 
 /// Cuts the keys of a frame down to those of the tenant.
-fn move_span(frame: &mut Frame, TenantMove { from, to }: &TenantMove) {
+fn narrow_frame_to_tenant(frame: &mut Frame, TenantMove { from, to }: &TenantMove) {
     let (Some(KeyText(first)), Some(KeyText(last))) = (&mut frame.first, &mut frame.last) else {
         return;
     };

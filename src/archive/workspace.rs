@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::features::Changes;
 use super::index::{self, Entries, Index, IndexFile, IndexWriter, Indexed};
-use super::trailer::{KeyText, MAX_CONTENTS, Trailer};
+use super::trailer::{KeyText, MAX_TRAILER_BYTES, Trailer};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{LaneId, Receipt};
 use crate::storage::small_file::{read_bytes, to_bytes};
@@ -38,10 +38,10 @@ impl List {
 }
 
 /// The folder for a readable copy of the index of an encrypted base.
-const INDEX_COPY: &str = "index";
+const INDEX_COPY_FOLDER: &str = "index";
 
-const STATE: &str = "state";
-const CHANGES: &str = "changes";
+const SEALED_STATE_FILE: &str = "state";
+const SEALED_CHANGES_FILE: &str = "changes";
 
 /// The local folder in which a job keeps what it needs to finish an archive of version 2.0.
 #[derive(Clone)]
@@ -65,7 +65,7 @@ impl Workspace {
     }
 
     pub fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
-        let bytes = read_bytes(&self.0, name, MAX_CONTENTS as u64)?;
+        let bytes = read_bytes(&self.0, name, MAX_TRAILER_BYTES as u64)?;
         let value = bytes.map(|bytes| serde_json::from_slice(&bytes));
         value.transpose().map_err(|_| self.damaged(name))
     }
@@ -100,7 +100,7 @@ impl Workspace {
     fn index(&self, files: Vec<IndexFile>) -> Index {
         let workspace = self.clone();
         Index::new(files, move |name| {
-            let bytes = read_bytes(&workspace.0, name, MAX_CONTENTS as u64)?;
+            let bytes = read_bytes(&workspace.0, name, MAX_TRAILER_BYTES as u64)?;
             bytes.ok_or_else(|| workspace.damaged(name))
         })
     }
@@ -145,23 +145,23 @@ impl Workspace {
     }
 
     pub(super) fn save_end(&self, state: &Trailer, changes: Option<Changes>) -> Result<()> {
-        changes.map_or(Ok(()), |changes| self.save(CHANGES, &changes))?;
-        self.save(STATE, state)
+        changes.map_or(Ok(()), |changes| self.save(SEALED_CHANGES_FILE, &changes))?;
+        self.save(SEALED_STATE_FILE, state)
     }
 
     /// The numbers of stored, deleted and unchanged objects of the sealed differential.
     pub fn sealed_changes(&self) -> Result<Changes> {
-        self.require(CHANGES)
+        self.require(SEALED_CHANGES_FILE)
     }
 
     /// The table of contents of the sealed archive.
     pub fn sealed_state(&self) -> Result<Trailer> {
-        self.require(STATE)
+        self.require(SEALED_STATE_FILE)
     }
 
     /// The readable copy of the index of an encrypted base. It is there once the archive is sealed.
     pub fn index_copy(&self) -> PathBuf {
-        self.0.path(INDEX_COPY)
+        self.0.path(INDEX_COPY_FOLDER)
     }
 }
 

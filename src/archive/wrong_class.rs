@@ -15,26 +15,28 @@ use crate::model::CollectionName;
 use crate::pipe::Reject;
 
 /// The maximum number of names that are counted separately, because a document may have any number of them.
-const MAX_NAMES: usize = 1_000;
+const MAX_COUNTED_CLASSES: usize = 1_000;
 /// The maximum number of names in a message.
 const MAX_NAMES_IN_MESSAGE: usize = 5;
 
 /// The collections that the objects of a document belong to.
 #[derive(Clone, Default)]
-pub(super) struct Classes {
+pub(super) struct ClassCounts {
     by_name: BTreeMap<CollectionName, u64>,
-    /// The number of objects whose class is invalid, or beyond the first [`MAX_NAMES`] names.
+    /// The number of objects whose class is invalid, or beyond the first [`MAX_COUNTED_CLASSES`] names.
     others: u64,
 }
 
-impl Classes {
+impl ClassCounts {
     /// Adds the class of an object.
     pub fn add(&mut self, object: &str) -> Result<()> {
         let Some(class) = class_of(object)? else {
             return Ok(());
         };
         match CollectionName::parse(&class) {
-            Ok(name) if self.by_name.len() < MAX_NAMES || self.by_name.contains_key(&name) => {
+            Ok(name)
+                if self.by_name.len() < MAX_COUNTED_CLASSES || self.by_name.contains_key(&name) =>
+            {
                 *self.by_name.entry(name).or_default() += 1;
             }
             _ => self.others += 1,
@@ -53,7 +55,7 @@ impl Classes {
     }
 
     /// Adds the counts of `other`.
-    pub fn join(&mut self, other: Classes) {
+    pub fn join(&mut self, other: ClassCounts) {
         self.others += other.others;
         for (name, count) in other.by_name {
             *self.by_name.entry(name).or_default() += count;

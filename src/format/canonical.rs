@@ -18,7 +18,7 @@ use crate::model::{Beacon, DataType, PropertyType, Renames, plain_json_string};
 
 /// How a value is compared, derived from its type.
 #[derive(Clone, Debug)]
-pub(crate) enum Hint {
+pub(crate) enum ComparisonHint {
     Plain,
     Int,
     Date,
@@ -26,75 +26,82 @@ pub(crate) enum Hint {
     Degrees,
     Phone,
     /// A list of objects; the beacon of each has this hint.
-    Reference(Box<Hint>),
+    Reference(Box<ComparisonHint>),
     /// A beacon, with the only collection that it can refer to, if there is only one.
     Beacon(Option<String>),
     /// Not compared, because a restore cannot reproduce it.
     Ignored,
-    Object(HashMap<String, Hint>),
+    Object(HashMap<String, ComparisonHint>),
 }
 
-impl Hint {
+impl ComparisonHint {
     fn of(property: &PropertyType) -> Self {
         match &property.data_type {
-            DataType::Int => Hint::Int,
-            DataType::Date => Hint::Date,
-            DataType::GeoCoordinates => Hint::Geo,
-            DataType::PhoneNumber => Hint::Phone,
-            DataType::BlobHash => Hint::Ignored,
-            DataType::Object => Hint::Object(Hint::all(&property.nested)),
+            DataType::Int => ComparisonHint::Int,
+            DataType::Date => ComparisonHint::Date,
+            DataType::GeoCoordinates => ComparisonHint::Geo,
+            DataType::PhoneNumber => ComparisonHint::Phone,
+            DataType::BlobHash => ComparisonHint::Ignored,
+            DataType::Object => ComparisonHint::Object(ComparisonHint::all(&property.nested)),
             DataType::Reference(targets) => {
                 let only = match &targets[..] {
                     [only] => Some(only.as_str().to_owned()),
                     _ => None,
                 };
-                Hint::Reference(Box::new(Hint::Beacon(only)))
+                ComparisonHint::Reference(Box::new(ComparisonHint::Beacon(only)))
             }
-            _ => Hint::Plain,
+            _ => ComparisonHint::Plain,
         }
     }
 
-    pub(crate) fn all(properties: &[PropertyType]) -> HashMap<String, Hint> {
+    pub(crate) fn all(properties: &[PropertyType]) -> HashMap<String, ComparisonHint> {
         properties
             .iter()
-            .map(|property| (property.name.clone(), Hint::of(property)))
+            .map(|property| (property.name.clone(), ComparisonHint::of(property)))
             .collect()
     }
 
     /// Adjusts the hints in `all` for a comparison with a collection whose hints are `others`. An `int` that has
     /// another type there is compared like a `number`, because the same value would otherwise have two forms.
-    pub(crate) fn align(all: &mut HashMap<String, Hint>, others: &HashMap<String, Hint>) {
+    pub(crate) fn align(
+        all: &mut HashMap<String, ComparisonHint>,
+        others: &HashMap<String, ComparisonHint>,
+    ) {
         for (name, hint) in all {
             match (&mut *hint, others.get(name)) {
-                (Hint::Int, Some(Hint::Plain)) => *hint = Hint::Plain,
-                (Hint::Object(members), Some(Hint::Object(others))) => Hint::align(members, others),
+                (ComparisonHint::Int, Some(ComparisonHint::Plain)) => *hint = ComparisonHint::Plain,
+                (ComparisonHint::Object(members), Some(ComparisonHint::Object(others))) => {
+                    ComparisonHint::align(members, others)
+                }
                 _ => {}
             }
         }
     }
 
-    fn member(&self, name: &str) -> &Hint {
+    fn member(&self, name: &str) -> &ComparisonHint {
         match self {
-            Hint::Object(members) => members.get(name).unwrap_or(&Hint::Plain),
-            Hint::Geo => &Hint::Degrees,
-            Hint::Phone if !matches!(name, "input" | "defaultCountry") => &Hint::Ignored,
-            Hint::Reference(beacon) if name == "beacon" => beacon,
-            Hint::Reference(_) => &Hint::Ignored,
-            _ => &Hint::Plain,
+            ComparisonHint::Object(members) => members.get(name).unwrap_or(&ComparisonHint::Plain),
+            ComparisonHint::Geo => &ComparisonHint::Degrees,
+            ComparisonHint::Phone if !matches!(name, "input" | "defaultCountry") => {
+                &ComparisonHint::Ignored
+            }
+            ComparisonHint::Reference(beacon) if name == "beacon" => beacon,
+            ComparisonHint::Reference(_) => &ComparisonHint::Ignored,
+            _ => &ComparisonHint::Plain,
         }
     }
 }
 
 /// The names under which collections are compared.
 #[derive(Clone, Debug)]
-pub(crate) struct Names {
+pub(crate) struct CollectionNames {
     /// The name of the collection itself, which may differ between the two ends.
     pub own: String,
     /// Maps the names of other collections at this end to their names at the other end.
     pub others: Renames,
 }
 
-impl Names {
+impl CollectionNames {
     /// The beacon in canonical form. NUL stands for the collection itself.
     fn canonical(&self, beacon: &str, only: Option<&str>) -> String {
         let Some(parsed) = Beacon::parse(beacon) else {
@@ -114,34 +121,39 @@ impl Names {
 }
 
 /// Appends the canonical form of JSON text. Text that is nested too deeply for the parser is compared as it is.
-pub(crate) fn write_canonical(out: &mut Vec<u8>, json: &str, hint: &Hint, names: &Names) {
+pub(crate) fn write_canonical(
+    out: &mut Vec<u8>,
+    json: &str,
+    hint: &ComparisonHint,
+    names: &CollectionNames,
+) {
     if let Some(text) = plain_json_string(json) {
-        return Canonical { out, hint, names }.text(text);
+        return CanonicalWriter { out, hint, names }.text(text);
     }
     let before = out.len();
     let mut deserializer = serde_json::Deserializer::from_str(json);
-    let outcome = Canonical { out, hint, names }.deserialize(&mut deserializer);
+    let outcome = CanonicalWriter { out, hint, names }.deserialize(&mut deserializer);
     if outcome.and_then(|()| deserializer.end()).is_err() {
         out.truncate(before);
         out.push(b'?');
-        write_bytes(out, json.as_bytes());
+        write_length_prefixed(out, json.as_bytes());
     }
 }
 
-pub(crate) fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn write_length_prefixed(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
     out.extend_from_slice(bytes);
 }
 
-struct Canonical<'a> {
+struct CanonicalWriter<'a> {
     out: &'a mut Vec<u8>,
-    hint: &'a Hint,
-    names: &'a Names,
+    hint: &'a ComparisonHint,
+    names: &'a CollectionNames,
 }
 
-impl Canonical<'_> {
-    fn inner<'b>(&'b mut self, hint: &'b Hint) -> Canonical<'b> {
-        Canonical {
+impl CanonicalWriter<'_> {
+    fn inner<'b>(&'b mut self, hint: &'b ComparisonHint) -> CanonicalWriter<'b> {
+        CanonicalWriter {
             out: self.out,
             hint,
             names: self.names,
@@ -151,13 +163,15 @@ impl Canonical<'_> {
     fn number(self, number: f64) {
         match self.hint {
             // The conversion saturates, like the server's.
-            Hint::Int => self.tagged(b'i', &(number as i64).to_le_bytes()),
-            Hint::Degrees => self.tagged(b'g', &(number as f32).to_bits().to_le_bytes()),
-            _ => self.tagged(b'd', &number.to_bits().to_le_bytes()),
+            ComparisonHint::Int => self.write_tagged(b'i', &(number as i64).to_le_bytes()),
+            ComparisonHint::Degrees => {
+                self.write_tagged(b'g', &(number as f32).to_bits().to_le_bytes())
+            }
+            _ => self.write_tagged(b'd', &number.to_bits().to_le_bytes()),
         }
     }
 
-    fn tagged(self, tag: u8, bytes: &[u8]) {
+    fn write_tagged(self, tag: u8, bytes: &[u8]) {
         self.out.push(tag);
         self.out.extend_from_slice(bytes);
     }
@@ -165,20 +179,20 @@ impl Canonical<'_> {
     fn text(self, text: &str) {
         self.out.push(b's');
         match self.hint {
-            Hint::Date => match text.strip_suffix("+00:00") {
-                Some(start) => write_bytes(self.out, format!("{start}Z").as_bytes()),
-                None => write_bytes(self.out, text.as_bytes()),
+            ComparisonHint::Date => match text.strip_suffix("+00:00") {
+                Some(start) => write_length_prefixed(self.out, format!("{start}Z").as_bytes()),
+                None => write_length_prefixed(self.out, text.as_bytes()),
             },
-            Hint::Beacon(only) => {
+            ComparisonHint::Beacon(only) => {
                 let beacon = self.names.canonical(text, only.as_deref());
-                write_bytes(self.out, beacon.as_bytes());
+                write_length_prefixed(self.out, beacon.as_bytes());
             }
-            _ => write_bytes(self.out, text.as_bytes()),
+            _ => write_length_prefixed(self.out, text.as_bytes()),
         }
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Canonical<'_> {
+impl<'de> DeserializeSeed<'de> for CanonicalWriter<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -186,7 +200,7 @@ impl<'de> DeserializeSeed<'de> for Canonical<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Canonical<'_> {
+impl<'de> Visitor<'de> for CanonicalWriter<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -236,16 +250,16 @@ impl<'de> Visitor<'de> for Canonical<'_> {
         while let Some(name) = map.next_key::<String>()? {
             let hint = self.hint.member(&name);
             let mut out = Vec::new();
-            map.next_value_seed(Canonical {
+            map.next_value_seed(CanonicalWriter {
                 out: &mut out,
                 hint,
                 names: self.names,
             })?;
-            if !matches!(hint, Hint::Ignored) {
+            if !matches!(hint, ComparisonHint::Ignored) {
                 members.push((name, out));
             }
         }
-        if matches!(self.hint, Hint::Phone) {
+        if matches!(self.hint, ComparisonHint::Phone) {
             // The server returns "" if no country was given.
             members.retain(|(_, value)| value[..] != [b's', 0, 0, 0, 0, 0, 0, 0, 0]);
         }
@@ -258,11 +272,11 @@ impl<'de> Visitor<'de> for Canonical<'_> {
     }
 }
 
-impl Canonical<'_> {
+impl CanonicalWriter<'_> {
     fn write_members(&mut self, members: &[(String, Vec<u8>)]) {
         self.out.push(b'{');
         for (name, value) in members {
-            write_bytes(self.out, name.as_bytes());
+            write_length_prefixed(self.out, name.as_bytes());
             self.out.extend_from_slice(value);
         }
         // The count ends the list unambiguously, because the length of a name can start with any byte.

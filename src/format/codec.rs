@@ -80,9 +80,9 @@ impl Codec {
     pub fn stored(self, text: &[u8]) -> Vec<u8> {
         match self {
             Codec::None => text.to_vec(),
-            Codec::Gzip => gzip_stored(text),
-            Codec::Zstd => zstd_stored(text),
-            Codec::Lz4 => lz4_stored(text),
+            Codec::Gzip => uncompressed_gzip_frame(text),
+            Codec::Zstd => uncompressed_zstd_frame(text),
+            Codec::Lz4 => uncompressed_lz4_frame(text),
         }
     }
 
@@ -121,7 +121,7 @@ fn blocks(text: &[u8], size: usize) -> impl Iterator<Item = (bool, &[u8])> {
 }
 
 /// The gzip format (RFC 1952) with uncompressed blocks (RFC 1951).
-fn gzip_stored(text: &[u8]) -> Vec<u8> {
+fn uncompressed_gzip_frame(text: &[u8]) -> Vec<u8> {
     let mut out = vec![0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
     for (is_last, block) in blocks(text, GZIP_BLOCK) {
         let length = block.len() as u16;
@@ -136,7 +136,7 @@ fn gzip_stored(text: &[u8]) -> Vec<u8> {
 }
 
 /// Wraps `text` in a zstd frame (RFC 8878) of raw blocks, with a window of 128 KB and no content size or checksum.
-fn zstd_stored(text: &[u8]) -> Vec<u8> {
+fn uncompressed_zstd_frame(text: &[u8]) -> Vec<u8> {
     let mut out = ZSTD_MAGIC.to_vec();
     out.extend_from_slice(&[0x00, 0x38]);
     for (is_last, block) in blocks(text, ZSTD_BLOCK) {
@@ -149,7 +149,7 @@ fn zstd_stored(text: &[u8]) -> Vec<u8> {
 
 /// Wraps `text` in an uncompressed frame. LZ4 frame format 1.6: independent blocks of 4 MB, no checksums. 0x73 is the
 /// checksum of this descriptor.
-fn lz4_stored(text: &[u8]) -> Vec<u8> {
+fn uncompressed_lz4_frame(text: &[u8]) -> Vec<u8> {
     let mut out = LZ4_MAGIC.to_vec();
     out.extend_from_slice(&[0x60, 0x70, 0x73]);
     for block in text.chunks(LZ4_BLOCK) {
@@ -163,11 +163,11 @@ fn lz4_stored(text: &[u8]) -> Vec<u8> {
 /// Compresses text piece by piece into a buffer of the caller. zstd writes one frame for each piece; the others write
 /// one frame until [`Encoder::finish`]. The encoder can then be used again and keeps its memory.
 pub struct Encoder {
-    inner: Inner,
+    inner: EncoderState,
     has_begun: bool,
 }
 
-enum Inner {
+enum EncoderState {
     None,
     Gzip(Option<Box<flate2::write::GzEncoder<Vec<u8>>>>),
     /// A zstd context that compresses each piece in one call. Compressing a whole frame takes a fifth less time than
@@ -181,10 +181,12 @@ impl Encoder {
     pub fn new(codec: Codec) -> Result<Self> {
         Ok(Encoder {
             inner: match codec {
-                Codec::None => Inner::None,
-                Codec::Gzip => Inner::Gzip(None),
-                Codec::Zstd => Inner::Zstd(Box::new(zstd_context().map_err(cannot_compress)?)),
-                Codec::Lz4 => Inner::Lz4(None),
+                Codec::None => EncoderState::None,
+                Codec::Gzip => EncoderState::Gzip(None),
+                Codec::Zstd => {
+                    EncoderState::Zstd(Box::new(zstd_context().map_err(cannot_compress)?))
+                }
+                Codec::Lz4 => EncoderState::Lz4(None),
             },
             has_begun: false,
         })
@@ -201,17 +203,17 @@ impl Encoder {
     fn add(&mut self, text: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
         self.has_begun = true;
         match &mut self.inner {
-            Inner::None => out.extend_from_slice(text),
-            Inner::Zstd(context) => add_zstd(context, text, out)?,
+            EncoderState::None => out.extend_from_slice(text),
+            EncoderState::Zstd(context) => append_zstd_frame(context, text, out)?,
             // These encoders own their output, so `out` is swapped in during the call to avoid a copy.
-            Inner::Gzip(encoder) => {
+            EncoderState::Gzip(encoder) => {
                 let encoder = encoder.get_or_insert_with(gzip_encoder);
                 mem::swap(encoder.get_mut(), out);
                 let written = encoder.write_all(text);
                 mem::swap(encoder.get_mut(), out);
                 written?;
             }
-            Inner::Lz4(encoder) => {
+            EncoderState::Lz4(encoder) => {
                 let encoder = encoder.get_or_insert_with(lz4_encoder);
                 mem::swap(encoder.get_mut(), out);
                 let written = encoder.write_all(text);
@@ -234,14 +236,14 @@ impl Encoder {
             self.has_begun = false;
         }
         match &mut self.inner {
-            Inner::None | Inner::Zstd(_) => {}
-            Inner::Gzip(encoder) => {
+            EncoderState::None | EncoderState::Zstd(_) => {}
+            EncoderState::Gzip(encoder) => {
                 if let Some(mut encoder) = encoder.take() {
                     mem::swap(encoder.get_mut(), out);
                     *out = encoder.finish()?;
                 }
             }
-            Inner::Lz4(encoder) => {
+            EncoderState::Lz4(encoder) => {
                 if let Some(mut encoder) = encoder.take() {
                     mem::swap(encoder.get_mut(), out);
                     *out = encoder.finish()?;
@@ -276,7 +278,7 @@ fn zstd_context() -> io::Result<zstd::bulk::Compressor<'static>> {
 }
 
 /// Compresses `text` as one zstd frame and appends the frame to `out`.
-fn add_zstd(
+fn append_zstd_frame(
     context: &mut zstd::bulk::Compressor<'static>,
     text: &[u8],
     out: &mut Vec<u8>,

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::values::cells::{Origin, ValueConversion};
-use super::values::json::{Line, elements_of, members_of};
+use super::values::json::{JsonObjectWriter, elements_of, members_of};
 use crate::error::Result;
 use crate::model::{Key, PropertyType, Times};
 use crate::pipe::{CANNOT_BECOME, Convert, Page, Vector, Visit, Walk};
@@ -147,7 +147,7 @@ impl Conversion {
             let Ok(members) = members_of(json) else {
                 return Ok(json.to_owned());
             };
-            let mut object = Line::default();
+            let mut object = JsonObjectWriter::default();
             for (name, value) in members {
                 let Some(change) = changes.get(&*name) else {
                     object.raw(&name, Some(value));
@@ -180,16 +180,16 @@ struct ConvertedObjects(Arc<dyn Walk>, Arc<Conversion>);
 impl Walk for ConvertedObjects {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         let conversion = &*self.1;
-        self.0.walk(&mut Converting { conversion, visit })
+        self.0.walk(&mut ConvertingVisitor { conversion, visit })
     }
 }
 
-struct Converting<'a> {
+struct ConvertingVisitor<'a> {
     conversion: &'a Conversion,
     visit: &'a mut dyn Visit,
 }
 
-impl Visit for Converting<'_> {
+impl Visit for ConvertingVisitor<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.visit.object(key, times)
     }

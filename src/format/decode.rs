@@ -30,7 +30,7 @@ impl<R: BufRead> Decoder<R> {
             Codec::Gzip => Decoder::Gzip(Box::new(flate2::bufread::MultiGzDecoder::new(input))),
             Codec::Zstd => Decoder::Zstd(Box::new(
                 zstd::stream::read::Decoder::with_buffer(input)
-                    .map_err(|cause| cannot_read(cause, codec))?,
+                    .map_err(|cause| decoding_error(cause, codec))?,
             )),
             Codec::Lz4 => Decoder::Lz4(Box::new(Lz4Frames::new(input))),
         })
@@ -55,7 +55,7 @@ pub fn decode_exact(codec: Codec, stored: &[u8], limit: usize) -> Result<Vec<u8>
     let outcome = read_frame(codec, &mut rest, |frame| {
         frame.take(limit as u64 + 1).read_to_end(&mut text)
     });
-    outcome.map_err(|cause| cannot_read(cause, codec))?;
+    outcome.map_err(|cause| decoding_error(cause, codec))?;
     if text.len() > limit {
         return Err(damaged(format!("a frame holds more than {limit} bytes")));
     }
@@ -102,11 +102,11 @@ fn read_frame<T>(
             let decoder = zstd::stream::read::Decoder::with_buffer(rest)?;
             read(&mut decoder.single_frame())
         }
-        Codec::Lz4 => read(&mut lz4_frame(rest)),
+        Codec::Lz4 => read(&mut single_lz4_frame_reader(rest)),
     }
 }
 
-fn cannot_read(cause: io::Error, codec: Codec) -> Error {
+fn decoding_error(cause: io::Error, codec: Codec) -> Error {
     damaged(format!(
         "the {} data are damaged or truncated: {cause}",
         codec.name()
@@ -114,7 +114,7 @@ fn cannot_read(cause: io::Error, codec: Codec) -> Error {
     .with_cause(cause)
 }
 
-fn lz4_frame<R: BufRead>(input: R) -> Lz4Frames<R> {
+fn single_lz4_frame_reader<R: BufRead>(input: R) -> Lz4Frames<R> {
     let mut frames = Lz4Frames::new(input);
     frames.only_one = true;
     frames

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use ahash::HashMap;
 
-use super::canonical::{Hint, Names, write_bytes, write_canonical};
+use super::canonical::{CollectionNames, ComparisonHint, write_canonical, write_length_prefixed};
 use super::tally::{Digest, Tallies, vector_tally_mut};
 use crate::error::{Error, Kind, Result};
 use crate::job::VectorTally;
@@ -20,8 +20,8 @@ use crate::pipe::{Vector, Visit, decode_vector};
 /// The part of a definition that a digest needs. Created once and shared.
 #[derive(Debug)]
 pub struct Shape {
-    names: Names,
-    hints: HashMap<String, Hint>,
+    names: CollectionNames,
+    hints: HashMap<String, ComparisonHint>,
     /// The only vector of a collection without an unnamed one. The server stores an unnamed vector under this name.
     sole_vector: Option<String>,
     pub(crate) centroids: Centroids,
@@ -37,9 +37,9 @@ impl Shape {
     /// this definition to those of the other collection. The collection's own name never matters.
     pub fn renamed(definition: &Definition, others: Renames) -> Result<Arc<Self>> {
         let own = definition.name()?.as_str().to_owned();
-        let hints = Hint::all(&definition.properties()?);
+        let hints = ComparisonHint::all(&definition.properties()?);
         Ok(Arc::new(Shape {
-            names: Names { own, others },
+            names: CollectionNames { own, others },
             hints,
             sole_vector: None,
             centroids: definition.centroids()?,
@@ -60,7 +60,7 @@ impl Shape {
     /// Copies this shape and adjusts it for a comparison with `other`, where a property may have another numeric type.
     pub(crate) fn aligned_with(&self, other: &Shape) -> Arc<Self> {
         let mut hints = self.hints.clone();
-        Hint::align(&mut hints, &other.hints);
+        ComparisonHint::align(&mut hints, &other.hints);
         Arc::new(Shape {
             names: self.names.clone(),
             hints,
@@ -74,11 +74,11 @@ impl Shape {
         name.or(self.sole_vector.as_deref()).unwrap_or_default()
     }
 
-    pub(super) fn hint(&self, property: &str) -> &Hint {
-        self.hints.get(property).unwrap_or(&Hint::Plain)
+    pub(super) fn hint(&self, property: &str) -> &ComparisonHint {
+        self.hints.get(property).unwrap_or(&ComparisonHint::Plain)
     }
 
-    pub(super) fn names(&self) -> &Names {
+    pub(super) fn names(&self) -> &CollectionNames {
         &self.names
     }
 }
@@ -141,7 +141,7 @@ impl Digester {
         );
         self.body
             .extend_from_slice(&(dimensions as u64).to_le_bytes());
-        write_bytes(&mut self.body, bytes);
+        write_length_prefixed(&mut self.body, bytes);
         self.members
             .push((named.clone(), named.start..self.body.len()));
         self.count_vector(name.unwrap_or_default(), dimensions, bytes.len());
@@ -195,7 +195,7 @@ impl Visit for Digester {
         self.vectors.truncate(RETAINED_VECTOR_NAMES);
         self.vectors.iter_mut().for_each(|vector| vector.count = 0);
         // One buffer holds the whole object, because blake3 hashes the parts of a long input in parallel.
-        write_bytes(&mut self.body, key.tenant.as_str().as_bytes());
+        write_length_prefixed(&mut self.body, key.tenant.as_str().as_bytes());
         self.body.extend_from_slice(&key.id.0);
         self.head = self.body.len();
         Ok(())
@@ -203,7 +203,7 @@ impl Visit for Digester {
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         let hint = self.shape.hint(name);
-        if matches!(hint, Hint::Ignored) || json.trim_ascii() == "null" {
+        if matches!(hint, ComparisonHint::Ignored) || json.trim_ascii() == "null" {
             return Ok(());
         }
         let named = begin_member(&mut self.body, b'p', name);

@@ -133,7 +133,7 @@ impl Visit for LineWriter {
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         if self.key.is_none() {
-            return Err(out_of_turn());
+            return Err(visit_order_error());
         }
         if self.has_property {
             self.out.push(b',');
@@ -147,7 +147,7 @@ impl Visit for LineWriter {
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         if self.key.is_none() {
-            return Err(out_of_turn());
+            return Err(visit_order_error());
         }
         // An empty vector counts as absent.
         let is_absent = match vector {
@@ -174,7 +174,7 @@ impl Visit for LineWriter {
     }
 
     fn end(&mut self) -> Result<()> {
-        let key = self.key.take().ok_or_else(out_of_turn)?;
+        let key = self.key.take().ok_or_else(visit_order_error)?;
         self.out.push(b'}');
         self.out.extend_from_slice(&self.unnamed);
         if !self.named.is_empty() {
@@ -185,8 +185,8 @@ impl Visit for LineWriter {
             self.out.extend_from_slice(b",\"tenant\":");
             write_string(&mut self.out, tenant);
         }
-        write_number(&mut self.out, b",\"creationTimeUnix\":", self.times.created);
-        write_number(
+        write_prefixed_number(&mut self.out, b",\"creationTimeUnix\":", self.times.created);
+        write_prefixed_number(
             &mut self.out,
             b",\"lastUpdateTimeUnix\":",
             self.times.updated,
@@ -201,7 +201,7 @@ impl Visit for LineWriter {
     }
 }
 
-fn out_of_turn() -> Error {
+fn visit_order_error() -> Error {
     Error::new(
         Kind::Failed,
         "a part of an object was visited outside of an object",
@@ -214,7 +214,7 @@ pub(crate) fn write_string(out: &mut Vec<u8>, text: &str) {
     debug_assert!(outcome.is_ok());
 }
 
-fn write_number(out: &mut Vec<u8>, name: &[u8], number: i64) {
+fn write_prefixed_number(out: &mut Vec<u8>, name: &[u8], number: i64) {
     out.extend_from_slice(name);
     let outcome = CompactFormatter.write_i64(out, number);
     debug_assert!(outcome.is_ok());

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::count::counted;
 use crate::error::Result;
-use crate::format::canonical::{Hint, write_canonical};
+use crate::format::canonical::{ComparisonHint, write_canonical};
 use crate::format::digest::Shape;
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit, decode_vector};
@@ -24,7 +24,7 @@ const CONTEXT_CHARS: usize = 16;
 #[derive(Debug, Default)]
 pub struct ObjectContent {
     properties: BTreeMap<String, Value>,
-    vectors: BTreeMap<Option<String>, Numbers>,
+    vectors: BTreeMap<Option<String>, VectorContent>,
 }
 
 #[derive(Debug)]
@@ -34,7 +34,7 @@ struct Value {
 }
 
 #[derive(Debug)]
-struct Numbers {
+struct VectorContent {
     /// The number of dimensions in each row of a multi-vector; 0 for a single vector.
     dimensions: usize,
     bytes: Vec<u8>,
@@ -89,7 +89,7 @@ impl fmt::Display for Part {
                 )
             }
             Part::VectorForm { name, one, two } => {
-                write_vector(f, name)?;
+                write_vector_label(f, name)?;
                 write!(f, " {} in A, {} in B", or_nothing(one), or_nothing(two))
             }
             Part::VectorNumber {
@@ -98,7 +98,7 @@ impl fmt::Display for Part {
                 one,
                 two,
             } => {
-                write_vector(f, name)?;
+                write_vector_label(f, name)?;
                 write!(
                     f,
                     "[{index}] {} in A, {} in B",
@@ -110,7 +110,7 @@ impl fmt::Display for Part {
     }
 }
 
-fn write_vector(f: &mut fmt::Formatter<'_>, name: &Option<String>) -> fmt::Result {
+fn write_vector_label(f: &mut fmt::Formatter<'_>, name: &Option<String>) -> fmt::Result {
     match name {
         Some(name) => write!(f, "vector `{name}`"),
         None => f.write_str("vector"),
@@ -128,11 +128,11 @@ impl ObjectContent {
         let mut parts = Vec::new();
         for (name, one, two) in join_by_name(&self.properties, &other.properties) {
             if one.map(|value| &value.canonical) != two.map(|value| &value.canonical) {
-                parts.push(property(name, one, two));
+                parts.push(property_difference(name, one, two));
             }
         }
         for (name, one, two) in join_by_name(&self.vectors, &other.vectors) {
-            parts.extend(vector(name, one, two));
+            parts.extend(vector_difference(name, one, two));
         }
         parts
     }
@@ -149,7 +149,7 @@ fn join_by_name<'a, K: Ord, V>(
         .map(|name| (name, one.get(name), two.get(name)))
 }
 
-fn property(name: &str, one: Option<&Value>, two: Option<&Value>) -> Part {
+fn property_difference(name: &str, one: Option<&Value>, two: Option<&Value>) -> Part {
     let text = |value: Option<&Value>| value.map_or("", |value| value.json.as_str()).to_owned();
     let from = first_difference(&text(one), &text(two));
     let shown = |value: Option<&Value>| value.map(|value| excerpt(&value.json, from));
@@ -181,8 +181,12 @@ fn excerpt(text: &str, place: usize) -> String {
     shown
 }
 
-fn vector(name: &Option<String>, one: Option<&Numbers>, two: Option<&Numbers>) -> Option<Part> {
-    let form = |numbers: Option<&Numbers>| numbers.map(Numbers::form);
+fn vector_difference(
+    name: &Option<String>,
+    one: Option<&VectorContent>,
+    two: Option<&VectorContent>,
+) -> Option<Part> {
+    let form = |numbers: Option<&VectorContent>| numbers.map(VectorContent::describe_dimensions);
     if form(one) != form(two) {
         return Some(Part::VectorForm {
             name: name.clone(),
@@ -202,8 +206,8 @@ fn vector(name: &Option<String>, one: Option<&Numbers>, two: Option<&Numbers>) -
     })
 }
 
-impl Numbers {
-    fn form(&self) -> String {
+impl VectorContent {
+    fn describe_dimensions(&self) -> String {
         let count = self.bytes.len() / 4;
         match count.checked_div(self.dimensions) {
             None => counted(count as u64, "dimension"),
@@ -249,11 +253,11 @@ impl<W: Fn(&Key) -> bool> ContentCollector<W> {
         self.done
     }
 
-    fn keep(&mut self, name: Option<&str>, dimensions: usize, bytes: &[u8]) {
+    fn keep_vector(&mut self, name: Option<&str>, dimensions: usize, bytes: &[u8]) {
         if bytes.is_empty() {
             return;
         }
-        let numbers = Numbers {
+        let numbers = VectorContent {
             dimensions,
             bytes: bytes.to_vec(),
         };
@@ -272,7 +276,10 @@ impl<W: Fn(&Key) -> bool> Visit for ContentCollector<W> {
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         let hint = self.shape.hint(name);
-        if self.key.is_none() || matches!(hint, Hint::Ignored) || json.trim_ascii() == "null" {
+        if self.key.is_none()
+            || matches!(hint, ComparisonHint::Ignored)
+            || json.trim_ascii() == "null"
+        {
             return Ok(());
         }
         let mut canonical = Vec::new();
@@ -294,8 +301,8 @@ impl<W: Fn(&Key) -> bool> Visit for ContentCollector<W> {
             bytes => Ok(Some(bytes)),
         };
         let kept = decoded.map(|decoded| match decoded {
-            Some(Vector::Single(bytes)) => self.keep(name, 0, bytes),
-            Some(Vector::Multi { dimensions, rows }) => self.keep(name, dimensions, rows),
+            Some(Vector::Single(bytes)) => self.keep_vector(name, 0, bytes),
+            Some(Vector::Multi { dimensions, rows }) => self.keep_vector(name, dimensions, rows),
             _ => {}
         });
         self.scratch = buffer;

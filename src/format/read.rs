@@ -170,19 +170,24 @@ impl Lines {
             .collect()
     }
 
-    fn show(&self, record: &Record, visit: &mut dyn Visit, buffer: &mut Vec<u8>) -> Result<()> {
+    fn visit_record(
+        &self,
+        record: &Record,
+        visit: &mut dyn Visit,
+        buffer: &mut Vec<u8>,
+    ) -> Result<()> {
         visit.object(&record.key, record.times)?;
         if let Some(properties) = &record.properties {
-            members(&self.text()[properties.clone()], |name, json| {
+            for_each_member(&self.text()[properties.clone()], |name, json| {
                 visit.property(name, json)
             })?;
         }
         if let Some(vector) = &record.vector {
-            show_vector(None, &self.text()[vector.clone()], visit, buffer)?;
+            visit_vector(None, &self.text()[vector.clone()], visit, buffer)?;
         }
         if let Some(vectors) = &record.vectors {
-            members(&self.text()[vectors.clone()], |name, json| {
-                show_vector(Some(name), json, visit, buffer)
+            for_each_member(&self.text()[vectors.clone()], |name, json| {
+                visit_vector(Some(name), json, visit, buffer)
             })?;
         }
         visit.end()
@@ -230,7 +235,7 @@ impl PlainLines {
     }
 }
 
-fn show_vector(
+fn visit_vector(
     name: Option<&str>,
     json: &str,
     visit: &mut dyn Visit,
@@ -249,7 +254,7 @@ impl Walk for Lines {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         let mut buffer = Vec::new();
         for record in &self.records {
-            self.show(record, visit, &mut buffer)
+            self.visit_record(record, visit, &mut buffer)
                 .map_err(|error| error.within(format_args!("object {}", record.key)))?;
         }
         Ok(())
@@ -257,12 +262,15 @@ impl Walk for Lines {
 }
 
 /// Passes each member of a JSON object to `show`, with its value as text.
-pub(super) fn members(json: &str, mut show: impl FnMut(&str, &str) -> Result<()>) -> Result<()> {
-    struct Each<'f, F> {
+pub(super) fn for_each_member(
+    json: &str,
+    mut show: impl FnMut(&str, &str) -> Result<()>,
+) -> Result<()> {
+    struct MemberVisitor<'f, F> {
         show: &'f mut F,
         failed: &'f mut Option<Error>,
     }
-    impl<'de, F: FnMut(&str, &str) -> Result<()>> Visitor<'de> for Each<'_, F> {
+    impl<'de, F: FnMut(&str, &str) -> Result<()>> Visitor<'de> for MemberVisitor<'_, F> {
         type Value = ();
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -281,7 +289,7 @@ pub(super) fn members(json: &str, mut show: impl FnMut(&str, &str) -> Result<()>
     }
     let mut failed = None;
     let mut deserializer = serde_json::Deserializer::from_str(json);
-    let outcome = deserializer.deserialize_map(Each {
+    let outcome = deserializer.deserialize_map(MemberVisitor {
         show: &mut show,
         failed: &mut failed,
     });

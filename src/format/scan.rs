@@ -129,8 +129,8 @@ impl<R: Read> Scanner<R> {
     pub fn value(&mut self, out: &mut Vec<u8>) -> Result<()> {
         out.clear();
         match self.peek_token()? {
-            Some(b'"') => self.string(out),
-            Some(b'{' | b'[') => self.nested(out),
+            Some(b'"') => self.copy_string(out),
+            Some(b'{' | b'[') => self.copy_array_or_object(out),
             found @ Some(b'}' | b']') => Err(self.unexpected(found).with_hint(
                 "a value is missing there; JSON allows no comma before a closing bracket",
             )),
@@ -186,7 +186,7 @@ impl<R: Read> Scanner<R> {
         Ok(byte)
     }
 
-    fn string(&mut self, out: &mut Vec<u8>) -> Result<()> {
+    fn copy_string(&mut self, out: &mut Vec<u8>) -> Result<()> {
         self.take(out)?;
         loop {
             self.copy_until(out, |byte| matches!(byte, b'"' | b'\\'))?;
@@ -197,12 +197,12 @@ impl<R: Read> Scanner<R> {
         }
     }
 
-    fn nested(&mut self, out: &mut Vec<u8>) -> Result<()> {
+    fn copy_array_or_object(&mut self, out: &mut Vec<u8>) -> Result<()> {
         let mut depth = 0usize;
         loop {
             self.copy_until(out, |byte| matches!(byte, b'"' | b'{' | b'[' | b'}' | b']'))?;
             match self.peek()? {
-                Some(b'"') => self.string(out)?,
+                Some(b'"') => self.copy_string(out)?,
                 Some(b'{' | b'[') => {
                     depth += 1;
                     self.take(out)?;

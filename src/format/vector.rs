@@ -18,17 +18,17 @@ pub fn write_decimal_vector(out: &mut Vec<u8>, vector: Vector<'_>) -> Result<()>
         Vector::Single(bytes) => {
             check_length(bytes, None)?;
             if is_finite(bytes) {
-                write_row(out, bytes)?
+                write_decimal_row(out, bytes)?
             } else {
-                write_object(out, None, bytes)
+                write_base64_object(out, None, bytes)
             }
         }
         Vector::Multi { dimensions, rows } => {
             check_length(rows, Some(dimensions))?;
             if is_finite(rows) {
-                write_rows(out, dimensions, rows)?
+                write_decimal_rows(out, dimensions, rows)?
             } else {
-                write_object(out, Some(dimensions), rows)
+                write_base64_object(out, Some(dimensions), rows)
             }
         }
     }
@@ -44,16 +44,18 @@ pub fn write_base64_vector(
     match vector {
         Vector::Json(text) => match decode_vector(text, scratch)? {
             Some(Vector::Json(_)) | None => out.extend_from_slice(b"null"),
-            Some(Vector::Single(bytes)) => write_string(out, bytes),
-            Some(Vector::Multi { dimensions, rows }) => write_object(out, Some(dimensions), rows),
+            Some(Vector::Single(bytes)) => write_base64_string(out, bytes),
+            Some(Vector::Multi { dimensions, rows }) => {
+                write_base64_object(out, Some(dimensions), rows)
+            }
         },
         Vector::Single(bytes) => {
             check_length(bytes, None)?;
-            write_string(out, bytes);
+            write_base64_string(out, bytes);
         }
         Vector::Multi { dimensions, rows } => {
             check_length(rows, Some(dimensions))?;
-            write_object(out, Some(dimensions), rows);
+            write_base64_object(out, Some(dimensions), rows);
         }
     }
     Ok(())
@@ -66,7 +68,7 @@ fn is_finite(bytes: &[u8]) -> bool {
         .any(|number| u16::from_le_bytes([number[2], number[3]]) & 0x7f80 == 0x7f80)
 }
 
-fn write_row(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
+fn write_decimal_row(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
     out.reserve(bytes.len() * 3 + 2);
     out.push(b'[');
     for (index, number) in bytes.chunks_exact(4).enumerate() {
@@ -82,29 +84,29 @@ fn write_row(out: &mut Vec<u8>, bytes: &[u8]) -> Result<()> {
     Ok(())
 }
 
-fn write_rows(out: &mut Vec<u8>, dimensions: usize, rows: &[u8]) -> Result<()> {
+fn write_decimal_rows(out: &mut Vec<u8>, dimensions: usize, rows: &[u8]) -> Result<()> {
     out.push(b'[');
     for (index, row) in rows.chunks_exact(dimensions * 4).enumerate() {
         if index > 0 {
             out.push(b',');
         }
-        write_row(out, row)?;
+        write_decimal_row(out, row)?;
     }
     out.push(b']');
     Ok(())
 }
 
-fn write_object(out: &mut Vec<u8>, dimensions: Option<usize>, bytes: &[u8]) {
+fn write_base64_object(out: &mut Vec<u8>, dimensions: Option<usize>, bytes: &[u8]) {
     out.push(b'{');
     if let Some(dimensions) = dimensions {
         out.extend_from_slice(format!("\"dimensions\":{dimensions},").as_bytes());
     }
     out.extend_from_slice(b"\"f32\":");
-    write_string(out, bytes);
+    write_base64_string(out, bytes);
     out.push(b'}');
 }
 
-fn write_string(out: &mut Vec<u8>, bytes: &[u8]) {
+fn write_base64_string(out: &mut Vec<u8>, bytes: &[u8]) {
     out.push(b'"');
     STANDARD.encode_append(bytes, out);
     out.push(b'"');

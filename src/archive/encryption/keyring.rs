@@ -7,13 +7,13 @@ use std::path::Path;
 
 use secrecy::SecretString;
 
-use super::{Encryption, PrivateKey, SCRYPT, decrypt};
+use super::{Encryption, PrivateKey, SCRYPT_LOCK, decrypt};
 use crate::error::{Error, Kind, Result};
 use crate::storage::read_small_text;
 use crate::sync::Mutex;
 
 /// The most work of scrypt that a file may ask for, as a power of two: 1 GB.
-const MOST_PASSPHRASE_WORK: u8 = 20;
+const MAX_SCRYPT_WORK_FACTOR: u8 = 20;
 
 struct Keyring {
     keys: Vec<PrivateKey>,
@@ -33,7 +33,7 @@ static KEYRING: Mutex<Keyring> = Mutex::new(Keyring {
 
 /// Adds the private keys in a file, or the passphrase that is its only line.
 pub(crate) fn add_keys(path: &Path) -> Result<()> {
-    let text = read(path)?;
+    let text = read_secret_file(path)?;
     match parse_private_keys(&text, path)? {
         keys if keys.is_empty() => {
             let passphrase = passphrase_in(&text, path)?;
@@ -46,7 +46,7 @@ pub(crate) fn add_keys(path: &Path) -> Result<()> {
 
 /// Adds a passphrase for reading and for new archives.
 pub(crate) fn add_passphrase(path: &Path) -> Result<()> {
-    let text = read(path)?;
+    let text = read_secret_file(path)?;
     if !parse_private_keys(&text, path)?.is_empty() {
         return Err(
             unusable_file_error(path, "has a private key, not a passphrase")
@@ -62,7 +62,9 @@ pub(crate) fn add_passphrase(path: &Path) -> Result<()> {
 
 /// Adds a key that opens indexes, and returns its public half.
 pub(crate) fn add_index_key(path: &Path) -> Result<String> {
-    let Ok([key]) = <[PrivateKey; 1]>::try_from(parse_private_keys(&read(path)?, path)?) else {
+    let Ok([key]) =
+        <[PrivateKey; 1]>::try_from(parse_private_keys(&read_secret_file(path)?, path)?)
+    else {
         return Err(
             unusable_file_error(path, "does not have exactly one private key")
                 .with_hint("make an index key with `elysiactl key new FILE`"),
@@ -113,8 +115,8 @@ fn decrypt_with_extra_keys(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u
     };
     let with_passphrase = |passphrase| {
         let mut key = age::scrypt::Identity::new(passphrase);
-        key.set_max_work_factor(MOST_PASSPHRASE_WORK);
-        let _alone = SCRYPT.lock();
+        key.set_max_work_factor(MAX_SCRYPT_WORK_FACTOR);
+        let _alone = SCRYPT_LOCK.lock();
         with(&key)
     };
     let by_key = keys.iter().find_map(|key| with(&key.0));
@@ -158,7 +160,7 @@ pub(crate) fn locked() -> Error {
         .with_hint("pass --decrypt-with FILE or --passphrase-file FILE")
 }
 
-fn read(path: &Path) -> Result<String> {
+fn read_secret_file(path: &Path) -> Result<String> {
     if path.to_string_lossy().contains("AGE-SECRET-KEY") {
         return Err(Error::new(
             Kind::Usage,
@@ -194,7 +196,7 @@ fn parse_private_keys(text: &str, path: &Path) -> Result<Vec<PrivateKey>> {
 fn passphrase_in(text: &str, path: &Path) -> Result<SecretString> {
     let lines: Vec<&str> = text.lines().filter(|it| !it.trim().is_empty()).collect();
     match lines[..] {
-        [line] if super::public_key(line).is_ok() => Err(unusable_file_error(
+        [line] if super::parse_public_key(line).is_ok() => Err(unusable_file_error(
             path,
             "has a public key",
         )
@@ -228,7 +230,7 @@ mod tests {
         let path = Path::new("file");
         parse_private_keys(text, path).is_ok_and(|keys| !keys.is_empty())
             | passphrase_in(text, path).is_ok()
-            | super::super::public_key(text).is_ok()
+            | super::super::parse_public_key(text).is_ok()
     }
 
     crate::fuzz::fuzz!(key_files, files(), crate::fuzz::of_text(read_key_file));

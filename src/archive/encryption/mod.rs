@@ -23,16 +23,16 @@ use crate::format::damaged;
 use crate::sync::Mutex;
 
 /// The ending of an encrypted file.
-pub(crate) const ENDING: &str = ".age";
+pub(crate) const ENCRYPTED_EXTENSION: &str = ".age";
 
 /// The key file that an archive is written with.
 const KEY_FILE: &str = "key.age";
 
 /// The work of scrypt as a power of two, as in the `age` program: about a second and 256 MB.
-const PASSPHRASE_WORK: u8 = 18;
+const SCRYPT_WORK_FACTOR: u8 = 18;
 
 /// Held while scrypt works, so that its memory is needed only once.
-static SCRYPT: Mutex<()> = Mutex::new(());
+static SCRYPT_LOCK: Mutex<()> = Mutex::new(());
 
 const PASSPHRASE_NAME_PREFIX: &str = "passphrase ";
 
@@ -44,7 +44,9 @@ pub(crate) struct Recipients(Vec<String>);
 impl Recipients {
     /// The recipients with these public keys. Fails if a key is invalid.
     pub fn of_keys(keys: &[String]) -> Result<Self> {
-        let parsed = keys.iter().map(|key| Ok(public_key(key)?.to_string()));
+        let parsed = keys
+            .iter()
+            .map(|key| Ok(parse_public_key(key)?.to_string()));
         let mut keys = parsed.collect::<Result<Vec<String>>>()?;
         keys.sort();
         keys.dedup();
@@ -71,7 +73,7 @@ impl Recipients {
     /// The name of a key file that is added to an archive for these recipients.
     pub fn key_file(&self) -> String {
         let hash = tenants_hash(self.0.iter().map(String::as_str));
-        format!("key-{}{ENDING}", &hash[..16])
+        format!("key-{}{ENCRYPTED_EXTENSION}", &hash[..16])
     }
 
     /// Encrypts `plain` as an age file that these recipients can decrypt.
@@ -80,8 +82,8 @@ impl Recipients {
             return encrypt_for(&self.0, plain);
         }
         let mut recipient = age::scrypt::Recipient::new(keyring::passphrase()?);
-        recipient.set_work_factor(PASSPHRASE_WORK);
-        let _alone = SCRYPT.lock();
+        recipient.set_work_factor(SCRYPT_WORK_FACTOR);
+        let _alone = SCRYPT_LOCK.lock();
         encrypt(&[&recipient], plain)
     }
 }
@@ -167,7 +169,7 @@ impl PrivateKey {
     }
 }
 
-fn public_key(text: &str) -> Result<x25519::Recipient> {
+fn parse_public_key(text: &str) -> Result<x25519::Recipient> {
     text.trim().parse().map_err(|_| {
         // It may be a secret that was passed by mistake.
         let what = if text.trim().to_uppercase().starts_with("AGE-SECRET-KEY") {
@@ -185,7 +187,7 @@ fn public_key(text: &str) -> Result<x25519::Recipient> {
 
 /// An age file for the holders of these public keys.
 pub(crate) fn encrypt_for(keys: &[String], plain: &[u8]) -> Result<Vec<u8>> {
-    let keys = keys.iter().map(|key| public_key(key));
+    let keys = keys.iter().map(|key| parse_public_key(key));
     let keys = keys.collect::<Result<Vec<_>>>()?;
     let recipients = keys.iter().map(|key| key as &dyn age::Recipient);
     encrypt(&recipients.collect::<Vec<_>>(), plain)

@@ -13,14 +13,14 @@ use crate::pipe::{Budget, Pace, Page, Portion, Reject, TimeOuts};
 
 /// The size in bytes up to which a part is never divided. If the upload of a smaller part fails, its size is not the
 /// cause.
-pub(super) const SMALL_PART: usize = 64 << 10;
+pub(super) const MAX_UNDIVIDED_PART_BYTES: usize = 64 << 10;
 /// The maximum memory of the objects of a piece.
-const PIECE_MEMORY: usize = 4 << 20;
+const MAX_PIECE_MEMORY_BYTES: usize = 4 << 20;
 const KIB: usize = 1 << 10;
 
 /// An estimate of how many bytes the connection to a store can carry in one upload.
 #[derive(Default)]
-pub(super) struct UploadSize {
+pub(super) struct UploadSizeLimit {
     pace: Pace,
     /// The current size limit of an upload, in KiB.
     portion: Portion,
@@ -28,11 +28,11 @@ pub(super) struct UploadSize {
     is_chosen: bool,
 }
 
-impl UploadSize {
+impl UploadSizeLimit {
     pub fn new(is_chosen: bool) -> Self {
-        UploadSize {
+        UploadSizeLimit {
             is_chosen,
-            ..UploadSize::default()
+            ..UploadSizeLimit::default()
         }
     }
 
@@ -48,7 +48,7 @@ impl UploadSize {
     /// True if `bytes` is clearly too much for one upload. It allows a margin, because the size of a piece is an
     /// estimate.
     pub fn is_exceeded_by(&self, bytes: usize) -> bool {
-        bytes > SMALL_PART && bytes / 3 * 2 > self.most()
+        bytes > MAX_UNDIVIDED_PART_BYTES && bytes / 3 * 2 > self.most()
     }
 
     pub fn note_upload(&mut self, bytes: usize, took: Duration) {
@@ -67,7 +67,7 @@ impl UploadSize {
 }
 
 /// The objects of a part that are not in a smaller part yet.
-pub(super) struct Pieces {
+pub(super) struct PartSplitter {
     pub reader: Box<dyn UnitReader>,
     pub objects: usize,
     /// The average stored bytes of an object; at least 1.
@@ -75,12 +75,14 @@ pub(super) struct Pieces {
     pub unreadable: Vec<Reject>,
 }
 
-impl Pieces {
+impl PartSplitter {
     /// The next objects, for a part of about `most` bytes or fewer.
     pub fn take(&mut self, most: usize) -> Result<Page> {
         let pieces = (self.objects * self.object_bytes).div_ceil(most).max(1);
         let wanted = self.objects.div_ceil(pieces);
-        let taken = self.reader.take(Budget::of(wanted as u32, PIECE_MEMORY))?;
+        let taken = self
+            .reader
+            .take(Budget::of(wanted as u32, MAX_PIECE_MEMORY_BYTES))?;
         let (Some(last), Some(left)) = (
             taken.keys.last(),
             self.objects.checked_sub(taken.keys.len()),

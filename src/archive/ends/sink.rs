@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use crate::archive::ends::pieces::{Pieces, SMALL_PART, UploadSize};
+use crate::archive::ends::pieces::{MAX_UNDIVIDED_PART_BYTES, PartSplitter, UploadSizeLimit};
 use crate::archive::index::{Hashing, Indexed};
 use crate::archive::layout::document::stream::StreamedDocument;
 use crate::archive::layout::{Encoder, UnitPlacement, UnitWriter};
@@ -50,7 +50,7 @@ pub struct ArchiveSink {
     /// The encoders of finished batches, to reuse their memory.
     idle: Mutex<Vec<Box<dyn Encoder>>>,
     is_poisoned: AtomicBool,
-    upload_size: Mutex<UploadSize>,
+    upload_size: Mutex<UploadSizeLimit>,
 }
 
 /// A batch that is being written.
@@ -71,7 +71,7 @@ pub struct Batch {
     /// True if the caller asks for smaller pieces of the batch before each attempt.
     is_divisible: bool,
     time_outs: TimeOuts,
-    pieces: Option<Pieces>,
+    pieces: Option<PartSplitter>,
 }
 
 impl Batch {
@@ -155,7 +155,7 @@ impl ArchiveSink {
             shape: shape.transpose()?,
             idle: Mutex::default(),
             is_poisoned: AtomicBool::new(false),
-            upload_size: Mutex::new(UploadSize::new(
+            upload_size: Mutex::new(UploadSizeLimit::new(
                 options.part_bytes > SinkOptions::default().part_bytes,
             )),
         })
@@ -216,7 +216,7 @@ impl ArchiveSink {
         let bytes = stored.len();
         let began = Instant::now();
         let placed = match self.writer.uploads() {
-            Some(uploads) if batch.is_divisible && bytes > SMALL_PART => {
+            Some(uploads) if batch.is_divisible && bytes > MAX_UNDIVIDED_PART_BYTES => {
                 uploads.offer(batch.lane, batch.seq, stored)
             }
             _ => self.writer.place(batch.lane, batch.seq, stored),
@@ -335,7 +335,7 @@ impl Sink for ArchiveSink {
         // One lock for both, so that the first piece is never the whole part.
         let size = self.upload_size.lock();
         if let Some(mut encoder) = batch.encoder.take_if(|_| size.is_exceeded_by(bytes)) {
-            batch.pieces = Some(Pieces {
+            batch.pieces = Some(PartSplitter {
                 reader: uploads.read_back(&mut *encoder)?,
                 objects: batch.count as usize,
                 object_bytes: bytes.div_ceil(batch.count as usize),

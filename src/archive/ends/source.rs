@@ -36,10 +36,10 @@ impl Archive {
     pub(crate) fn bytes_per_lane(&self) -> u64 {
         /// The bytes that are assumed for a unit of unknown size. A differential has several parts open, and a file of
         /// another program has no table of contents.
-        const ASSUMED_UNIT: u64 = 6 << 20;
+        const ASSUMED_UNIT_BYTES: u64 = 6 << 20;
         const PAGE: u64 = 4 << 20;
         if self.outline().features.base.is_some() {
-            return ASSUMED_UNIT + PAGE;
+            return ASSUMED_UNIT_BYTES + PAGE;
         }
         let trailer = self.trailer();
         let frames = trailer.into_iter().flat_map(|it| &it.integrity.frames);
@@ -50,7 +50,10 @@ impl Archive {
             it.length
                 .saturating_add(if is_shared(it) { 0 } else { PAGE })
         };
-        frames.map(with_page).max().unwrap_or(ASSUMED_UNIT + PAGE)
+        frames
+            .map(with_page)
+            .max()
+            .unwrap_or(ASSUMED_UNIT_BYTES + PAGE)
     }
 
     /// True for a document of this program that holds vectors.
@@ -104,7 +107,7 @@ impl ArchiveSource {
         let units = &self.archive.units;
         let lanes = u128::from(lanes);
         let weight = |at: u64| match units.objects(at) {
-            Some(objects) if self.is_wanted(at) => u128::from(objects),
+            Some(objects) if self.is_unit_selected(at) => u128::from(objects),
             _ => 0,
         };
         let total: u128 = (0..units.count()).map(weight).sum();
@@ -147,7 +150,7 @@ impl ArchiveSource {
         if index >= to {
             return Ok(empty_page(index, true));
         }
-        if ordinal == 0 && !self.is_wanted(index) {
+        if ordinal == 0 && !self.is_unit_selected(index) {
             return Ok(empty_page(index + 1, index + 1 >= to));
         }
         let mut unit = self.unit(lane.id, index, ordinal)?;
@@ -177,12 +180,17 @@ impl ArchiveSource {
     }
 
     /// False if the table of contents shows that nothing in the unit is selected; then the unit is not read.
-    fn is_wanted(&self, index: u64) -> bool {
+    fn is_unit_selected(&self, index: u64) -> bool {
         let frame = self.archive.frame(index);
         self.view.touches(index, frame, &self.selection)
     }
 
-    fn read_or_blame(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
+    fn read_naming_damaged_unit(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        budget: Budget,
+    ) -> Result<Page> {
         self.read(lane, cursor, budget)
             .map_err(|error| match cursor {
                 Cursor::At { frame, .. } => self.archive.blame(error, *frame),
@@ -235,7 +243,7 @@ impl Source for ArchiveSource {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        self.read_or_blame(lane, cursor, budget)
+        self.read_naming_damaged_unit(lane, cursor, budget)
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
@@ -250,7 +258,7 @@ impl Source for ArchiveSource {
             // Never more than in the batch: objects that are not selected are read one by one.
             let missing = (intent.count as usize).saturating_sub(found).max(1);
             let budget = Budget::of(missing as u32, usize::MAX);
-            let page = self.read_or_blame(lane, &cursor, budget)?;
+            let page = self.read_naming_damaged_unit(lane, &cursor, budget)?;
             all.extend(page.keys);
             unreadable.extend(page.unreadable);
             parts.push(page.objects);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::folder::part_format::PartFormat;
 use super::{Encoder, UnitReader};
-use crate::archive::encryption::{ENDING, Encryption, PrivateKey, keyring};
+use crate::archive::encryption::{ENCRYPTED_EXTENSION, Encryption, PrivateKey, keyring};
 use crate::archive::header::Header;
 use crate::error::Result;
 use crate::format::Codec;
@@ -32,7 +32,7 @@ impl PartFormat for Encrypted {
     }
 
     fn extension(&self) -> String {
-        self.plain.extension() + ENDING
+        self.plain.extension() + ENCRYPTED_EXTENSION
     }
 
     fn plain(&self) -> Option<&dyn PartFormat> {
@@ -40,7 +40,7 @@ impl PartFormat for Encrypted {
     }
 
     fn encoder(&self, header: &Header, part_bytes: u64) -> Result<Box<dyn Encoder>> {
-        Ok(Box::new(Encrypting {
+        Ok(Box::new(EncryptingEncoder {
             plain: self.plain.encoder(header, part_bytes)?,
             encryption: self.encryption.clone(),
             stored: None,
@@ -61,7 +61,7 @@ impl PartFormat for Encrypted {
     }
 }
 
-struct Encrypting {
+struct EncryptingEncoder {
     plain: Box<dyn Encoder>,
     encryption: Encryption,
     /// The encrypted bytes of the finished part, kept for a retry. Each encryption gives other bytes, but a write that
@@ -69,7 +69,7 @@ struct Encrypting {
     stored: Option<Vec<u8>>,
 }
 
-impl Visit for Encrypting {
+impl Visit for EncryptingEncoder {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.plain.object(key, times)
     }
@@ -87,7 +87,7 @@ impl Visit for Encrypting {
     }
 }
 
-impl Encoder for Encrypting {
+impl Encoder for EncryptingEncoder {
     fn is_full(&self) -> bool {
         self.plain.is_full()
     }

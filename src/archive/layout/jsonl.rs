@@ -3,7 +3,7 @@
 //! A part consists of one or more compressed frames, which plain tools decompress as one file.
 
 use super::folder::part_format::PartFormat;
-use super::lines::{Limit, LineEncoder, LineReader};
+use super::lines::{LineEncoder, LineReader, UnitSizeLimit};
 use super::{Encoder, UnitReader};
 use crate::archive::header::Header;
 use crate::error::Result;
@@ -32,7 +32,7 @@ impl PartFormat for JsonLines {
 
     fn encoder(&self, header: &Header, part_bytes: u64) -> Result<Box<dyn Encoder>> {
         let writer = LineEncoder::of_lines(header.collection.as_str());
-        let limit = Limit::Stored(part_bytes);
+        let limit = UnitSizeLimit::Stored(part_bytes);
         let encoder = LineEncoder::new(writer, self.0, Vec::new(), limit)?;
         Ok(Box::new(encoder))
     }

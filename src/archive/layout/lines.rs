@@ -13,11 +13,11 @@ use crate::model::{CollectionName, Key, Times};
 use crate::pipe::{Budget, Buffer, Buffers, Reject, Vector, Visit};
 
 /// Lines are compressed in pieces of this size, while they are in the CPU's cache.
-const CHUNK: usize = 256 << 10;
+const COMPRESSION_CHUNK_BYTES: usize = 256 << 10;
 
 /// When a unit is full.
 #[derive(Clone, Copy)]
-pub(super) enum Limit {
+pub(super) enum UnitSizeLimit {
     /// A unit is full at this number of bytes of text.
     Text(usize),
     /// A unit is full at this number of compressed bytes.
@@ -32,11 +32,16 @@ pub(super) struct LineEncoder {
     opening: Vec<u8>,
     stored: Vec<u8>,
     text_bytes: usize,
-    limit: Limit,
+    limit: UnitSizeLimit,
 }
 
 impl LineEncoder {
-    pub fn new(writer: LineWriter, codec: Codec, opening: Vec<u8>, limit: Limit) -> Result<Self> {
+    pub fn new(
+        writer: LineWriter,
+        codec: Codec,
+        opening: Vec<u8>,
+        limit: UnitSizeLimit,
+    ) -> Result<Self> {
         Ok(LineEncoder {
             writer,
             encoder: format::Encoder::new(codec)?,
@@ -58,11 +63,13 @@ impl LineEncoder {
     }
 
     fn compress(&mut self) -> Result<()> {
-        if let Limit::Stored(bytes) = self.limit
+        if let UnitSizeLimit::Stored(bytes) = self.limit
             && self.stored.capacity() == 0
         {
             // A growing buffer may take up to twice the memory that it needs.
-            let room = usize::try_from(bytes).unwrap_or(CHUNK).min(8 << 20);
+            let room = usize::try_from(bytes)
+                .unwrap_or(COMPRESSION_CHUNK_BYTES)
+                .min(8 << 20);
             self.stored.reserve_exact(room + room / 8);
         }
         self.encoder.write(self.writer.text(), &mut self.stored)?;
@@ -87,7 +94,7 @@ impl Visit for LineEncoder {
 
     fn end(&mut self) -> Result<()> {
         self.writer.end()?;
-        if self.writer.text().len() >= CHUNK {
+        if self.writer.text().len() >= COMPRESSION_CHUNK_BYTES {
             self.compress()
         } else {
             Ok(())
@@ -98,8 +105,8 @@ impl Visit for LineEncoder {
 impl Encoder for LineEncoder {
     fn is_full(&self) -> bool {
         match self.limit {
-            Limit::Text(bytes) => self.text_bytes + self.writer.text().len() >= bytes,
-            Limit::Stored(bytes) => self.stored.len() as u64 >= bytes,
+            UnitSizeLimit::Text(bytes) => self.text_bytes + self.writer.text().len() >= bytes,
+            UnitSizeLimit::Stored(bytes) => self.stored.len() as u64 >= bytes,
         }
     }
 
@@ -152,7 +159,7 @@ impl UnitReader for LineReader {
             let Some(line) = self.lines.next_line()? else {
                 break;
             };
-            push(line, self.own.as_ref(), &mut lines, &mut unreadable)?;
+            push_or_reject(line, self.own.as_ref(), &mut lines, &mut unreadable)?;
         }
         Ok(taken(lines, unreadable))
     }
@@ -186,7 +193,7 @@ pub(super) fn has_room(lines: &Lines, unreadable: &[Reject], budget: Budget) -> 
 }
 
 /// Adds an object to `lines`, or to `unreadable` if it belongs to another collection than `own`.
-pub(super) fn push(
+pub(super) fn push_or_reject(
     object: &str,
     own: Option<&CollectionName>,
     lines: &mut Lines,

@@ -10,21 +10,21 @@ use crate::pipe::{Buffer, Buffers};
 
 /// The maximum size of a unit, in bytes. A unit is read as a whole. This program writes no larger one, so a larger one
 /// is refused.
-const MAX_UNIT: u64 = 1 << 30;
+const MAX_UNIT_BYTES: u64 = 1 << 30;
 
 /// Creates a reader for the stored bytes of unit `index`, whose hash was checked.
-pub(super) type Decode =
+pub(super) type OpenUnitReader =
     Box<dyn Fn(u64, Buffer, &Buffers) -> Result<Box<dyn UnitReader>> + Send + Sync>;
 
 pub(super) struct SealedUnits {
     at: Location,
     trailer: Arc<Trailer>,
-    decode: Decode,
+    decode: OpenUnitReader,
     buffers: Buffers,
 }
 
 impl SealedUnits {
-    pub fn new(at: &Location, trailer: &Arc<Trailer>, decode: Decode) -> Self {
+    pub fn new(at: &Location, trailer: &Arc<Trailer>, decode: OpenUnitReader) -> Self {
         SealedUnits {
             at: at.clone(),
             trailer: trailer.clone(),
@@ -46,16 +46,16 @@ impl SealedUnits {
     /// The stored bytes of a frame, with a correct hash.
     fn checked_bytes(&self, index: u64) -> Result<Buffer> {
         let frame = self.frame(index)?;
-        let stored = self.stored(frame)?;
+        let stored = self.read_stored_bytes(frame)?;
         let hash = blake3::hash(stored.as_slice());
         if *hash.as_bytes() == frame.blake3.0 {
             Ok(stored)
         } else {
-            Err(wrong_hash(&hash, frame))
+            Err(wrong_hash_error(&hash, frame))
         }
     }
 
-    fn stored(&self, frame: &Frame) -> Result<Buffer> {
+    fn read_stored_bytes(&self, frame: &Frame) -> Result<Buffer> {
         let (key, offset) = match frame.path.as_str() {
             "" => (self.at.key.clone(), frame.offset),
             path => (self.at.within(path), 0),
@@ -64,7 +64,7 @@ impl SealedUnits {
         if offset.saturating_add(frame.length) > handle.length()? {
             return Err(damaged("the file is truncated"));
         }
-        if frame.length > MAX_UNIT {
+        if frame.length > MAX_UNIT_BYTES {
             return Err(damaged(format!(
                 "it has {} bytes, more than any frame has",
                 frame.length
@@ -76,7 +76,7 @@ impl SealedUnits {
     }
 }
 
-fn wrong_hash(hash: &blake3::Hash, frame: &Frame) -> Error {
+fn wrong_hash_error(hash: &blake3::Hash, frame: &Frame) -> Error {
     let said = blake3::Hash::from_bytes(frame.blake3.0).to_hex();
     damaged(format!(
         "its checksum is {}.., expected {}..",

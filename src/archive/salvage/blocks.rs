@@ -27,7 +27,8 @@ impl Blocks {
         let codec = Codec::parse(&header.options.compression)?;
         let mut input = BufReader::with_capacity(1 << 20, Stream::new(at.storage.read(&at.key)?));
         let start = head(codec, header, false).len() as u64;
-        std::io::copy(&mut input.by_ref().take(start), &mut std::io::sink()).doing(cannot_read)?;
+        std::io::copy(&mut input.by_ref().take(start), &mut std::io::sink())
+            .doing(read_failure_message)?;
         Ok(Blocks {
             input,
             codec,
@@ -55,7 +56,7 @@ impl Blocks {
                 .by_ref()
                 .take(1 << 20)
                 .read_to_end(&mut self.buffer);
-            self.is_at_end = read.doing(cannot_read)? == 0;
+            self.is_at_end = read.doing(read_failure_message)? == 0;
         }
     }
 
@@ -72,6 +73,6 @@ impl Blocks {
     }
 }
 
-fn cannot_read() -> String {
+fn read_failure_message() -> String {
     "cannot read the archive".to_owned()
 }

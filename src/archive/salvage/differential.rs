@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::remains::{Remains, read_remaining_bytes};
-use crate::archive::formats::{envelope, envelope_of_base};
+use super::remains::{DamagedBlockReader, read_remaining_bytes};
+use crate::archive::formats::{envelope_of_base, read_envelope};
 use crate::archive::layout::differential::{Rescue, Sources};
 use crate::archive::layout::folder::manifest::Head;
 use crate::archive::layout::folder::version_2::Unlocked;
@@ -28,7 +28,7 @@ pub(super) fn open(
     head: Head,
     doubts: &Arc<Mutex<Doubts>>,
 ) -> Result<LayoutContents> {
-    let own = envelope(at, head)?;
+    let own = read_envelope(at, head)?;
     let base = own.outline.features.base.clone();
     let own = own.unlock()?;
     let Some(base) = base else {
@@ -36,8 +36,8 @@ pub(super) fn open(
     };
     let at_base = Location::new(&at.storage, &base.name);
     let base = envelope_of_base(at, &base)?.unlock()?;
-    let of_base = rescue(at_base, &base, doubts.clone(), false);
-    let of_changes = rescue(at.clone(), &own, doubts.clone(), true);
+    let of_base = damaged_part_rescuer(at_base, &base, doubts.clone(), false);
+    let of_changes = damaged_part_rescuer(at.clone(), &own, doubts.clone(), true);
     let doubts = doubts.clone();
     Ok(own.into_contents_with(Some(base), |mut sources: Sources| {
         sources.base.rescue = Some(of_base);
@@ -54,7 +54,7 @@ pub(super) fn open(
     }))
 }
 
-fn rescue(
+fn damaged_part_rescuer(
     at: Location,
     archive: &Unlocked,
     doubts: Arc<Mutex<Doubts>>,
@@ -68,19 +68,20 @@ fn rescue(
             // What follows the damage is counted as missing.
             let _ = key.decrypt(&std::mem::take(&mut bytes), &mut bytes);
         }
-        let block = Remains::of(&header, &[&header.definition])?.read_sorted(&bytes, frame)?;
+        let block =
+            DamagedBlockReader::of(&header, &[&header.definition])?.read_sorted(&bytes, frame)?;
         let mut doubts = doubts.lock();
         doubts.unchecked += block.unchecked;
         if has_changes {
             doubts.lost_changes += frame.count.saturating_sub(block.count());
         }
-        Ok(Box::new(Rescued(block.objects.into_iter())) as Box<dyn UnitReader>)
+        Ok(Box::new(RescuedPages(block.objects.into_iter())) as Box<dyn UnitReader>)
     })
 }
 
-struct Rescued(std::vec::IntoIter<UnitPage>);
+struct RescuedPages(std::vec::IntoIter<UnitPage>);
 
-impl UnitReader for Rescued {
+impl UnitReader for RescuedPages {
     fn take(&mut self, _: Budget) -> Result<UnitPage> {
         Ok(self
             .0

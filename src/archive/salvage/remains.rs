@@ -21,7 +21,7 @@ use crate::storage::if_found;
 pub(super) const MAX_BLOCK_BYTES: usize = 256 << 20;
 
 /// The members that an object in an archive can have.
-const MEMBERS: [&str; 8] = [
+const OBJECT_MEMBER_NAMES: [&str; 8] = [
     "id",
     "class",
     "properties",
@@ -56,7 +56,7 @@ impl Block {
 }
 
 /// Reads damaged blocks of one archive.
-pub(super) struct Remains {
+pub(super) struct DamagedBlockReader {
     header: Header,
     codec: Codec,
     class: String,
@@ -74,7 +74,7 @@ struct RecoveredObject {
     undefined: Vec<String>,
 }
 
-impl Remains {
+impl DamagedBlockReader {
     /// Creates a reader for the damaged blocks of an archive. `definitions` are those at the start and at the end of
     /// the backup, as far as they are known.
     pub fn of(header: &Header, definitions: &[&Definition]) -> Result<Self> {
@@ -83,7 +83,7 @@ impl Remains {
             let all = definition.properties()?.into_iter();
             properties.extend(all.map(|property| property.name));
         }
-        Ok(Remains {
+        Ok(DamagedBlockReader {
             header: header.clone(),
             codec: Codec::parse(&header.options.compression)?,
             class: serde_json::Value::from(header.collection.as_str()).to_string(),
@@ -150,7 +150,9 @@ impl Remains {
             return None;
         }
         let members = members_of(line)?;
-        let is_known = members.keys().all(|name| MEMBERS.contains(&name.as_str()));
+        let is_known = members
+            .keys()
+            .all(|name| OBJECT_MEMBER_NAMES.contains(&name.as_str()));
         let class = members.get("class").map(|class| class.get());
         if !is_known || class.is_some_and(|class| class != self.class) {
             return None;

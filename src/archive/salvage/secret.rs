@@ -1,6 +1,6 @@
 //! The keys that are needed to salvage an encrypted archive into another encrypted one.
 
-use crate::archive::encryption::{ENDING, Encryption, PrivateKey, keyring};
+use crate::archive::encryption::{ENCRYPTED_EXTENSION, Encryption, PrivateKey, keyring};
 use crate::archive::features::Features;
 use crate::archive::header::Header;
 use crate::archive::layout::Location;
@@ -11,16 +11,16 @@ use crate::format::Codec;
 use crate::model::Definition;
 
 /// The key pair of an archive, and its key files.
-pub(super) struct Secret {
+pub(super) struct ArchiveKeys {
     encryption: Encryption,
     key: PrivateKey,
     key_files: Vec<(String, Vec<u8>)>,
 }
 
-impl Secret {
+impl ArchiveKeys {
     pub fn of(at: &Location, encryption: Encryption) -> Result<Self> {
         let key_files = read_key_files(at)?;
-        Ok(Secret {
+        Ok(ArchiveKeys {
             key: keyring::unlock(&encryption, || Ok(key_files.clone()))?,
             encryption,
             key_files,
@@ -29,7 +29,7 @@ impl Secret {
 
     pub fn definition(&self, at: &Location) -> Result<Definition> {
         let mut text = Vec::new();
-        let stored = read_all(at, &format!("schema.json{ENDING}"))?;
+        let stored = read_all(at, &format!("schema.json{ENCRYPTED_EXTENSION}"))?;
         let decrypted = self.key.decrypt(&stored, &mut text);
         decrypted.map_err(|error| error.within("its schema"))?;
         Definition::parse(String::from_utf8_lossy(&text).into_owned())

@@ -13,12 +13,12 @@ use base64_simd::STANDARD;
 use jiff::SignedDuration;
 use jiff::civil::date;
 
+use super::damaged_parquet_error;
 use super::show::validated_json;
-use super::unreadable;
 use crate::error::{Error, Kind, Result};
 use crate::model::write_json_string;
 
-pub(super) const DAY: i128 = 86_400_000_000_000;
+pub(super) const NANOSECONDS_PER_DAY: i128 = 86_400_000_000_000;
 
 /// Appends the id in a row: text unchanged, 16 bytes as a UUID, a number as its digits.
 pub(super) fn write_id(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
@@ -26,19 +26,19 @@ pub(super) fn write_id(column: &ArrayRef, row: usize, out: &mut String) -> Resul
         out.push_str(texts.value(row));
         return Ok(());
     }
-    match binary(column, row) {
+    match binary_value(column, row) {
         Some(bytes) => match <[u8; 16]>::try_from(bytes) {
             Ok(uuid) if column.data_type() != &DataType::Binary => {
                 out.push_str(&uuid::Uuid::from_bytes(uuid).to_string());
             }
-            _ => out.push_str(std::str::from_utf8(bytes).map_err(unreadable)?),
+            _ => out.push_str(std::str::from_utf8(bytes).map_err(damaged_parquet_error)?),
         },
         None => write_value(column, row, out)?,
     }
     Ok(())
 }
 
-pub(super) fn binary(column: &ArrayRef, row: usize) -> Option<&[u8]> {
+pub(super) fn binary_value(column: &ArrayRef, row: usize) -> Option<&[u8]> {
     let fixed = column.as_fixed_size_binary_opt();
     let varied = column.as_binary_opt::<i32>();
     varied
@@ -53,7 +53,7 @@ pub(super) fn write_value(column: &ArrayRef, row: usize, out: &mut String) -> Re
         out.push_str("null");
         return Ok(());
     }
-    if let Some(bytes) = binary(column, row) {
+    if let Some(bytes) = binary_value(column, row) {
         out.push('"');
         STANDARD.encode_append(bytes, out);
         out.push('"');
@@ -89,7 +89,7 @@ pub(super) fn write_value(column: &ArrayRef, row: usize, out: &mut String) -> Re
         DataType::Decimal256(..) => write_decimal::<Decimal256Type>(column, row, out),
         DataType::Date32 => {
             let days = column.as_primitive::<Date32Type>().value(row);
-            write_time(i128::from(days) * DAY, out)?;
+            write_time(i128::from(days) * NANOSECONDS_PER_DAY, out)?;
         }
         DataType::Timestamp(unit, _) => write_time(nanoseconds(column, row, *unit)?, out)?,
         DataType::List(_) => {
@@ -103,12 +103,12 @@ pub(super) fn write_value(column: &ArrayRef, row: usize, out: &mut String) -> Re
         }
         DataType::Null => out.push_str("null"),
         DataType::Struct(_) => write_struct(column, row, out)?,
-        other => return Err(unsupported(other)),
+        other => return Err(unsupported_type_error(other)),
     }
     Ok(())
 }
 
-fn unsupported(data_type: &DataType) -> Error {
+fn unsupported_type_error(data_type: &DataType) -> Error {
     Error::new(
         Kind::Incompatible,
         format!("no property can have the type {data_type}"),
@@ -146,7 +146,7 @@ pub(super) fn nanoseconds(column: &ArrayRef, row: usize, unit: TimeUnit) -> Resu
         TimeUnit::Nanosecond => {
             i128::from(column.as_primitive::<TimestampNanosecondType>().value(row))
         }
-        TimeUnit::Second => return Err(unsupported(column.data_type())),
+        TimeUnit::Second => return Err(unsupported_type_error(column.data_type())),
     })
 }
 
@@ -186,16 +186,16 @@ pub(super) fn write_vector(column: &ArrayRef, row: usize, out: &mut String) -> R
         out.push_str(validated_json(texts.value(row))?);
         return Ok(());
     }
-    if let Some(bytes) = binary(column, row) {
+    if let Some(bytes) = binary_value(column, row) {
         write_value(column, row, out)?;
         return crate::pipe::check_length(bytes, None);
     }
     let Some(lists) = column.as_list_opt::<i32>() else {
-        return Err(unsupported(column.data_type()));
+        return Err(unsupported_type_error(column.data_type()));
     };
     let values = lists.value(row);
     let Some(rows) = values.as_list_opt::<i32>() else {
-        let numbers = floats(&values)?;
+        let numbers = to_f32_bytes(&values)?;
         out.push_str(&format!("\"{}\"", STANDARD.encode_to_string(numbers)));
         return Ok(());
     };
@@ -207,8 +207,9 @@ pub(super) fn write_vector(column: &ArrayRef, row: usize, out: &mut String) -> R
     let mut numbers = Vec::new();
     for row in rows.iter() {
         let row = row.filter(|row| row.len() == dimensions && dimensions > 0);
-        let row = row.ok_or_else(|| unreadable("the rows of a multi-vector differ in length"))?;
-        numbers.append(&mut floats(&row)?);
+        let row = row
+            .ok_or_else(|| damaged_parquet_error("the rows of a multi-vector differ in length"))?;
+        numbers.append(&mut to_f32_bytes(&row)?);
     }
     let base64 = STANDARD.encode_to_string(numbers);
     out.push_str(&match dimensions {
@@ -219,9 +220,9 @@ pub(super) fn write_vector(column: &ArrayRef, row: usize, out: &mut String) -> R
 }
 
 /// Converts numbers to the bytes of f32. Numbers of double precision are rounded like the server rounds them.
-fn floats(values: &ArrayRef) -> Result<Vec<u8>> {
+fn to_f32_bytes(values: &ArrayRef) -> Result<Vec<u8>> {
     if values.null_count() > 0 {
-        return Err(unreadable("a number is missing in it"));
+        return Err(damaged_parquet_error("a number is missing in it"));
     }
     let numbers: Vec<f32> = match values.data_type() {
         DataType::Float32 => values.as_primitive::<Float32Type>().values().to_vec(),
@@ -233,7 +234,7 @@ fn floats(values: &ArrayRef) -> Result<Vec<u8>> {
             let numbers = values.as_primitive::<Float16Type>().values();
             numbers.iter().map(|number| number.to_f32()).collect()
         }
-        other => return Err(unsupported(other)),
+        other => return Err(unsupported_type_error(other)),
     };
     Ok(numbers
         .iter()

@@ -11,12 +11,12 @@ use arrow_array::{Array, ArrayRef};
 use arrow_schema::{DataType, FieldRef, TimeUnit};
 use base64_simd::STANDARD;
 
-use super::any_value::{DAY, binary, nanoseconds, write_time, write_value};
+use super::any_value::{NANOSECONDS_PER_DAY, binary_value, nanoseconds, write_time, write_value};
 use crate::error::{Error, Kind, Result};
 use crate::model::write_json_string;
 
 /// A value that JSON has no type for. It is written as an object with one member whose name starts with `$`.
-pub(crate) enum Tagged {
+pub(crate) enum TaggedValue {
     Bytes(Vec<u8>),
     /// Bytes with the fixed length 16.
     Uuid(uuid::Uuid),
@@ -29,7 +29,7 @@ pub(crate) enum Tagged {
     Unreadable(String),
 }
 
-impl Tagged {
+impl TaggedValue {
     /// Parses a tagged value, such as `{"$day":"2024-03-01"}`. Returns `None` for any other JSON value.
     pub(crate) fn parse(json: &str) -> Option<Self> {
         let (tag, value) = json
@@ -39,18 +39,20 @@ impl Tagged {
         let bytes = || STANDARD.decode_to_vec(value.trim_matches('"')).ok();
         let text = || serde_json::from_str(value).ok();
         match tag {
-            "bytes" => bytes().map(Tagged::Bytes),
-            "uuid" => uuid::Uuid::from_slice(&bytes()?).ok().map(Tagged::Uuid),
-            "f32" => bytes().map(Tagged::F32),
-            "f64" => bytes().map(Tagged::F64),
-            "day" => text().map(Tagged::Day),
-            "unreadable" => text().map(Tagged::Unreadable),
+            "bytes" => bytes().map(TaggedValue::Bytes),
+            "uuid" => uuid::Uuid::from_slice(&bytes()?)
+                .ok()
+                .map(TaggedValue::Uuid),
+            "f32" => bytes().map(TaggedValue::F32),
+            "f64" => bytes().map(TaggedValue::F64),
+            "day" => text().map(TaggedValue::Day),
+            "unreadable" => text().map(TaggedValue::Unreadable),
             _ => None,
         }
     }
 }
 
-fn write_bytes(tag: &str, bytes: &[u8], out: &mut String) {
+fn write_tagged_bytes(tag: &str, bytes: &[u8], out: &mut String) {
     out.push_str(&format!("{{\"${tag}\":\""));
     STANDARD.encode_append(bytes, out);
     out.push_str("\"}");
@@ -96,9 +98,9 @@ impl Cells {
         if column.is_null(row) {
             return write_value(column, row, out);
         }
-        if let Some(bytes) = binary(column, row) {
+        if let Some(bytes) = binary_value(column, row) {
             let is_uuid = column.data_type() == &DataType::FixedSizeBinary(16);
-            write_bytes(if is_uuid { "uuid" } else { "bytes" }, bytes, out);
+            write_tagged_bytes(if is_uuid { "uuid" } else { "bytes" }, bytes, out);
             return Ok(());
         }
         if let Some(infinite) = float(column, row).filter(|it| it.is_infinite()) {
@@ -111,7 +113,8 @@ impl Cells {
             DataType::Date32 => {
                 let mut time = String::new();
                 write_time(
-                    i128::from(column.as_primitive::<Date32Type>().value(row)) * DAY,
+                    i128::from(column.as_primitive::<Date32Type>().value(row))
+                        * NANOSECONDS_PER_DAY,
                     &mut time,
                 )?;
                 out.push_str(&format!(
@@ -131,15 +134,15 @@ impl Cells {
                 }
                 write_time(time, out)?;
             }
-            DataType::Time32(TimeUnit::Millisecond) => write_clock(
+            DataType::Time32(TimeUnit::Millisecond) => write_time_of_day(
                 i128::from(column.as_primitive::<Time32MillisecondType>().value(row)) * 1_000_000,
                 out,
             )?,
-            DataType::Time64(TimeUnit::Microsecond) => write_clock(
+            DataType::Time64(TimeUnit::Microsecond) => write_time_of_day(
                 i128::from(column.as_primitive::<Time64MicrosecondType>().value(row)) * 1_000,
                 out,
             )?,
-            DataType::Time64(TimeUnit::Nanosecond) => write_clock(
+            DataType::Time64(TimeUnit::Nanosecond) => write_time_of_day(
                 i128::from(column.as_primitive::<Time64NanosecondType>().value(row)),
                 out,
             )?,
@@ -193,7 +196,7 @@ fn float(column: &ArrayRef, row: usize) -> Option<f64> {
 }
 
 /// Appends a time of day as text.
-fn write_clock(nanoseconds: i128, out: &mut String) -> Result<()> {
+fn write_time_of_day(nanoseconds: i128, out: &mut String) -> Result<()> {
     let mut time = String::new();
     write_time(nanoseconds, &mut time)?;
     let clock = time
@@ -211,7 +214,7 @@ fn write_floats(values: &ArrayRef, out: &mut String) -> bool {
         _ if values.null_count() > 0 => return false,
         DataType::Float32 => {
             let numbers = values.as_primitive::<Float32Type>().values().iter();
-            write_bytes(
+            write_tagged_bytes(
                 "f32",
                 &numbers.flat_map(|it| it.to_le_bytes()).collect::<Vec<u8>>(),
                 out,
@@ -219,7 +222,7 @@ fn write_floats(values: &ArrayRef, out: &mut String) -> bool {
         }
         DataType::Float64 => {
             let numbers = values.as_primitive::<Float64Type>().values().iter();
-            write_bytes(
+            write_tagged_bytes(
                 "f64",
                 &numbers.flat_map(|it| it.to_le_bytes()).collect::<Vec<u8>>(),
                 out,

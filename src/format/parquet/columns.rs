@@ -11,7 +11,9 @@ use parquet::schema::types::ColumnDescriptor;
 
 use super::scalars::{Scalar, UTC};
 use super::{
-    CREATED, EXACT, EXTRA, FIXED, ID, NAMED_VECTOR, PROPERTY, TENANT, UPDATED, VECTOR, unwritable,
+    CREATION_TIME_COLUMN, EXACT_JSON_PREFIX, FIXED_COLUMNS, ID_COLUMN, NAMED_VECTOR_PREFIX,
+    PROPERTY_PREFIX, TENANT_COLUMN, UNDECLARED_VALUES_COLUMN, UPDATE_TIME_COLUMN, VECTOR_COLUMN,
+    write_error,
 };
 use crate::error::Result;
 use crate::format::Codec;
@@ -37,22 +39,22 @@ impl ColumnType {
     fn arrow(self) -> DataType {
         match self {
             ColumnType::One(scalar) => scalar.arrow(),
-            ColumnType::List(scalar) => DataType::List(element(scalar.arrow())),
+            ColumnType::List(scalar) => DataType::List(list_element_field(scalar.arrow())),
             ColumnType::Json => DataType::Utf8,
         }
     }
 }
 
 /// The element type of a list. Elements are never null: a list with a null is stored as JSON.
-pub(super) fn element(data_type: DataType) -> FieldRef {
+pub(super) fn list_element_field(data_type: DataType) -> FieldRef {
     Arc::new(Field::new("element", data_type, false))
 }
 
 /// The type of a column with vectors, or with lists of vectors.
-pub(super) fn vectors(is_multi: bool) -> DataType {
-    let single = DataType::List(element(DataType::Float32));
+pub(super) fn vector_data_type(is_multi: bool) -> DataType {
+    let single = DataType::List(list_element_field(DataType::Float32));
     if is_multi {
-        DataType::List(element(single))
+        DataType::List(list_element_field(single))
     } else {
         single
     }
@@ -93,7 +95,7 @@ impl Columns {
                 true,
             ));
             if column_type != ColumnType::Json {
-                let name = format!("{EXACT}{}", property.name);
+                let name = format!("{EXACT_JSON_PREFIX}{}", property.name);
                 exact.push(Field::new(name, DataType::Utf8, true));
             }
             let place = columns.properties.len();
@@ -101,13 +103,13 @@ impl Columns {
             columns.property_places.insert(property.name, place);
         }
         for (name, is_multi) in definition.named_vectors()? {
-            let column = format!("{NAMED_VECTOR}{name}");
-            fields.push(Field::new(column, vectors(is_multi), true));
+            let column = format!("{NAMED_VECTOR_PREFIX}{name}");
+            fields.push(Field::new(column, vector_data_type(is_multi), true));
             columns.vector_places.insert(name, columns.vectors.len());
             columns.vectors.push(is_multi);
         }
         fields.append(&mut exact);
-        fields.push(Field::new(EXTRA, DataType::Utf8, true));
+        fields.push(Field::new(UNDECLARED_VALUES_COLUMN, DataType::Utf8, true));
         columns.schema = Arc::new(Schema::new(fields));
         columns.settings = settings(&columns.schema, codec)?;
         Ok(Arc::new(columns))
@@ -117,20 +119,22 @@ impl Columns {
 fn fixed_fields() -> Vec<Field> {
     let time = DataType::Timestamp(TimeUnit::Millisecond, Some(UTC.into()));
     vec![
-        Field::new(ID, DataType::Utf8, false),
-        Field::new(CREATED, time.clone(), false),
-        Field::new(UPDATED, time, false),
-        Field::new(TENANT, DataType::Utf8, true),
-        Field::new(VECTOR, vectors(false), true),
+        Field::new(ID_COLUMN, DataType::Utf8, false),
+        Field::new(CREATION_TIME_COLUMN, time.clone(), false),
+        Field::new(UPDATE_TIME_COLUMN, time, false),
+        Field::new(TENANT_COLUMN, DataType::Utf8, true),
+        Field::new(VECTOR_COLUMN, vector_data_type(false), true),
     ]
 }
 
 /// The column name for a property. Names that differ only in case count as equal, because several programs do not
 /// distinguish them.
 fn property_column(name: &str) -> String {
-    let is_taken = FIXED.iter().any(|fixed| fixed.eq_ignore_ascii_case(name));
+    let is_taken = FIXED_COLUMNS
+        .iter()
+        .any(|fixed| fixed.eq_ignore_ascii_case(name));
     if is_taken || name.contains(':') {
-        format!("{PROPERTY}{name}")
+        format!("{PROPERTY_PREFIX}{name}")
     } else {
         name.to_owned()
     }
@@ -145,7 +149,7 @@ const PAGE_BYTES: usize = 128 << 10;
 fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
     let leaves = ArrowSchemaConverter::new()
         .convert(schema)
-        .map_err(unwritable)?;
+        .map_err(write_error)?;
     let mut settings = WriterProperties::builder()
         .set_created_by(format!("elysiactl version {}", env!("CARGO_PKG_VERSION")))
         .set_compression(compression(codec))
@@ -163,7 +167,7 @@ fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
                 .set_column_compression(path.clone(), Compression::UNCOMPRESSED)
                 .set_column_encoding(path.clone(), Encoding::PLAIN);
         }
-        if root(leaf) == TENANT {
+        if top_level_name(leaf) == TENANT_COLUMN {
             settings = settings.set_column_dictionary_enabled(path.clone(), true);
         }
         if !has_useful_bounds(leaf, schema) {
@@ -173,29 +177,29 @@ fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
     Ok(settings.build())
 }
 
-fn root(leaf: &ColumnDescriptor) -> &str {
+fn top_level_name(leaf: &ColumnDescriptor) -> &str {
     leaf.path().parts().first().map_or("", String::as_str)
 }
 
 fn is_vector(leaf: &ColumnDescriptor) -> bool {
-    root(leaf) == VECTOR || root(leaf).starts_with(NAMED_VECTOR)
+    top_level_name(leaf) == VECTOR_COLUMN || top_level_name(leaf).starts_with(NAMED_VECTOR_PREFIX)
 }
 
 /// True if a reader can use the smallest and the largest value of the column.
 fn has_useful_bounds(leaf: &ColumnDescriptor, schema: &Schema) -> bool {
-    let name = root(leaf);
-    if name == EXTRA || name.starts_with(EXACT) {
+    let name = top_level_name(leaf);
+    if name == UNDECLARED_VALUES_COLUMN || name.starts_with(EXACT_JSON_PREFIX) {
         return false;
     }
     let has_exact = || {
-        let property = name.strip_prefix(PROPERTY).unwrap_or(name);
+        let property = name.strip_prefix(PROPERTY_PREFIX).unwrap_or(name);
         schema
-            .column_with_name(&format!("{EXACT}{property}"))
+            .column_with_name(&format!("{EXACT_JSON_PREFIX}{property}"))
             .is_some()
     };
     match schema.field_with_name(name).map(Field::data_type) {
         Ok(DataType::List(_) | DataType::Binary) | Err(_) => false,
-        Ok(_) => FIXED.contains(&name) || has_exact(),
+        Ok(_) => FIXED_COLUMNS.contains(&name) || has_exact(),
     }
 }
 

@@ -4,19 +4,19 @@
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::unreadable;
+use super::damaged_parquet_error;
 use crate::error::Result;
-use crate::format::read::members;
+use crate::format::read::for_each_member;
 use crate::pipe::{Visit, decode_vector};
 
 /// Properties and vectors as JSON, sorted by name.
 #[derive(Default)]
-pub(super) struct Extra {
+pub(super) struct UndeclaredValues {
     pub(super) properties: Vec<(String, String)>,
     pub(super) vectors: Vec<(Option<String>, String)>,
 }
 
-impl Extra {
+impl UndeclaredValues {
     pub(super) fn parse(json: &str) -> Result<Self> {
         #[derive(Deserialize)]
         struct Wire<'a> {
@@ -27,10 +27,10 @@ impl Extra {
             #[serde(borrow)]
             vectors: Option<&'a RawValue>,
         }
-        let wire: Wire<'_> = serde_json::from_str(json).map_err(unreadable)?;
-        let mut extra = Extra::default();
+        let wire: Wire<'_> = serde_json::from_str(json).map_err(damaged_parquet_error)?;
+        let mut extra = UndeclaredValues::default();
         if let Some(properties) = wire.properties {
-            members(properties.get(), |name, json| {
+            for_each_member(properties.get(), |name, json| {
                 extra.properties.push((name.to_owned(), json.to_owned()));
                 Ok(())
             })?;
@@ -39,7 +39,7 @@ impl Extra {
             extra.vectors.push((None, vector.get().to_owned()));
         }
         if let Some(vectors) = wire.vectors {
-            members(vectors.get(), |name, json| {
+            for_each_member(vectors.get(), |name, json| {
                 extra.vectors.push((Some(name.to_owned()), json.to_owned()));
                 Ok(())
             })?;
@@ -51,7 +51,7 @@ impl Extra {
 }
 
 /// Passes a vector of the column to `visit`.
-pub(super) fn show_vector(name: Option<&str>, json: &str, visit: &mut dyn Visit) -> Result<()> {
+pub(super) fn visit_vector(name: Option<&str>, json: &str, visit: &mut dyn Visit) -> Result<()> {
     match decode_vector(json, &mut Vec::new())? {
         Some(vector) => visit.vector(name, vector),
         None => Ok(()),

@@ -10,7 +10,7 @@ use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::KeyValue;
 use parquet::file::writer::SerializedFileWriter;
 
-use super::columns::{Columns, vectors};
+use super::columns::{Columns, vector_data_type};
 use super::vector_pages::VectorChunk;
 
 /// A Parquet file in memory that is being written.
@@ -99,5 +99,5 @@ impl FileWriter {
 }
 
 fn has_vectors(field: &Field) -> bool {
-    *field.data_type() == vectors(false)
+    *field.data_type() == vector_data_type(false)
 }

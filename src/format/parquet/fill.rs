@@ -8,17 +8,17 @@ use std::sync::Arc;
 use arrow_array::{Array, ArrayRef, Float32Array, ListArray};
 use arrow_buffer::{NullBuffer, NullBufferBuilder};
 
-use super::columns::{ColumnType, element};
+use super::columns::{ColumnType, list_element_field};
 use super::numbers::NumberStyle;
-use super::scalars::{Pieces, Scalars, offsets, take_and_reserve};
-use super::unwritable;
+use super::scalars::{ByteStrings, Scalars, offsets, take_and_reserve};
 use super::vector_pages::VectorChunk;
+use super::write_error;
 use crate::error::Result;
 
 /// Text or null for each row; null if the row was not set.
 #[derive(Default)]
 pub(super) struct TextColumn {
-    pieces: Pieces,
+    pieces: ByteStrings,
     nulls: Nulls,
 }
 
@@ -175,8 +175,8 @@ impl TypedColumn {
 }
 
 fn list(ends: &[usize], values: ArrayRef, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
-    let field = element(values.data_type().clone());
-    let lists = ListArray::try_new(field, offsets(ends)?, values, nulls).map_err(unwritable)?;
+    let field = list_element_field(values.data_type().clone());
+    let lists = ListArray::try_new(field, offsets(ends)?, values, nulls).map_err(write_error)?;
     Ok(Arc::new(lists))
 }
 

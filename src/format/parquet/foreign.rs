@@ -21,10 +21,10 @@ use parquet::file::reader::{ChunkReader, Length};
 
 use super::any_value::{write_id, write_value, write_vector};
 use super::cells::{Cells, with_microseconds};
-use super::pages::{CheckedPages, KeptError};
-use super::read::{batch_rows, catch_decoder_panic};
+use super::pages::{PageSizeGuard, ReadErrorSlot};
+use super::read::{catch_decoder_panic, rows_per_batch};
 use super::show::validated_json;
-use super::{NOTE, unreadable};
+use super::{FILE_METADATA_KEY, damaged_parquet_error};
 use crate::error::{Error, Kind, Result};
 use crate::format::line::write_string;
 
@@ -43,10 +43,10 @@ impl Input for Bytes {
     }
 
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
-        let start = usize::try_from(offset).map_err(unreadable)?;
+        let start = usize::try_from(offset).map_err(damaged_parquet_error)?;
         let end = start.saturating_add(buffer.len());
         let part = self.get(start..end);
-        buffer.copy_from_slice(part.ok_or_else(|| unreadable("the file is truncated"))?);
+        buffer.copy_from_slice(part.ok_or_else(|| damaged_parquet_error("the file is truncated"))?);
         Ok(())
     }
 }
@@ -65,8 +65,8 @@ pub struct ForeignReader {
     batches: ParquetRecordBatchReader,
     /// Reads the columns with INT96 times again, with nanoseconds; with the indexes of these columns.
     fine: Option<(ParquetRecordBatchReader, Vec<usize>)>,
-    kept_error: KeptError,
-    roles: Vec<Role>,
+    kept_error: ReadErrorSlot,
+    roles: Vec<ColumnRole>,
     /// The columns of the batch that is read, its number of rows, and how many of them were read.
     current: Vec<Cells>,
     rows: usize,
@@ -111,7 +111,7 @@ impl RangeIndex {
 
 /// The role of a column in an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Role {
+enum ColumnRole {
     Id,
     Vector,
     Property(String),
@@ -140,7 +140,7 @@ impl ForeignReader {
     /// The names of the columns that [`ForeignReader::open_table`] turns into top-level members.
     pub(crate) fn cell_names(&self) -> impl Iterator<Item = &str> {
         self.roles.iter().filter_map(|role| match role {
-            Role::Cell(name) => Some(name.as_str()),
+            ColumnRole::Cell(name) => Some(name.as_str()),
             _ => None,
         })
     }
@@ -151,10 +151,10 @@ impl ForeignReader {
     }
 
     fn open_as(input: Arc<dyn Input>, names: Option<&ColumnNames>) -> Result<Self> {
-        let kept_error = KeptError::default();
+        let kept_error = ReadErrorSlot::default();
         let input = || {
-            CheckedPages(
-                Chunks(input.clone(), kept_error.clone()),
+            PageSizeGuard(
+                InputChunkReader(input.clone(), kept_error.clone()),
                 kept_error.clone(),
             )
         };
@@ -170,7 +170,8 @@ impl ForeignReader {
         };
         // pyarrow keeps our note when it saves an edited part, but names itself as the writer.
         let writer = metadata.file_metadata().created_by();
-        if note(NOTE).is_some() && writer.is_none_or(|it| it.starts_with("elysiactl")) {
+        if note(FILE_METADATA_KEY).is_some() && writer.is_none_or(|it| it.starts_with("elysiactl"))
+        {
             let message = "the file is a part of an archive of elysiactl";
             return Err(Error::new(Kind::Incompatible, message)
                 .with_hint("restore the folder that has a `manifest.json`"));
@@ -181,7 +182,7 @@ impl ForeignReader {
             .iter()
             .map(|field| field.name().as_str())
             .collect();
-        let collection = if is_export(&columns) {
+        let collection = if is_server_export(&columns) {
             note("collection")
         } else {
             None
@@ -196,16 +197,17 @@ impl ForeignReader {
             (None, Some(names)) => roles(&columns, names)?,
             (None, None) => columns
                 .iter()
-                .map(|name| Role::Cell((*name).to_owned()))
+                .map(|name| ColumnRole::Cell((*name).to_owned()))
                 .collect(),
         };
-        let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;
+        let count =
+            u64::try_from(metadata.file_metadata().num_rows()).map_err(damaged_parquet_error)?;
         let index = if collection.is_none() && names.is_none() {
             note("pandas").and_then(|note| RangeIndex::of(&note, &columns, count))
         } else {
             None
         };
-        let rows = batch_rows(&metadata, count, 0);
+        let rows = rows_per_batch(&metadata, count, 0);
         let builder = |file| {
             ParquetRecordBatchReaderBuilder::new_with_metadata(input(), file).with_batch_size(rows)
         };
@@ -269,14 +271,14 @@ impl ForeignReader {
         }
         line.add_row(&self.roles, &self.current, row)?;
         match self.roles.first() {
-            Some(Role::Cell(_)) => self
+            Some(ColumnRole::Cell(_)) => self
                 .line
                 .extend([b"{", line.properties.as_bytes(), b"}"].concat()),
             _ => line.write(&mut self.line, self.tenant.as_deref()),
         }
         std::str::from_utf8(&self.line)
             .map(Some)
-            .map_err(unreadable)
+            .map_err(damaged_parquet_error)
     }
 
     /// Skips the next `count` objects, or all that are left.
@@ -306,7 +308,8 @@ impl ForeignReader {
                 let fine = catch_decoder_panic(|| reader.next().transpose())
                     .map_err(|error| self.kept_error.explain(error))?
                     .filter(|it| it.num_rows() == self.rows);
-                let fine = fine.ok_or_else(|| unreadable("the columns differ in length"))?;
+                let fine =
+                    fine.ok_or_else(|| damaged_parquet_error("the columns differ in length"))?;
                 for (index, values) in indexes.iter().zip(fine.columns()) {
                     self.current[*index].fine = Some(values.clone());
                 }
@@ -321,25 +324,25 @@ impl ForeignReader {
 }
 
 /// True if the file has the columns of the server's export.
-fn is_export(columns: &[&str]) -> bool {
+fn is_server_export(columns: &[&str]) -> bool {
     ["id", "creation_time", "update_time", "properties"]
         .iter()
         .all(|name| columns.contains(name))
 }
 
-fn export_role(name: &str) -> Role {
+fn export_role(name: &str) -> ColumnRole {
     match name {
-        "id" => Role::Id,
-        "creation_time" => Role::Time("creationTimeUnix"),
-        "update_time" => Role::Time("lastUpdateTimeUnix"),
-        "vector" => Role::Vector,
-        "named_vectors" | "multi_vectors" => Role::Vectors,
-        "properties" => Role::Properties,
-        other => Role::Property(other.to_owned()),
+        "id" => ColumnRole::Id,
+        "creation_time" => ColumnRole::Time("creationTimeUnix"),
+        "update_time" => ColumnRole::Time("lastUpdateTimeUnix"),
+        "vector" => ColumnRole::Vector,
+        "named_vectors" | "multi_vectors" => ColumnRole::Vectors,
+        "properties" => ColumnRole::Properties,
+        other => ColumnRole::Property(other.to_owned()),
     }
 }
 
-fn roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<Role>> {
+fn roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<ColumnRole>> {
     let listed = || {
         columns
             .iter()
@@ -377,11 +380,11 @@ fn roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<Role>> {
         None => usual(&["vector"]),
     };
     let role = |name: &&str| match *name {
-        name if name == id => Role::Id,
-        name if Some(name) == vector.as_deref() => Role::Vector,
-        "properties" => Role::Properties,
-        "vectors" | "named_vectors" => Role::Vectors,
-        name => Role::Property(name.to_owned()),
+        name if name == id => ColumnRole::Id,
+        name if Some(name) == vector.as_deref() => ColumnRole::Vector,
+        "properties" => ColumnRole::Properties,
+        "vectors" | "named_vectors" => ColumnRole::Vectors,
+        name => ColumnRole::Property(name.to_owned()),
     };
     Ok(columns.iter().map(role).collect())
 }
@@ -397,7 +400,7 @@ struct Line {
 }
 
 impl Line {
-    fn add_row(&mut self, roles: &[Role], columns: &[Cells], row: usize) -> Result<()> {
+    fn add_row(&mut self, roles: &[ColumnRole], columns: &[Cells], row: usize) -> Result<()> {
         for (role, column) in roles.iter().zip(columns) {
             if column.values.is_null(row) {
                 continue;
@@ -408,7 +411,7 @@ impl Line {
         Ok(())
     }
 
-    fn add(&mut self, role: &Role, cells: &Cells, row: usize) -> Result<()> {
+    fn add(&mut self, role: &ColumnRole, cells: &Cells, row: usize) -> Result<()> {
         let column = &cells.values;
         // JSON text may be stored as text or as bytes, like an id.
         let text = || {
@@ -416,25 +419,27 @@ impl Line {
             write_id(column, row, &mut text).map(|()| text)
         };
         match role {
-            Role::Id => write_id(column, row, &mut self.id)?,
-            Role::Vector => write_vector(column, row, &mut self.vector)?,
-            Role::Property(name) | Role::Cell(name) => {
+            ColumnRole::Id => write_id(column, row, &mut self.id)?,
+            ColumnRole::Vector => write_vector(column, row, &mut self.vector)?,
+            ColumnRole::Property(name) | ColumnRole::Cell(name) => {
                 let mut json = String::new();
                 match role {
-                    Role::Cell(_) => cells.write(row, &mut json),
+                    ColumnRole::Cell(_) => cells.write(row, &mut json),
                     _ => write_value(column, row, &mut json)?,
                 }
                 if json != "null" {
                     push_member(&mut self.properties, name, &json);
                 }
             }
-            Role::Time(name) => {
+            ColumnRole::Time(name) => {
                 let mut json = String::new();
                 write_value(column, row, &mut json)?;
                 self.times.push_str(&format!(",\"{name}\":{json}"));
             }
-            Role::Properties => push_members(&mut self.properties, validated_json(&text()?)?)?,
-            Role::Vectors => push_members(&mut self.vectors, validated_json(&text()?)?)?,
+            ColumnRole::Properties => {
+                push_members(&mut self.properties, validated_json(&text()?)?)?
+            }
+            ColumnRole::Vectors => push_members(&mut self.vectors, validated_json(&text()?)?)?,
         }
         Ok(())
     }
@@ -463,15 +468,15 @@ impl Line {
     }
 }
 
-impl std::fmt::Display for Role {
+impl std::fmt::Display for ColumnRole {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Role::Id => f.write_str("the id"),
-            Role::Vector => f.write_str("the vector"),
-            Role::Vectors => f.write_str("the named vectors"),
-            Role::Properties => f.write_str("the properties"),
-            Role::Property(name) | Role::Cell(name) => write!(f, "property `{name}`"),
-            Role::Time(name) => write!(f, "`{name}`"),
+            ColumnRole::Id => f.write_str("the id"),
+            ColumnRole::Vector => f.write_str("the vector"),
+            ColumnRole::Vectors => f.write_str("the named vectors"),
+            ColumnRole::Properties => f.write_str("the properties"),
+            ColumnRole::Property(name) | ColumnRole::Cell(name) => write!(f, "property `{name}`"),
+            ColumnRole::Time(name) => write!(f, "`{name}`"),
         }
     }
 }
@@ -494,7 +499,7 @@ fn push_members(members: &mut String, object: &str) -> Result<()> {
     let inner = match inner {
         Some(inner) => inner.trim(),
         None if object == "null" => "",
-        None => return Err(unreadable("it is not a JSON object")),
+        None => return Err(damaged_parquet_error("it is not a JSON object")),
     };
     if !inner.is_empty() {
         members.push_str(if members.is_empty() { "" } else { "," });
@@ -504,11 +509,11 @@ fn push_members(members: &mut String, object: &str) -> Result<()> {
 }
 
 /// Adapts an [`Input`] to the Parquet reader.
-struct Chunks(Arc<dyn Input>, KeptError);
+struct InputChunkReader(Arc<dyn Input>, ReadErrorSlot);
 
 struct ChunkStream {
     input: Arc<dyn Input>,
-    kept_error: KeptError,
+    kept_error: ReadErrorSlot,
     offset: u64,
 }
 
@@ -524,13 +529,13 @@ impl Read for ChunkStream {
     }
 }
 
-impl Length for Chunks {
+impl Length for InputChunkReader {
     fn len(&self) -> u64 {
         self.0.length()
     }
 }
 
-impl ChunkReader for Chunks {
+impl ChunkReader for InputChunkReader {
     type T = BufReader<ChunkStream>;
 
     fn get_read(&self, offset: u64) -> parquet::errors::Result<Self::T> {

@@ -34,41 +34,48 @@ mod tests;
 mod vector_pages;
 mod write;
 
-pub(crate) use cells::Tagged;
+pub(crate) use cells::TaggedValue;
 pub use columns::Columns;
 pub use foreign::{ColumnNames, ForeignReader, Input};
-pub(crate) use own_names::{OwnColumn, OwnNames};
+pub(crate) use own_names::{ArchiveColumn, ArchiveColumnNames};
 pub use read::{PartReader, Rows};
 pub use write::PartWriter;
 
 use super::damaged;
 use crate::error::Error;
 
-/// The version of the column layout, stored under [`NOTE`] in the metadata of a file.
-const VERSION: &str = "1.0";
+/// The version of the column layout, stored under [`FILE_METADATA_KEY`] in the metadata of a file.
+const COLUMN_LAYOUT_VERSION: &str = "1.0";
 
 /// The key in the file metadata whose value tells how to read the file.
-const NOTE: &str = "elysiactl";
+const FILE_METADATA_KEY: &str = "elysiactl";
 
-const ID: &str = "id";
-const CREATED: &str = "creation_time";
-const UPDATED: &str = "update_time";
-const TENANT: &str = "tenant";
-const VECTOR: &str = "vector";
-const EXTRA: &str = "extra";
-const FIXED: [&str; 6] = [ID, CREATED, UPDATED, TENANT, VECTOR, EXTRA];
+const ID_COLUMN: &str = "id";
+const CREATION_TIME_COLUMN: &str = "creation_time";
+const UPDATE_TIME_COLUMN: &str = "update_time";
+const TENANT_COLUMN: &str = "tenant";
+const VECTOR_COLUMN: &str = "vector";
+const UNDECLARED_VALUES_COLUMN: &str = "extra";
+const FIXED_COLUMNS: [&str; 6] = [
+    ID_COLUMN,
+    CREATION_TIME_COLUMN,
+    UPDATE_TIME_COLUMN,
+    TENANT_COLUMN,
+    VECTOR_COLUMN,
+    UNDECLARED_VALUES_COLUMN,
+];
 
-const NAMED_VECTOR: &str = "vector:";
-const EXACT: &str = "exact:";
-const PROPERTY: &str = "property:";
+const NAMED_VECTOR_PREFIX: &str = "vector:";
+const EXACT_JSON_PREFIX: &str = "exact:";
+const PROPERTY_PREFIX: &str = "property:";
 
-fn unwritable(cause: impl std::fmt::Display) -> Error {
+fn write_error(cause: impl std::fmt::Display) -> Error {
     Error::new(
         crate::error::Kind::Failed,
         format!("cannot write a Parquet file: {cause}"),
     )
 }
 
-fn unreadable(cause: impl std::fmt::Display) -> Error {
+fn damaged_parquet_error(cause: impl std::fmt::Display) -> Error {
     damaged(format!("the Parquet data are damaged: {cause}"))
 }

@@ -41,7 +41,7 @@ impl NumberStyle {
             .parse()
             .ok()
             .filter(|number: &f64| number.is_finite())?;
-        let fits = |style: NumberStyle| is_written(token, |out| style.write_to(number, out));
+        let fits = |style: NumberStyle| writes_exactly(token, |out| style.write_to(number, out));
         match self {
             NumberStyle::Open => match (fits(NumberStyle::Point), fits(NumberStyle::Whole)) {
                 (true, true) => {}
@@ -77,15 +77,15 @@ impl NumberStyle {
 }
 
 /// True if `write` writes exactly this text. Allocates nothing.
-fn is_written(text: &str, write: impl FnOnce(&mut Expected<'_>) -> fmt::Result) -> bool {
-    let mut rest = Expected(text);
+fn writes_exactly(text: &str, write: impl FnOnce(&mut ComparingWriter<'_>) -> fmt::Result) -> bool {
+    let mut rest = ComparingWriter(text);
     write(&mut rest).is_ok() && rest.0.is_empty()
 }
 
 /// A writer that compares its input with the expected text, and fails at the first difference.
-struct Expected<'a>(&'a str);
+struct ComparingWriter<'a>(&'a str);
 
-impl Write for Expected<'_> {
+impl Write for ComparingWriter<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.0 = self.0.strip_prefix(text).ok_or(fmt::Error)?;
         Ok(())
@@ -105,7 +105,7 @@ pub(super) fn read_date(text: &str) -> Option<i64> {
     }
     let date: Timestamp = text.parse().ok()?;
     let nanoseconds = i64::try_from(date.as_nanosecond()).ok()?;
-    is_written(text, |out| write!(out, "{date}")).then_some(nanoseconds)
+    writes_exactly(text, |out| write!(out, "{date}")).then_some(nanoseconds)
 }
 
 /// Appends the date for this number of nanoseconds since 1970.

@@ -1,10 +1,13 @@
 //! Recognises the columns of an archive in a table that another program has saved again, for example after an edit.
 
-use super::{CREATED, EXACT, EXTRA, FIXED, ID, NAMED_VECTOR, PROPERTY, UPDATED};
+use super::{
+    CREATION_TIME_COLUMN, EXACT_JSON_PREFIX, FIXED_COLUMNS, ID_COLUMN, NAMED_VECTOR_PREFIX,
+    PROPERTY_PREFIX, UNDECLARED_VALUES_COLUMN, UPDATE_TIME_COLUMN,
+};
 
 /// What a column of an archive holds, if its name is not that of a property, the id, the tenant or the vector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OwnColumn<'a> {
+pub(crate) enum ArchiveColumn<'a> {
     Created,
     Updated,
     Extra,
@@ -16,22 +19,23 @@ pub(crate) enum OwnColumn<'a> {
 /// Tells from a table's column names whether it comes from an archive, and which properties are named like a fixed
 /// column. The default is a table that does not come from an archive.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct OwnNames {
+pub(crate) struct ArchiveColumnNames {
     pub is_ours: bool,
     /// For each fixed column, whether the table has a separate column for a property with the same name.
-    has_namesake: [bool; FIXED.len()],
+    has_namesake: [bool; FIXED_COLUMNS.len()],
 }
 
-impl OwnNames {
+impl ArchiveColumnNames {
     pub fn of<'a>(names: impl Iterator<Item = &'a str>) -> Self {
-        let mut found = OwnNames::default();
+        let mut found = ArchiveColumnNames::default();
         let mut fixed = 0;
         for name in names {
-            fixed += usize::from([ID, CREATED, UPDATED].contains(&name));
-            let column = prefixed(name);
+            fixed +=
+                usize::from([ID_COLUMN, CREATION_TIME_COLUMN, UPDATE_TIME_COLUMN].contains(&name));
+            let column = parse_prefixed_column(name);
             found.is_ours |= column.is_some() || fixed == 3;
-            if let Some(OwnColumn::Property(name) | OwnColumn::Exact(name)) = column {
-                for (fixed, has_namesake) in FIXED.iter().zip(&mut found.has_namesake) {
+            if let Some(ArchiveColumn::Property(name) | ArchiveColumn::Exact(name)) = column {
+                for (fixed, has_namesake) in FIXED_COLUMNS.iter().zip(&mut found.has_namesake) {
                     *has_namesake |= fixed.eq_ignore_ascii_case(name);
                 }
             }
@@ -41,29 +45,29 @@ impl OwnNames {
 
     /// True if `name` is a fixed column, such as `id`, and a property with the same name has a separate column.
     pub fn has_namesake(self, name: &str) -> bool {
-        FIXED
+        FIXED_COLUMNS
             .iter()
             .zip(self.has_namesake)
             .any(|(fixed, has_namesake)| has_namesake && *fixed == name)
     }
 
-    pub fn column(self, name: &str) -> Option<OwnColumn<'_>> {
+    pub fn column(self, name: &str) -> Option<ArchiveColumn<'_>> {
         match name {
             _ if !self.is_ours => None,
-            CREATED => Some(OwnColumn::Created),
-            UPDATED => Some(OwnColumn::Updated),
-            EXTRA => Some(OwnColumn::Extra),
-            name => prefixed(name),
+            CREATION_TIME_COLUMN => Some(ArchiveColumn::Created),
+            UPDATE_TIME_COLUMN => Some(ArchiveColumn::Updated),
+            UNDECLARED_VALUES_COLUMN => Some(ArchiveColumn::Extra),
+            name => parse_prefixed_column(name),
         }
     }
 }
 
-fn prefixed(name: &str) -> Option<OwnColumn<'_>> {
+fn parse_prefixed_column(name: &str) -> Option<ArchiveColumn<'_>> {
     let after = |prefix| name.strip_prefix(prefix).filter(|rest| !rest.is_empty());
-    after(PROPERTY)
-        .map(OwnColumn::Property)
-        .or_else(|| after(EXACT).map(OwnColumn::Exact))
-        .or_else(|| after(NAMED_VECTOR).map(OwnColumn::Vector))
+    after(PROPERTY_PREFIX)
+        .map(ArchiveColumn::Property)
+        .or_else(|| after(EXACT_JSON_PREFIX).map(ArchiveColumn::Exact))
+        .or_else(|| after(NAMED_VECTOR_PREFIX).map(ArchiveColumn::Vector))
 }
 
 #[cfg(test)]
@@ -79,7 +83,9 @@ mod tests {
             ("creation_time exact:a", true),
         ] {
             assert_eq!(
-                OwnNames::of(names.split(' ')).column(CREATED).is_some(),
+                ArchiveColumnNames::of(names.split(' '))
+                    .column(CREATION_TIME_COLUMN)
+                    .is_some(),
                 is_ours,
                 "{names}"
             );

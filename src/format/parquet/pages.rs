@@ -21,17 +21,17 @@ const MAX_PAGE_BYTES: i64 = 256 << 20;
 const HEADER_PREFIX_BYTES: u64 = 32;
 
 /// The most levels of groups in a schema. The decoder needs several kilobytes of the stack for each.
-const MAX_DEPTH: usize = 64;
+const MAX_SCHEMA_DEPTH: usize = 64;
 
 /// Wraps a Parquet file and rejects pages with excessive sizes before the decoder allocates memory for them.
-pub(super) struct CheckedPages<R>(pub R, pub KeptError);
+pub(super) struct PageSizeGuard<R>(pub R, pub ReadErrorSlot);
 
 /// Holds an error that does not mean damage: a read has failed, or a page of another program is too large. The decoder
 /// turns every error into text, so the error itself is kept here.
 #[derive(Clone, Default)]
-pub(super) struct KeptError(Arc<Mutex<Option<Error>>>);
+pub(super) struct ReadErrorSlot(Arc<Mutex<Option<Error>>>);
 
-impl KeptError {
+impl ReadErrorSlot {
     /// Keeps the error, and returns its text for the decoder.
     pub fn keep(&self, error: Error) -> String {
         self.0.lock().insert(error).to_string()
@@ -43,13 +43,13 @@ impl KeptError {
     }
 }
 
-impl<R: Length> Length for CheckedPages<R> {
+impl<R: Length> Length for PageSizeGuard<R> {
     fn len(&self) -> u64 {
         self.0.len()
     }
 }
 
-impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
+impl<R: ChunkReader> ChunkReader for PageSizeGuard<R> {
     type T = Chain<Cursor<Vec<u8>>, R::T>;
 
     /// Checks the page header at `start` and returns a reader from there. The decoder reads page headers with this
@@ -83,8 +83,9 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
         let bytes = self.0.get_bytes(start, length)?;
         // Only its length and the mark follow the footer.
         let is_footer = start + length as u64 + 8 == self.len();
-        if is_footer && is_too_deep(&bytes) == Some(true) {
-            let message = format!("the columns are nested more than {MAX_DEPTH} levels deep");
+        if is_footer && is_schema_too_deep(&bytes) == Some(true) {
+            let message =
+                format!("the columns are nested more than {MAX_SCHEMA_DEPTH} levels deep");
             return Err(ParquetError::General(message));
         }
         Ok(bytes)
@@ -92,7 +93,7 @@ impl<R: ChunkReader> ChunkReader for CheckedPages<R> {
 }
 
 /// Starts a field of type i32 whose number follows that of the previous field.
-const NEXT_I32: u8 = 0x15;
+const THRIFT_NEXT_I32_FIELD: u8 = 0x15;
 
 /// The header of an uncompressed data page of version 1 with plain values and run-length encoded levels.
 pub(super) fn plain_page_header(size: i32, entries: i32) -> Vec<u8> {
@@ -103,17 +104,17 @@ pub(super) fn plain_page_header(size: i32, entries: i32) -> Vec<u8> {
     const DATA_PAGE_HEADER: u8 = 0x2c;
     const END_OF_STRUCT: u8 = 0;
     let mut header = Vec::new();
-    push_fields(&mut header, &[DATA_PAGE, size, size]);
+    push_thrift_i32_fields(&mut header, &[DATA_PAGE, size, size]);
     header.push(DATA_PAGE_HEADER);
-    push_fields(&mut header, &[entries, PLAIN, RLE, RLE]);
+    push_thrift_i32_fields(&mut header, &[entries, PLAIN, RLE, RLE]);
     header.extend([END_OF_STRUCT; 2]);
     header
 }
 
 /// Appends consecutive fields whose values are not negative.
-fn push_fields(out: &mut Vec<u8>, values: &[i32]) {
+fn push_thrift_i32_fields(out: &mut Vec<u8>, values: &[i32]) {
     for value in values {
-        out.push(NEXT_I32);
+        out.push(THRIFT_NEXT_I32_FIELD);
         push_varint(out, u64::from(value.unsigned_abs()) << 1);
     }
 }
@@ -132,19 +133,19 @@ fn claimed_sizes(header: &[u8]) -> (Option<i64>, Option<i64>) {
     const SIZE: i64 = 2;
     const DICTIONARY: i64 = 7;
     const VALUES: i64 = 1;
-    let dictionary = field(header, DICTIONARY);
+    let dictionary = find_thrift_field(header, DICTIONARY);
     (
-        number_in(header, SIZE),
-        dictionary.and_then(|it| number_in(it, VALUES)),
+        thrift_integer_field(header, SIZE),
+        dictionary.and_then(|it| thrift_integer_field(it, VALUES)),
     )
 }
 
-/// True if the schema in a footer, which is a tree in preorder, has more than [`MAX_DEPTH`] levels.
-fn is_too_deep(footer: &[u8]) -> Option<bool> {
+/// True if the schema in a footer, which is a tree in preorder, has more than [`MAX_SCHEMA_DEPTH`] levels.
+fn is_schema_too_deep(footer: &[u8]) -> Option<bool> {
     const SCHEMA: i64 = 2;
     const CHILDREN: i64 = 5;
     // The length of a list is in its first byte, or follows it.
-    let mut rest = match field(footer, SCHEMA)? {
+    let mut rest = match find_thrift_field(footer, SCHEMA)? {
         [0xf0..=0xff, long @ ..] => varint(long)?.1,
         short => short.get(1..)?,
     };
@@ -152,24 +153,24 @@ fn is_too_deep(footer: &[u8]) -> Option<bool> {
     let mut missing = vec![1_i64];
     while let Some(left) = missing.last_mut() {
         *left -= 1;
-        missing.extend(number_in(rest, CHILDREN).filter(|count| *count > 0));
-        if missing.len() > MAX_DEPTH + 1 {
+        missing.extend(thrift_integer_field(rest, CHILDREN).filter(|count| *count > 0));
+        if missing.len() > MAX_SCHEMA_DEPTH + 1 {
             return Some(true);
         }
         while missing.pop_if(|left| *left == 0).is_some() {}
-        rest = skip_value(STRUCT, rest, 0)?;
+        rest = skip_value(THRIFT_STRUCT_TYPE, rest, 0)?;
     }
     Some(false)
 }
 
-const STRUCT: u8 = 12;
+const THRIFT_STRUCT_TYPE: u8 = 12;
 
-fn number_in(fields: &[u8], wanted: i64) -> Option<i64> {
-    signed_varint(field(fields, wanted)?).map(|(value, _)| value)
+fn thrift_integer_field(fields: &[u8], wanted: i64) -> Option<i64> {
+    signed_varint(find_thrift_field(fields, wanted)?).map(|(value, _)| value)
 }
 
 /// Finds the field with the id `wanted` in a Thrift struct, and returns the bytes from its value onwards.
-fn field(mut fields: &[u8], wanted: i64) -> Option<&[u8]> {
+fn find_thrift_field(mut fields: &[u8], wanted: i64) -> Option<&[u8]> {
     let mut id = 0;
     loop {
         let (kind, value) = next_field(fields, &mut id)?;
@@ -200,7 +201,7 @@ fn skip_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
         3 => bytes.get(1..),
         4..=6 => varint(bytes).map(|(_, rest)| rest),
         8 => varint(bytes).and_then(|(length, rest)| rest.get(length as usize..)),
-        STRUCT if depth < MAX_DEPTH => loop {
+        THRIFT_STRUCT_TYPE if depth < MAX_SCHEMA_DEPTH => loop {
             match next_field(bytes, &mut 0)? {
                 (0, rest) => return Some(rest),
                 (kind, value) => bytes = skip_value(kind, value, depth + 1)?,

@@ -18,14 +18,15 @@ use parquet::file::metadata::{KeyValue, ParquetMetaData};
 use serde::Deserialize;
 
 use super::columns;
-use super::extra::{Extra, show_vector};
+use super::extra::{UndeclaredValues, visit_vector};
 use super::numbers::NumberStyle;
-use super::pages::{CheckedPages, KeptError};
+use super::pages::{PageSizeGuard, ReadErrorSlot};
 use super::show::{PropertyReader, VectorReader, text_column};
 use super::vector_pages::slice_vectors;
 use super::{
-    CREATED, EXACT, EXTRA, FIXED, ID, NAMED_VECTOR, NOTE, PROPERTY, TENANT, UPDATED, VECTOR,
-    VERSION, unreadable,
+    COLUMN_LAYOUT_VERSION, CREATION_TIME_COLUMN, EXACT_JSON_PREFIX, FILE_METADATA_KEY,
+    FIXED_COLUMNS, ID_COLUMN, NAMED_VECTOR_PREFIX, PROPERTY_PREFIX, TENANT_COLUMN,
+    UNDECLARED_VALUES_COLUMN, UPDATE_TIME_COLUMN, VECTOR_COLUMN, damaged_parquet_error,
 };
 use crate::error::{Error, Kind, Result};
 use crate::model::{Key, ObjectId, Tenant, Times};
@@ -36,7 +37,7 @@ const BATCH_BYTES: u64 = 128 << 10;
 
 /// The size of the largest part whose vectors are read as slices, in bytes. The vectors of larger parts are copied,
 /// because a slice keeps the whole part in memory.
-const MAX_SLICED_PART: usize = 8 << 20;
+const MAX_SLICED_PART_BYTES: usize = 8 << 20;
 
 /// Reads the objects of one part in order.
 pub struct PartReader {
@@ -51,14 +52,15 @@ impl PartReader {
     /// Reads the footer of a part.
     pub fn open(part: Bytes) -> Result<Self> {
         let file = catch_decoder_panic(|| {
-            ParquetRecordBatchReaderBuilder::try_new(CheckedPages(
+            ParquetRecordBatchReaderBuilder::try_new(PageSizeGuard(
                 part.clone(),
-                KeptError::default(),
+                ReadErrorSlot::default(),
             ))
         })?;
         let metadata = file.metadata().clone();
         let numbers = read_number_style(&metadata)?;
-        let count = u64::try_from(metadata.file_metadata().num_rows()).map_err(unreadable)?;
+        let count =
+            u64::try_from(metadata.file_metadata().num_rows()).map_err(damaged_parquet_error)?;
         let sliced = catch_decoder_panic(|| {
             Ok::<_, Error>(SlicedColumn::all(&part, &metadata, file.schema()))
         })?;
@@ -68,7 +70,7 @@ impl PartReader {
         let sliced_bytes = sliced
             .iter()
             .map(|column| bytes_in(column.vectors.as_slice()));
-        let rows = batch_rows(&metadata, count, sliced_bytes.sum());
+        let rows = rows_per_batch(&metadata, count, sliced_bytes.sum());
         Ok(PartReader {
             batches: catch_decoder_panic(|| {
                 file.with_projection(decoded).with_batch_size(rows).build()
@@ -140,11 +142,11 @@ struct SlicedColumn {
 
 impl SlicedColumn {
     fn all(part: &Bytes, metadata: &ParquetMetaData, schema: &Schema) -> Vec<Self> {
-        if part.len() > MAX_SLICED_PART {
+        if part.len() > MAX_SLICED_PART_BYTES {
             return Vec::new();
         }
         let leaves = metadata.file_metadata().schema_descr();
-        let single = columns::vectors(false);
+        let single = columns::vector_data_type(false);
         let column = |leaf| {
             let field = schema.fields().get(leaves.get_column_root_idx(leaf));
             let name = match field
@@ -152,8 +154,8 @@ impl SlicedColumn {
                 .name()
                 .as_str()
             {
-                VECTOR => None,
-                other => Some(other.strip_prefix(NAMED_VECTOR)?.to_owned()),
+                VECTOR_COLUMN => None,
+                other => Some(other.strip_prefix(NAMED_VECTOR_PREFIX)?.to_owned()),
             };
             let vectors = slice_vectors(part, metadata, leaf)?.into_iter();
             Some(SlicedColumn {
@@ -169,7 +171,7 @@ impl SlicedColumn {
         if self.vectors.len() >= rows {
             Ok(self.vectors.by_ref().take(rows).collect())
         } else {
-            Err(unreadable("the columns differ in length"))
+            Err(damaged_parquet_error("the columns differ in length"))
         }
     }
 }
@@ -202,13 +204,13 @@ pub(super) fn catch_decoder_panic<T, E: std::fmt::Display>(
     decode: impl FnOnce() -> std::result::Result<T, E>,
 ) -> Result<T> {
     match catch_unwind(AssertUnwindSafe(decode)) {
-        Ok(outcome) => outcome.map_err(unreadable),
-        Err(_) => Err(unreadable("they cannot be decoded")),
+        Ok(outcome) => outcome.map_err(damaged_parquet_error),
+        Err(_) => Err(damaged_parquet_error("they cannot be decoded")),
     }
 }
 
 /// The number of objects in a batch, estimated from their average size. `skipped` bytes of the file are not decoded.
-pub(super) fn batch_rows(metadata: &ParquetMetaData, count: u64, skipped: usize) -> usize {
+pub(super) fn rows_per_batch(metadata: &ParquetMetaData, count: u64, skipped: usize) -> usize {
     let groups = metadata.row_groups().iter();
     let bytes: u64 = groups
         .map(|group| u64::try_from(group.total_byte_size()).unwrap_or(0))
@@ -225,21 +227,22 @@ fn read_number_style(metadata: &ParquetMetaData) -> Result<NumberStyle> {
         numbers: String,
     }
     let notes = metadata.file_metadata().key_value_metadata();
-    let is_ours = |entry: &&KeyValue| entry.key == NOTE;
+    let is_ours = |entry: &&KeyValue| entry.key == FILE_METADATA_KEY;
     let note = notes.into_iter().flatten().find(is_ours);
     let note = note
         .and_then(|entry| entry.value.as_deref())
-        .ok_or_else(|| unreadable("the file was not written by elysiactl"))?;
-    let wire: Wire = serde_json::from_str(note).map_err(unreadable)?;
-    if wire.version != VERSION {
+        .ok_or_else(|| damaged_parquet_error("the file was not written by elysiactl"))?;
+    let wire: Wire = serde_json::from_str(note).map_err(damaged_parquet_error)?;
+    if wire.version != COLUMN_LAYOUT_VERSION {
         return Err(Error::new(
             Kind::Incompatible,
             format!("the Parquet files have version {}", wire.version),
         )
         .with_hint("use a newer version of elysiactl"));
     }
-    NumberStyle::parse(&wire.numbers)
-        .ok_or_else(|| unreadable(format_args!("unknown number format `{}`", wire.numbers)))
+    NumberStyle::parse(&wire.numbers).ok_or_else(|| {
+        damaged_parquet_error(format_args!("unknown number format `{}`", wire.numbers))
+    })
 }
 
 /// Objects that were decoded together.
@@ -264,20 +267,20 @@ impl Batch {
     ) -> Result<Self> {
         let column = |name: &str| {
             let column = batch.column_by_name(name);
-            column.ok_or_else(|| unreadable(format_args!("there is no column `{name}`")))
+            column.ok_or_else(|| damaged_parquet_error(format_args!("there is no column `{name}`")))
         };
         let mut properties = Vec::new();
         let mut vectors = Vec::new();
         let schema = batch.schema();
         for (field, values) in schema.fields().iter().zip(batch.columns()) {
             let name = field.name().as_str();
-            if name == VECTOR {
+            if name == VECTOR_COLUMN {
                 vectors.push((None, Vectors::decoded(values)?));
-            } else if let Some(name) = name.strip_prefix(NAMED_VECTOR) {
+            } else if let Some(name) = name.strip_prefix(NAMED_VECTOR_PREFIX) {
                 vectors.push((Some(name.to_owned()), Vectors::decoded(values)?));
-            } else if !FIXED.contains(&name) && !name.starts_with(EXACT) {
-                let name = name.strip_prefix(PROPERTY).unwrap_or(name);
-                let exact = batch.column_by_name(&format!("{EXACT}{name}"));
+            } else if !FIXED_COLUMNS.contains(&name) && !name.starts_with(EXACT_JSON_PREFIX) {
+                let name = name.strip_prefix(PROPERTY_PREFIX).unwrap_or(name);
+                let exact = batch.column_by_name(&format!("{EXACT_JSON_PREFIX}{name}"));
                 properties.push((name.to_owned(), PropertyReader::of(values, exact)?));
             }
         }
@@ -290,27 +293,30 @@ impl Batch {
         properties.sort_by(|one, two| one.0.cmp(&two.0));
         vectors.sort_by(|one, two| one.0.cmp(&two.0));
         Ok(Batch {
-            keys: keys(&text_column(column(ID)?)?, &text_column(column(TENANT)?)?)?,
-            created: times(column(CREATED)?)?,
-            updated: times(column(UPDATED)?)?,
+            keys: keys(
+                &text_column(column(ID_COLUMN)?)?,
+                &text_column(column(TENANT_COLUMN)?)?,
+            )?,
+            created: times(column(CREATION_TIME_COLUMN)?)?,
+            updated: times(column(UPDATE_TIME_COLUMN)?)?,
             properties,
             vectors,
-            extra: text_column(column(EXTRA)?)?,
+            extra: text_column(column(UNDECLARED_VALUES_COLUMN)?)?,
             numbers,
             row_bytes: (bytes / batch.num_rows().max(1)).max(1),
         })
     }
 
-    fn show(&self, row: usize, visit: &mut dyn Visit, scratch: &mut String) -> Result<()> {
+    fn visit_row(&self, row: usize, visit: &mut dyn Visit, scratch: &mut String) -> Result<()> {
         let times = Times {
             created: self.created.value(row),
             updated: self.updated.value(row),
         };
         visit.object(&self.keys[row], times)?;
         let extra = if self.extra.is_valid(row) {
-            Extra::parse(self.extra.value(row))?
+            UndeclaredValues::parse(self.extra.value(row))?
         } else {
-            Extra::default()
+            UndeclaredValues::default()
         };
         let mut unknown = extra.properties.iter().peekable();
         for (name, property) in &self.properties {
@@ -322,21 +328,26 @@ impl Batch {
             }
         }
         unknown.try_for_each(|(name, json)| visit.property(name, json))?;
-        self.show_vectors(row, &extra, visit)?;
+        self.visit_vectors(row, &extra, visit)?;
         visit.end()
     }
 
-    fn show_vectors(&self, row: usize, extra: &Extra, visit: &mut dyn Visit) -> Result<()> {
+    fn visit_vectors(
+        &self,
+        row: usize,
+        extra: &UndeclaredValues,
+        visit: &mut dyn Visit,
+    ) -> Result<()> {
         let mut unknown = extra.vectors.iter().peekable();
         for (name, vectors) in &self.vectors {
             while let Some((name, json)) = unknown.next_if(|(other, _)| other < name) {
-                show_vector(name.as_deref(), json, visit)?;
+                visit_vector(name.as_deref(), json, visit)?;
             }
             if let Some(vector) = vectors.vector(row)? {
                 visit.vector(name.as_deref(), vector)?;
             }
         }
-        unknown.try_for_each(|(name, json)| show_vector(name.as_deref(), json, visit))
+        unknown.try_for_each(|(name, json)| visit_vector(name.as_deref(), json, visit))
     }
 }
 
@@ -344,7 +355,7 @@ fn times(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
     let times = column.as_primitive_opt::<TimestampMillisecondType>();
     let times = times.filter(|times| times.null_count() == 0).cloned();
     times.ok_or_else(|| {
-        unreadable(format_args!(
+        damaged_parquet_error(format_args!(
             "the times have the type {}",
             column.data_type()
         ))
@@ -355,7 +366,7 @@ fn keys(ids: &StringArray, tenants: &StringArray) -> Result<Vec<Key>> {
     let mut last = Tenant::NONE;
     let mut keys = Vec::with_capacity(ids.len());
     for (id, tenant) in ids.iter().zip(tenants) {
-        let id = id.ok_or_else(|| unreadable("an object has no id"))?;
+        let id = id.ok_or_else(|| damaged_parquet_error("an object has no id"))?;
         let id = ObjectId::parse(id).map_err(|error| error.with_kind(Kind::Difference))?;
         let tenant = tenant.unwrap_or_default();
         // Consecutive objects of a tenant share one copy of its name.
@@ -411,7 +422,7 @@ impl Walk for Rows {
         let mut scratch = String::new();
         for (batch, range) in &self.runs {
             for row in range.clone() {
-                let shown = batch.show(row, visit, &mut scratch);
+                let shown = batch.visit_row(row, visit, &mut scratch);
                 shown.map_err(|error| error.within(format_args!("object {}", batch.keys[row])))?;
             }
         }

@@ -14,7 +14,7 @@ use arrow_schema::{DataType, TimeUnit};
 use base64_simd::STANDARD;
 
 use super::numbers::{NumberStyle, read_date, read_int};
-use super::unwritable;
+use super::write_error;
 use crate::error::Result;
 use crate::model;
 
@@ -61,12 +61,12 @@ impl Scalar {
 
 /// Consecutive byte strings in one buffer.
 #[derive(Default)]
-pub(super) struct Pieces {
+pub(super) struct ByteStrings {
     ends: Vec<usize>,
     bytes: Vec<u8>,
 }
 
-impl Pieces {
+impl ByteStrings {
     pub(super) fn push(&mut self, piece: &[u8]) {
         self.bytes.extend_from_slice(piece);
         self.ends.push(self.bytes.len());
@@ -88,7 +88,7 @@ impl Pieces {
 
     pub(super) fn finish_text(&mut self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         let (offsets, bytes) = self.take()?;
-        let array = StringArray::try_new(offsets, bytes, nulls).map_err(unwritable)?;
+        let array = StringArray::try_new(offsets, bytes, nulls).map_err(write_error)?;
         Ok(Arc::new(array))
     }
 }
@@ -103,7 +103,7 @@ pub(super) fn take_and_reserve<T>(values: &mut Vec<T>) -> Vec<T> {
 /// Converts the ends of the strings to Arrow's offsets, which start with a zero.
 pub(super) fn offsets(ends: &[usize]) -> Result<OffsetBuffer<i32>> {
     if i32::try_from(ends.last().copied().unwrap_or(0)).is_err() {
-        return Err(unwritable("an object is larger than 2 GB"));
+        return Err(write_error("an object is larger than 2 GB"));
     }
     let offsets = std::iter::once(0).chain(ends.iter().map(|end| *end as i32));
     Ok(OffsetBuffer::new(offsets.collect::<ScalarBuffer<i32>>()))
@@ -114,9 +114,9 @@ pub(super) enum Scalars {
     Int(Vec<i64>),
     Number(Vec<f64>),
     Boolean(Vec<bool>),
-    Text(Pieces),
+    Text(ByteStrings),
     Date(Vec<i64>),
-    Blob(Pieces),
+    Blob(ByteStrings),
 }
 
 impl Scalars {
@@ -125,9 +125,9 @@ impl Scalars {
             Scalar::Int => Scalars::Int(Vec::new()),
             Scalar::Number => Scalars::Number(Vec::new()),
             Scalar::Boolean => Scalars::Boolean(Vec::new()),
-            Scalar::Text => Scalars::Text(Pieces::default()),
+            Scalar::Text => Scalars::Text(ByteStrings::default()),
             Scalar::Date => Scalars::Date(Vec::new()),
-            Scalar::Blob => Scalars::Blob(Pieces::default()),
+            Scalar::Blob => Scalars::Blob(ByteStrings::default()),
         }
     }
 
@@ -172,8 +172,8 @@ impl Scalars {
                 _ => return None,
             }),
             Scalars::Text(pieces) => push_text(pieces, token)?,
-            Scalars::Date(values) => values.push(read_date(plain_text(token)?)?),
-            Scalars::Blob(pieces) => push_base64(pieces, plain_text(token)?)?,
+            Scalars::Date(values) => values.push(read_date(string_without_escapes(token)?)?),
+            Scalars::Blob(pieces) => push_base64(pieces, string_without_escapes(token)?)?,
         }
         Some(rest)
     }
@@ -201,7 +201,7 @@ impl Scalars {
             Scalars::Text(pieces) => pieces.finish_text(nulls)?,
             Scalars::Blob(pieces) => {
                 let (offsets, bytes) = pieces.take()?;
-                Arc::new(BinaryArray::try_new(offsets, bytes, nulls).map_err(unwritable)?)
+                Arc::new(BinaryArray::try_new(offsets, bytes, nulls).map_err(write_error)?)
             }
         })
     }
@@ -234,15 +234,15 @@ fn end_of_text(bytes: &[u8]) -> Option<usize> {
 }
 
 /// The text between the quotes, if it contains no escapes.
-fn plain_text(token: &str) -> Option<&str> {
+fn string_without_escapes(token: &str) -> Option<&str> {
     let inner = token.strip_prefix('"')?.strip_suffix('"')?;
     memchr::memchr(b'\\', inner.as_bytes())
         .is_none()
         .then_some(inner)
 }
 
-fn push_text(pieces: &mut Pieces, token: &str) -> Option<()> {
-    if let Some(plain) = plain_text(token) {
+fn push_text(pieces: &mut ByteStrings, token: &str) -> Option<()> {
+    if let Some(plain) = string_without_escapes(token) {
         pieces.push(plain.as_bytes());
         return Some(());
     }
@@ -251,7 +251,7 @@ fn push_text(pieces: &mut Pieces, token: &str) -> Option<()> {
     (written == token).then(|| pieces.push(text.as_bytes()))
 }
 
-fn push_base64(pieces: &mut Pieces, text: &str) -> Option<()> {
+fn push_base64(pieces: &mut ByteStrings, text: &str) -> Option<()> {
     let before = pieces.bytes.len();
     let is_read = STANDARD
         .decode_append(text.as_bytes(), &mut pieces.bytes)

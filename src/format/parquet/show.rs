@@ -10,8 +10,8 @@ use arrow_schema::{DataType, TimeUnit};
 use base64_simd::STANDARD;
 use serde_json::value::RawValue;
 
+use super::damaged_parquet_error;
 use super::numbers::{NumberStyle, write_date};
-use super::unreadable;
 use crate::error::Result;
 use crate::model::write_json_string;
 use crate::pipe::Vector;
@@ -38,7 +38,9 @@ impl Scalars {
                 Scalars::Date(array.as_primitive::<TimestampNanosecondType>().clone())
             }
             other => {
-                return Err(unreadable(format_args!("no property has the type {other}")));
+                return Err(damaged_parquet_error(format_args!(
+                    "no property has the type {other}"
+                )));
             }
         })
     }
@@ -48,7 +50,11 @@ impl Scalars {
             Scalars::Int(values) => out.push_str(itoa::Buffer::new().format(values.value(index))),
             Scalars::Number(values) => match values.value(index) {
                 number if number.is_finite() => numbers.write(number, out),
-                number => return Err(unreadable(format_args!("JSON has no number {number}"))),
+                number => {
+                    return Err(damaged_parquet_error(format_args!(
+                        "JSON has no number {number}"
+                    )));
+                }
             },
             Scalars::Boolean(values) => {
                 out.push_str(if values.value(index) { "true" } else { "false" })
@@ -71,7 +77,7 @@ impl Scalars {
 
 /// Checks that text from a file is a single JSON value, because it is copied into requests unchanged.
 pub(super) fn validated_json(json: &str) -> Result<&str> {
-    let raw: &RawValue = serde_json::from_str(json).map_err(unreadable)?;
+    let raw: &RawValue = serde_json::from_str(json).map_err(damaged_parquet_error)?;
     Ok(raw.get())
 }
 
@@ -97,7 +103,7 @@ impl PropertyReader {
                 let lists = column.as_list::<i32>();
                 let values = lists.values();
                 if values.null_count() > 0 {
-                    return Err(unreadable("a list of values has a null in it"));
+                    return Err(damaged_parquet_error("a list of values has a null in it"));
                 }
                 Values::List(lists.clone(), Scalars::of(values)?)
             }
@@ -126,7 +132,7 @@ impl PropertyReader {
             }
             Values::One(values) if values.is_valid(row) => values.write(row, numbers, scratch)?,
             Values::List(lists, values) if lists.is_valid(row) => {
-                let (start, end) = ends(lists, row);
+                let (start, end) = list_bounds(lists, row);
                 for index in start..end {
                     scratch.push(if index == start { '[' } else { ',' });
                     values.write(index, numbers, scratch)?;
@@ -152,7 +158,7 @@ impl Scalars {
     }
 }
 
-fn ends(lists: &ListArray, row: usize) -> (usize, usize) {
+fn list_bounds(lists: &ListArray, row: usize) -> (usize, usize) {
     let offsets = lists.value_offsets();
     (offsets[row] as usize, offsets[row + 1] as usize)
 }
@@ -160,7 +166,9 @@ fn ends(lists: &ListArray, row: usize) -> (usize, usize) {
 /// Returns a column of text; any other type is damage.
 pub(super) fn text_column(column: &ArrayRef) -> Result<StringArray> {
     let text = column.as_string_opt::<i32>().cloned();
-    text.ok_or_else(|| unreadable(format_args!("a column of text is {}", column.data_type())))
+    text.ok_or_else(|| {
+        damaged_parquet_error(format_args!("a column of text is {}", column.data_type()))
+    })
 }
 
 /// A column with vectors, or with lists of vectors.
@@ -173,14 +181,15 @@ pub(super) struct VectorReader {
 impl VectorReader {
     pub(super) fn of(column: &ArrayRef) -> Result<Self> {
         let list = |column: &ArrayRef| column.as_list_opt::<i32>().cloned();
-        let no_vectors = || unreadable(format_args!("a vector is {}", column.data_type()));
+        let no_vectors =
+            || damaged_parquet_error(format_args!("a vector is {}", column.data_type()));
         let lists = list(column).ok_or_else(no_vectors)?;
         let rows = list(lists.values());
         let inner = rows.as_ref().unwrap_or(&lists).values();
         let numbers = inner.as_primitive_opt::<Float32Type>().cloned();
         let numbers = numbers.ok_or_else(no_vectors)?;
         if numbers.null_count() > 0 || rows.as_ref().is_some_and(|rows| rows.null_count() > 0) {
-            return Err(unreadable("a vector has a null in it"));
+            return Err(damaged_parquet_error("a vector has a null in it"));
         }
         Ok(VectorReader {
             lists,
@@ -194,21 +203,23 @@ impl VectorReader {
         if self.lists.is_null(row) {
             return Ok(None);
         }
-        let (start, end) = ends(&self.lists, row);
+        let (start, end) = list_bounds(&self.lists, row);
         if start == end {
             return Ok(None);
         }
         let Some(rows) = &self.rows else {
             return Ok(Some(Vector::Single(self.bytes(start, end))));
         };
-        let first = ends(rows, start).0;
+        let first = list_bounds(rows, start).0;
         let dimensions = rows.value(start).len();
         let is_even = (start..end).all(|row| {
-            let (start, end) = ends(rows, row);
+            let (start, end) = list_bounds(rows, row);
             end - start == dimensions
         });
         if !is_even || dimensions == 0 {
-            return Err(unreadable("the rows of a multi-vector differ in length"));
+            return Err(damaged_parquet_error(
+                "the rows of a multi-vector differ in length",
+            ));
         }
         let rows = self.bytes(first, first + (end - start) * dimensions);
         Ok(Some(Vector::Multi { dimensions, rows }))

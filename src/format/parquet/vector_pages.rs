@@ -22,13 +22,13 @@ use parquet::schema::types::ColumnDescPtr;
 use super::pages::{plain_page_header, push_varint, varint};
 
 /// The repetition level of the first entry of a row.
-const NEW_ROW: u8 = 0;
+const REPETITION_NEW_ROW: u8 = 0;
 /// The repetition level of all other entries.
-const SAME_ROW: u8 = 1;
+const REPETITION_SAME_ROW: u8 = 1;
 /// The definition level of a row without a vector.
-const NULL: u8 = 0;
+const DEFINITION_LEVEL_NULL: u8 = 0;
 /// The definition level of a number.
-const NUMBER: u8 = 2;
+const DEFINITION_LEVEL_NUMBER: u8 = 2;
 
 /// The vectors of one column in the open row group. They become a single page.
 #[derive(Default)]
@@ -124,12 +124,15 @@ impl<'a> ChunkReader for StoredPage<'a> {
 
 /// Encodes the repetition and definition levels of a page with vectors of these lengths; 0 stands for null.
 fn encode_levels(lengths: &[usize]) -> Vec<u8> {
-    let repetitions = lengths
-        .iter()
-        .flat_map(|length| [(NEW_ROW, 1), (SAME_ROW, length.saturating_sub(1))]);
+    let repetitions = lengths.iter().flat_map(|length| {
+        [
+            (REPETITION_NEW_ROW, 1),
+            (REPETITION_SAME_ROW, length.saturating_sub(1)),
+        ]
+    });
     let definitions = lengths.iter().map(|length| match length {
-        0 => (NULL, 1),
-        length => (NUMBER, *length),
+        0 => (DEFINITION_LEVEL_NULL, 1),
+        length => (DEFINITION_LEVEL_NUMBER, *length),
     });
     [encode_runs(repetitions), encode_runs(definitions)].concat()
 }
@@ -164,7 +167,7 @@ pub(super) fn slice_vectors(
         let column = chunk.column_descr();
         let levels = (column.max_rep_level(), column.max_def_level());
         if chunk.compression() != Compression::UNCOMPRESSED
-            || levels != (SAME_ROW.into(), NUMBER.into())
+            || levels != (REPETITION_SAME_ROW.into(), DEFINITION_LEVEL_NUMBER.into())
         {
             return None;
         }
@@ -211,8 +214,8 @@ fn vector_lengths(page: &[u8]) -> Option<Vec<usize>> {
     let mut runs = rest.get(..u32::from_le_bytes(*size) as usize)?;
     let mut lengths = Vec::new();
     while !runs.is_empty() {
-        let (header, rest) = varint(runs.strip_prefix(&[1 << 1, NEW_ROW])?)?;
-        runs = rest.strip_prefix(&[SAME_ROW])?;
+        let (header, rest) = varint(runs.strip_prefix(&[1 << 1, REPETITION_NEW_ROW])?)?;
+        runs = rest.strip_prefix(&[REPETITION_SAME_ROW])?;
         lengths.push(1 + usize::from(u16::try_from(header >> 1).ok()?));
     }
     Some(lengths)
@@ -228,7 +231,7 @@ mod tests {
     use super::*;
     use crate::format::Codec;
     use crate::format::parquet::read::catch_decoder_panic;
-    use crate::format::parquet::{Columns, PartWriter, VECTOR};
+    use crate::format::parquet::{Columns, PartWriter, VECTOR_COLUMN};
     use crate::model::{Definition, Key, ObjectId, Times};
     use crate::pipe::{Vector, Visit};
 
@@ -261,7 +264,7 @@ mod tests {
     fn decoded_by_library(part: &Bytes) -> Vec<Bytes> {
         let mut vectors = Vec::new();
         for batch in open(part).build().unwrap() {
-            for list in batch.unwrap()[VECTOR].as_list::<i32>().iter() {
+            for list in batch.unwrap()[VECTOR_COLUMN].as_list::<i32>().iter() {
                 let numbers =
                     list.map(|list| list.as_primitive::<Float32Type>().values().inner().to_vec());
                 assert_ne!(numbers, Some(Vec::new()), "a missing vector is null");

@@ -13,8 +13,8 @@ use super::columns::Columns;
 use super::file::FileWriter;
 use super::fill::{PropertyColumn, TextColumn, VectorColumn};
 use super::numbers::NumberStyle;
-use super::scalars::{Pieces, UTC, take_and_reserve};
-use super::{NOTE, VERSION, unwritable};
+use super::scalars::{ByteStrings, UTC, take_and_reserve};
+use super::{COLUMN_LAYOUT_VERSION, FILE_METADATA_KEY, write_error};
 use crate::error::{Error, Kind, Result};
 use crate::format::line::write_string;
 use crate::format::write_base64_vector;
@@ -23,11 +23,11 @@ use crate::pipe::{Vector, Visit, check_length, decode_vector};
 
 /// The number of collected bytes at which values are encoded. With much larger chunks, the allocator keeps returning
 /// memory to the system, and a backup takes a tenth longer.
-const CHUNK: usize = 128 << 10;
+const ENCODING_CHUNK_BYTES: usize = 128 << 10;
 /// The number of bytes at which a row group is closed.
-const ROW_GROUP: usize = 2 << 20;
+const ROW_GROUP_BYTES: usize = 2 << 20;
 /// The estimated size of an object besides its values: id, times and nulls.
-const ROW_BYTES: usize = 64;
+const ROW_OVERHEAD_BYTES: usize = 64;
 
 /// Writes objects as the Parquet file of one part, and then of the next ones.
 pub struct PartWriter {
@@ -47,7 +47,7 @@ pub struct PartWriter {
     /// The size of the plain vectors in the open row group, in bytes.
     vector_bytes: usize,
     is_inside: bool,
-    ids: Pieces,
+    ids: ByteStrings,
     created: Vec<i64>,
     updated: Vec<i64>,
     tenants: TextColumn,
@@ -74,7 +74,7 @@ impl PartWriter {
             group_rows: 0,
             vector_bytes: 0,
             is_inside: false,
-            ids: Pieces::default(),
+            ids: ByteStrings::default(),
             created: Vec::new(),
             updated: Vec::new(),
             tenants: TextColumn::default(),
@@ -97,12 +97,12 @@ impl PartWriter {
     pub fn finish(&mut self) -> Result<&[u8]> {
         if self.stored.is_empty() {
             if self.is_inside {
-                return Err(unwritable("the last object is incomplete"));
+                return Err(write_error("the last object is incomplete"));
             }
             self.close_group()?;
-            let note = json!({"version": VERSION, "numbers": self.numbers.name()});
-            let note = KeyValue::new(NOTE.to_owned(), note.to_string());
-            self.stored = self.take_file()?.finish(note).map_err(unwritable)?;
+            let note = json!({"version": COLUMN_LAYOUT_VERSION, "numbers": self.numbers.name()});
+            let note = KeyValue::new(FILE_METADATA_KEY.to_owned(), note.to_string());
+            self.stored = self.take_file()?.finish(note).map_err(write_error)?;
         }
         Ok(&self.stored)
     }
@@ -123,7 +123,7 @@ impl PartWriter {
         if let Some(file) = self.file.take() {
             return Ok(file);
         }
-        FileWriter::new(self.columns.clone(), std::mem::take(&mut self.room)).map_err(unwritable)
+        FileWriter::new(self.columns.clone(), std::mem::take(&mut self.room)).map_err(write_error)
     }
 
     /// Encodes the collected objects.
@@ -132,7 +132,7 @@ impl PartWriter {
             return Ok(());
         }
         let mut file = self.take_file()?;
-        file.write(&self.arrays()?).map_err(unwritable)?;
+        file.write(&self.arrays()?).map_err(write_error)?;
         self.rows = 0;
         self.bytes = 0;
         self.file = Some(file);
@@ -148,7 +148,7 @@ impl PartWriter {
         let mut file = self.take_file()?;
         let vectors = self.vectors.iter_mut().filter_map(VectorColumn::single);
         file.close_group(self.group_rows, vectors)
-            .map_err(unwritable)?;
+            .map_err(write_error)?;
         self.group_rows = 0;
         self.vector_bytes = 0;
         self.file = Some(file);
@@ -181,7 +181,7 @@ impl PartWriter {
         Ok(arrays)
     }
 
-    fn check_inside(&self) -> Result<()> {
+    fn check_inside_object(&self) -> Result<()> {
         if self.is_inside {
             Ok(())
         } else {
@@ -212,7 +212,7 @@ impl Visit for PartWriter {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        self.check_inside()?;
+        self.check_inside_object()?;
         self.bytes += json.len();
         let place = self.columns.property_places.get(name);
         let is_taken = match place.and_then(|place| self.properties.get_mut(*place)) {
@@ -226,7 +226,7 @@ impl Visit for PartWriter {
     }
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        self.check_inside()?;
+        self.check_inside_object()?;
         let mut scratch = std::mem::take(&mut self.scratch);
         let outcome = self.add_vector(name, vector, &mut scratch);
         self.scratch = scratch;
@@ -234,18 +234,18 @@ impl Visit for PartWriter {
     }
 
     fn end(&mut self) -> Result<()> {
-        self.check_inside()?;
+        self.check_inside_object()?;
         self.is_inside = false;
         if let Some(json) = self.unknown.take() {
             self.extra.set(self.rows, &json);
         }
         self.rows += 1;
         self.group_rows += 1;
-        self.bytes += ROW_BYTES;
-        if self.bytes >= CHUNK {
+        self.bytes += ROW_OVERHEAD_BYTES;
+        if self.bytes >= ENCODING_CHUNK_BYTES {
             self.encode()?;
         }
-        if self.group_size() >= ROW_GROUP {
+        if self.group_size() >= ROW_GROUP_BYTES {
             self.close_group()
         } else {
             Ok(())
@@ -270,7 +270,9 @@ impl PartWriter {
         let (dimensions, bytes) = match vector {
             Vector::Single(bytes) => (None, bytes),
             Vector::Multi { dimensions, rows } => (Some(dimensions), rows),
-            Vector::Json(text) => return Err(unwritable(format_args!("`{text}` is not a vector"))),
+            Vector::Json(text) => {
+                return Err(write_error(format_args!("`{text}` is not a vector")));
+            }
         };
         check_length(bytes, dimensions)?;
         // An empty vector counts as absent.

@@ -6,14 +6,17 @@
 use base64_simd::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::json::{Line, beginning, elements_of, members_of, plain_text, quoted, vector_refusal};
-use super::numbers::{Number, as_server_spells, may_have_thousands};
+use super::json::{
+    JsonObjectWriter, elements_of, members_of, plain_text, quoted, short_excerpt, vector_refusal,
+};
+use super::numbers::{Number, as_server_spells, may_have_thousands_separator};
 use super::{dates, lists, references};
-use crate::format::parquet::Tagged;
+use crate::format::parquet::TaggedValue;
 use crate::model::{CollectionName, DataType, PropertyType};
 
 /// How programs write a missing value. In a property of type `text` these words are text.
-const MISSING: [&str; 9] = ["", "null", "\\N", "none", "nan", "nat", "na", "n/a", "<na>"];
+const MISSING_VALUE_WORDS: [&str; 9] =
+    ["", "null", "\\N", "none", "nan", "nat", "na", "n/a", "<na>"];
 
 /// Values are converted down to this depth; the server accepts no deeper ones.
 const MAX_DEPTH: u8 = 128;
@@ -65,9 +68,9 @@ pub(crate) struct ValueConversion {
 type Converted = Result<String, String>;
 
 impl ValueConversion {
-    fn tagged(self, json: &str) -> Option<Tagged> {
+    fn tagged(self, json: &str) -> Option<TaggedValue> {
         if self.origin == Origin::Parquet {
-            Tagged::parse(json)
+            TaggedValue::parse(json)
         } else {
             None
         }
@@ -82,20 +85,24 @@ impl ValueConversion {
         }
         let tagged = self.tagged(json);
         match tagged {
-            Some(Tagged::Unreadable(reason)) => return Err(reason),
-            Some(Tagged::F32(bytes)) => return self.property(&float_list(&bytes, 4)?, property),
-            Some(Tagged::F64(bytes)) => return self.property(&float_list(&bytes, 8)?, property),
+            Some(TaggedValue::Unreadable(reason)) => return Err(reason),
+            Some(TaggedValue::F32(bytes)) => {
+                return self.property(&float_list(&bytes, 4)?, property);
+            }
+            Some(TaggedValue::F64(bytes)) => {
+                return self.property(&float_list(&bytes, 8)?, property);
+            }
             _ if json == "null" => return Ok(json.to_owned()),
             _ => {}
         }
         let Some(property) = property else {
-            return self.natural(json, tagged);
+            return self.convert_untyped(json, tagged);
         };
         if self.origin == Origin::Property {
             return self.retyped(json, property);
         }
         if !property.is_list {
-            return self.one(json, property);
+            return self.convert_single_value(json, property);
         }
         let text = self.text(json)?;
         if is_missing(&text) {
@@ -110,11 +117,13 @@ impl ValueConversion {
             },
             _ => self,
         };
-        convert_elements(&list, |element| match inner.one(element, property)? {
-            value if value == "null" => {
-                Err(value_error(&text, "lacks a value, which a list cannot do"))
+        convert_elements(&list, |element| {
+            match inner.convert_single_value(element, property)? {
+                value if value == "null" => {
+                    Err(value_error(&text, "lacks a value, which a list cannot do"))
+                }
+                value => Ok(value),
             }
-            value => Ok(value),
         })
     }
 
@@ -127,7 +136,7 @@ impl ValueConversion {
                 is_of_server,
                 ..self
             }
-            .one(json, property)
+            .convert_single_value(json, property)
         };
         if !property.is_list {
             if !json.starts_with('[') {
@@ -154,10 +163,10 @@ impl ValueConversion {
         })
     }
 
-    fn natural(self, json: &str, tagged: Option<Tagged>) -> Converted {
+    fn convert_untyped(self, json: &str, tagged: Option<TaggedValue>) -> Converted {
         match tagged {
-            Some(Tagged::Bytes(bytes)) => Ok(quoted(&STANDARD.encode_to_string(bytes))),
-            Some(Tagged::Day(day)) => Ok(quoted(&format!("{day}T00:00:00Z"))),
+            Some(TaggedValue::Bytes(bytes)) => Ok(quoted(&STANDARD.encode_to_string(bytes))),
+            Some(TaggedValue::Day(day)) => Ok(quoted(&format!("{day}T00:00:00Z"))),
             Some(_) => self.text(json).map(|text| quoted(&text)),
             None if self.origin != Origin::Parquet => Ok(json.to_owned()),
             None if json.starts_with('[') => {
@@ -171,22 +180,24 @@ impl ValueConversion {
     /// The value as text: a string without its quotes, bytes as UTF-8, anything else as it is spelled.
     pub fn text(self, json: &str) -> Converted {
         match self.tagged(json) {
-            Some(Tagged::Bytes(bytes)) => String::from_utf8(bytes).map_err(|_| {
+            Some(TaggedValue::Bytes(bytes)) => String::from_utf8(bytes).map_err(|_| {
                 "the bytes are not UTF-8 text; declare the property as `blob`".to_owned()
             }),
-            Some(Tagged::Uuid(uuid)) => Ok(uuid.to_string()),
-            Some(Tagged::Day(day)) => Ok(day),
-            Some(Tagged::Unreadable(reason)) => Err(reason),
+            Some(TaggedValue::Uuid(uuid)) => Ok(uuid.to_string()),
+            Some(TaggedValue::Day(day)) => Ok(day),
+            Some(TaggedValue::Unreadable(reason)) => Err(reason),
             _ => Ok(plain_text(json)),
         }
     }
 
-    fn one(self, json: &str, property: &PropertyType) -> Converted {
+    fn convert_single_value(self, json: &str, property: &PropertyType) -> Converted {
         let tagged = self.tagged(json);
         let is_nested = tagged.is_none() && json.starts_with(['[', '{']);
         match (&property.data_type, tagged) {
             _ if json == "null" => Ok(json.to_owned()),
-            (_, Some(Tagged::F32(_) | Tagged::F64(_))) => Err("it is a list in a list".to_owned()),
+            (_, Some(TaggedValue::F32(_) | TaggedValue::F64(_))) => {
+                Err("it is a list in a list".to_owned())
+            }
             (DataType::Text, None) if json.starts_with('"') => Ok(json.to_owned()),
             (DataType::Text, _) if is_nested => Err(value_error(
                 json,
@@ -196,29 +207,29 @@ impl ValueConversion {
                 Ok(quoted(&as_server_spells(json)))
             }
             (DataType::Text, _) => self.text(json).map(|text| quoted(&text)),
-            (DataType::Blob | DataType::BlobHash, Some(Tagged::Uuid(uuid))) => {
+            (DataType::Blob | DataType::BlobHash, Some(TaggedValue::Uuid(uuid))) => {
                 Ok(quoted(&STANDARD.encode_to_string(uuid.as_bytes())))
             }
-            (DataType::Uuid, Some(Tagged::Bytes(bytes))) if bytes.len() == 16 => {
+            (DataType::Uuid, Some(TaggedValue::Bytes(bytes))) if bytes.len() == 16 => {
                 let uuid = uuid::Uuid::from_slice(&bytes).map_err(|cause| cause.to_string())?;
                 Ok(quoted(&uuid.to_string()))
             }
-            (DataType::Blob | DataType::BlobHash, tagged @ Some(Tagged::Bytes(_)))
-            | (DataType::Date, tagged @ Some(Tagged::Day(_)))
-            | (DataType::Other(_), tagged) => self.natural(json, tagged),
+            (DataType::Blob | DataType::BlobHash, tagged @ Some(TaggedValue::Bytes(_)))
+            | (DataType::Date, tagged @ Some(TaggedValue::Day(_)))
+            | (DataType::Other(_), tagged) => self.convert_untyped(json, tagged),
             _ => {
                 let text = self.text(json)?;
                 let is_blob = matches!(property.data_type, DataType::Blob | DataType::BlobHash);
                 if is_missing(&text) && !is_blob && self.origin != Origin::Property {
                     return Ok("null".to_owned());
                 }
-                self.parsed(text.trim(), property)
+                self.parse_as_property(text.trim(), property)
             }
         }
     }
 
     /// Parses `text` as a value of a property whose type is not text, such as a number, a boolean or a date.
-    fn parsed(self, text: &str, property: &PropertyType) -> Converted {
+    fn parse_as_property(self, text: &str, property: &PropertyType) -> Converted {
         let wrong = |reason: &str| value_error(text, reason);
         match &property.data_type {
             DataType::Int | DataType::Number => self
@@ -229,7 +240,7 @@ impl ValueConversion {
                 "false" | "f" | "no" | "n" | "0" | "0.0" => Ok("false".to_owned()),
                 _ => Err(wrong("is not a boolean; write true or false")),
             },
-            DataType::Date => match dates::complete(text) {
+            DataType::Date => match dates::normalize(text) {
                 Some(date) if date.is_assumed && !self.coerce_dates => Err(wrong(
                     "lacks the time or the zone of an RFC3339 date; pass --coerce-dates for midnight and UTC",
                 )),
@@ -254,13 +265,13 @@ impl ValueConversion {
     fn references(self, text: &str, targets: &[CollectionName]) -> Converted {
         let is_list = text.starts_with('[') && elements_of(text).is_ok();
         let text = if is_list {
-            &self.natural(text, None)?
+            &self.convert_untyped(text, None)?
         } else {
             text
         };
         // The references of a collection are written in a pass that takes only those of the source.
         if self.origin != Origin::Property
-            && let Some(beacons) = references::from_ids(text, targets)
+            && let Some(beacons) = references::beacons_from_ids(text, targets)
         {
             return Ok(beacons);
         }
@@ -268,11 +279,14 @@ impl ValueConversion {
         if is_list && elements_of(text).is_ok_and(are_objects) {
             return Ok(text.to_owned());
         }
-        Err(value_error(text, &references::refusal(targets)))
+        Err(value_error(
+            text,
+            &references::invalid_reference_reason(targets),
+        ))
     }
 
     fn number(self, text: &str, data_type: &DataType) -> Converted {
-        if self.origin == Origin::Text(b';') && may_have_thousands(text) {
+        if self.origin == Origin::Text(b';') && may_have_thousands_separator(text) {
             return Err(
                 "is ambiguous in a table with semicolons: the point may separate \
                  thousands; write it without the point, or with another number of decimals"
@@ -311,15 +325,15 @@ impl ValueConversion {
             },
             _ => self,
         };
-        let mut object = Line::default();
+        let mut object = JsonObjectWriter::default();
         for (name, value) in members {
             let property = nested.iter().find(|property| property.name == name);
             if self.origin == Origin::Property && property.is_none() && !nested.is_empty() {
-                let reason = format!("has the undeclared member `{}`", beginning(&name));
+                let reason = format!("has the undeclared member `{}`", short_excerpt(&name));
                 return Err(value_error(json, &reason));
             }
             let value = inner.property(value, property);
-            let value = value.map_err(|reason| format!("`{}`: {reason}", beginning(&name)))?;
+            let value = value.map_err(|reason| format!("`{}`: {reason}", short_excerpt(&name)))?;
             object.raw(&name, Some(&value));
         }
         Ok(object.close())
@@ -328,10 +342,14 @@ impl ValueConversion {
     /// Converts a value to a vector, in one of the forms that the JSON lines of an archive use.
     pub fn vector(self, json: &str) -> Converted {
         let vector = match self.tagged(json) {
-            Some(Tagged::F32(bytes)) => vector_from_bytes(&bytes, VectorType::F32)?,
-            Some(Tagged::F64(bytes)) => vector_from_bytes(&bytes, VectorType::F64)?,
-            Some(Tagged::Bytes(bytes)) => vector_from_bytes(&bytes, self.bytes_type())?,
-            Some(Tagged::Uuid(uuid)) => vector_from_bytes(uuid.as_bytes(), self.bytes_type())?,
+            Some(TaggedValue::F32(bytes)) => vector_from_bytes(&bytes, VectorType::F32)?,
+            Some(TaggedValue::F64(bytes)) => vector_from_bytes(&bytes, VectorType::F64)?,
+            Some(TaggedValue::Bytes(bytes)) => {
+                vector_from_bytes(&bytes, self.binary_vector_type())?
+            }
+            Some(TaggedValue::Uuid(uuid)) => {
+                vector_from_bytes(uuid.as_bytes(), self.binary_vector_type())?
+            }
             Some(_) => return Err(value_error(&self.text(json)?, "is not a vector")),
             None if json.starts_with('"') => self.vector_in_text(json)?,
             None => json.to_owned(),
@@ -348,13 +366,16 @@ impl ValueConversion {
             .ok_or(refusal)
     }
 
-    fn bytes_type(self) -> VectorType {
+    fn binary_vector_type(self) -> VectorType {
         self.vector_type.unwrap_or(VectorType::F32)
     }
 
     /// True if the value is raw bytes. The file does not say which type of numbers such a vector has.
     pub fn is_bytes(self, json: &str) -> bool {
-        matches!(self.tagged(json), Some(Tagged::Bytes(_) | Tagged::Uuid(_)))
+        matches!(
+            self.tagged(json),
+            Some(TaggedValue::Bytes(_) | TaggedValue::Uuid(_))
+        )
     }
 
     fn vector_in_text(self, json: &str) -> Converted {
@@ -374,7 +395,7 @@ impl ValueConversion {
                     "is not a vector; write it as a list, such as [0.5, 1]",
                 )
             })?;
-            return vector_from_bytes(&bytes, self.bytes_type());
+            return vector_from_bytes(&bytes, self.binary_vector_type());
         }
         let list = lists::as_json(text).map_err(|reason| value_error(text, reason))?;
         if !list.contains('"') || list == text {
@@ -414,13 +435,16 @@ pub(crate) fn has_words_for_missing(property: &PropertyType) -> bool {
 }
 
 fn is_missing(text: &str) -> bool {
-    MISSING
+    MISSING_VALUE_WORDS
         .iter()
         .any(|word| text.trim().eq_ignore_ascii_case(word))
 }
 
 fn value_error(value: &str, reason: &str) -> String {
-    format!("`{}` {reason}", beginning(value).replace(['\r', '\n'], " "))
+    format!(
+        "`{}` {reason}",
+        short_excerpt(value).replace(['\r', '\n'], " ")
+    )
 }
 
 /// Converts each element of a JSON list.

@@ -2,18 +2,18 @@
 
 use jiff::civil::{Date, Time};
 
-use super::json::{Line, elements_of, members_of, plain_text, quoted};
+use super::json::{JsonObjectWriter, elements_of, members_of, plain_text, quoted};
 use crate::model::{DataType, PropertyType};
 
 /// A date in RFC 3339 as the server returns it: no zero ends the fraction of a second, and UTC is `Z`.
-pub(crate) struct Completed {
+pub(crate) struct NormalizedDate {
     pub text: String,
     /// True if the time or the zone was missing; midnight and UTC are assumed then.
     pub is_assumed: bool,
 }
 
 /// Reads a date that starts with its year; `None` for any other text.
-pub(crate) fn complete(text: &str) -> Option<Completed> {
+pub(crate) fn normalize(text: &str) -> Option<NormalizedDate> {
     let (day, rest) = text.split_at_checked(10)?;
     let day = day.replace('/', "-");
     day.parse::<Date>()
@@ -36,16 +36,16 @@ pub(crate) fn complete(text: &str) -> Option<Completed> {
     };
     let offset = match zone.trim_start() {
         "" | "Z" | "z" | "UTC" => "Z".to_owned(),
-        offset => self::offset(offset)?,
+        offset => normalize_utc_offset(offset)?,
     };
-    Some(Completed {
+    Some(NormalizedDate {
         text: format!("{day}T{time}{offset}"),
         is_assumed: zone.is_empty(),
     })
 }
 
 /// Converts a UTC offset such as `+02`, `+0200` or `+02:00` to its form in RFC 3339; `None` if it is invalid.
-fn offset(text: &str) -> Option<String> {
+fn normalize_utc_offset(text: &str) -> Option<String> {
     let (sign, rest) = text.split_at_checked(1)?;
     let (hours, minutes) = rest.split_at_checked(2)?;
     let minutes = match minutes {
@@ -65,21 +65,21 @@ pub(crate) fn respelled(json: &str, property: &PropertyType) -> Option<String> {
         return None;
     }
     if !property.is_list {
-        return respelled_one(json, property);
+        return respell_single_value(json, property);
     }
-    let one = |json: &str| respelled_one(json, property).unwrap_or_else(|| json.to_owned());
+    let one = |json: &str| respell_single_value(json, property).unwrap_or_else(|| json.to_owned());
     let all: Vec<String> = elements_of(json).ok()?.into_iter().map(one).collect();
     Some(format!("[{}]", all.join(",")))
 }
 
-fn respelled_one(json: &str, property: &PropertyType) -> Option<String> {
+fn respell_single_value(json: &str, property: &PropertyType) -> Option<String> {
     if property.data_type == DataType::Date {
         // The server judges what is not RFC 3339.
         let text = Some(plain_text(json)).filter(|text| text.contains('T'))?;
-        let date = complete(&text).filter(|date| !date.is_assumed)?;
+        let date = normalize(&text).filter(|date| !date.is_assumed)?;
         return Some(quoted(&date.text));
     }
-    let mut object = Line::default();
+    let mut object = JsonObjectWriter::default();
     for (name, value) in members_of(json).ok()? {
         let nested = property.nested.iter().find(|nested| nested.name == name);
         let changed = nested.and_then(|nested| respelled(value, nested));
@@ -122,7 +122,7 @@ mod tests {
             ("2024", None),
             ("2024-13-01", None),
         ] {
-            let found = complete(text);
+            let found = normalize(text);
             let found = found.as_ref().map(|it| (it.text.as_str(), it.is_assumed));
             assert_eq!(found, expected, "{text}");
         }

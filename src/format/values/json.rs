@@ -11,7 +11,7 @@ use crate::model::ObjectId;
 use crate::pipe::decode_vector;
 
 /// What the Python client keeps beside the properties of an object.
-const CLIENT_METADATA: [&str; 8] = [
+const CLIENT_METADATA_NAMES: [&str; 8] = [
     "creation_time",
     "last_update_time",
     "distance",
@@ -31,9 +31,9 @@ pub(crate) type RawJsonMember<'a> = (Cow<'a, str>, &'a str);
 
 /// A JSON object that is written member by member.
 #[derive(Default)]
-pub(crate) struct Line(String);
+pub(crate) struct JsonObjectWriter(String);
 
-impl Line {
+impl JsonObjectWriter {
     pub fn raw(&mut self, name: &str, value: Option<&str>) {
         let Some(value) = value else { return };
         self.0.push(if self.0.is_empty() { '{' } else { ',' });
@@ -70,22 +70,26 @@ pub(crate) fn some_of<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> S
     let others = (names.len() > NAMED).then(|| "others".to_owned());
     let names = names
         .take(NAMED)
-        .map(|name| format!("`{}`", beginning(name)));
+        .map(|name| format!("`{}`", short_excerpt(name)));
     names.chain(others).collect::<Vec<_>>().join(", ")
 }
 
 /// The members of a JSON object, in order.
 pub(crate) fn members_of(text: &str) -> Result<Vec<RawJsonMember<'_>>> {
-    parts_of(text, '{', "an object")
+    members_or_elements(text, '{', "an object")
 }
 
 /// The elements of a JSON list.
 pub(crate) fn elements_of(text: &str) -> Result<Vec<&str>> {
-    let parts = parts_of(text, '[', "a list")?;
+    let parts = members_or_elements(text, '[', "a list")?;
     Ok(parts.into_iter().map(|(_, value)| value).collect())
 }
 
-fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<RawJsonMember<'t>>> {
+fn members_or_elements<'t>(
+    text: &'t str,
+    start: char,
+    what: &str,
+) -> Result<Vec<RawJsonMember<'t>>> {
     fn push<'a, E: serde::de::Error>(
         all: &mut Vec<RawJsonMember<'a>>,
         part: RawJsonMember<'a>,
@@ -150,7 +154,7 @@ fn parts_of<'t>(text: &'t str, start: char, what: &str) -> Result<Vec<RawJsonMem
 }
 
 /// The vectors of a JSON object by name, without those that are null.
-pub(crate) fn named(value: &str) -> Result<Vec<RawJsonMember<'_>>> {
+pub(crate) fn vectors_by_name(value: &str) -> Result<Vec<RawJsonMember<'_>>> {
     if value == "null" {
         return Ok(Vec::new());
     }
@@ -194,12 +198,12 @@ pub(crate) fn is_client_metadata(value: &str) -> bool {
         || members_of(value).is_ok_and(|members| {
             members
                 .iter()
-                .all(|(name, _)| CLIENT_METADATA.contains(&&**name))
+                .all(|(name, _)| CLIENT_METADATA_NAMES.contains(&&**name))
         })
 }
 
 /// The digits of a JSON integer, which may be in quotes; `None` for any other value.
-pub(crate) fn number(value: &str) -> Option<&str> {
+pub(crate) fn integer_digits(value: &str) -> Option<&str> {
     let digits = value.trim_matches('"');
     digits.parse::<i64>().is_ok().then_some(digits)
 }
@@ -210,14 +214,14 @@ pub(crate) fn plain_text(value: &str) -> String {
 }
 
 /// The first 60 characters of a text, which are enough to identify it in a message.
-pub(crate) fn beginning(text: &str) -> &str {
+pub(crate) fn short_excerpt(text: &str) -> &str {
     let end = text.char_indices().nth(60).map(|(end, _)| end);
     &text[..end.unwrap_or(text.len())]
 }
 
 /// Reduces a JSON line to its id, tenant and class, to identify an object that is not restored.
-pub(crate) fn key_alone(line: &str) -> Option<String> {
-    let mut key = Line::default();
+pub(crate) fn identifying_members_only(line: &str) -> Option<String> {
+    let mut key = JsonObjectWriter::default();
     for (name, value) in members_of(line).ok()? {
         if matches!(&*name, "id" | "tenant" | "class") {
             key.raw(&name, Some(value));

@@ -33,7 +33,7 @@ fn parse(text: &str) -> Result<String, &'static str> {
     let mut json = String::new();
     let mut is_cut = false;
     let depth = 1;
-    let read = list(&mut letters, &mut json, &mut is_cut, depth);
+    let read = read_list_as_json(&mut letters, &mut json, &mut is_cut, depth);
     if is_cut {
         return Err(
             "is shortened: `...` stands for lost numbers; write the file again with whole lists",
@@ -44,10 +44,10 @@ fn parse(text: &str) -> Result<String, &'static str> {
         .ok_or("is not a list; write it in JSON, such as [1, 2] or [\"a\", \"b\"]")
 }
 
-type Letters<'a> = Peekable<Chars<'a>>;
+type PeekableChars<'a> = Peekable<Chars<'a>>;
 
-fn list(
-    letters: &mut Letters<'_>,
+fn read_list_as_json(
+    letters: &mut PeekableChars<'_>,
     json: &mut String,
     is_cut: &mut bool,
     depth: usize,
@@ -75,8 +75,8 @@ fn list(
         }
         json.push_str(if count > 0 { "," } else { "" });
         match *letters.peek()? {
-            '{' => list(letters, json, is_cut, depth + 1)?,
-            '[' if !is_postgres => list(letters, json, is_cut, depth + 1)?,
+            '{' => read_list_as_json(letters, json, is_cut, depth + 1)?,
+            '[' if !is_postgres => read_list_as_json(letters, json, is_cut, depth + 1)?,
             '"' => json.push_str(&quoted(&read_quoted(letters, is_postgres)?)),
             '\'' if !is_postgres => json.push_str(&quoted(&read_quoted(letters, false)?)),
             _ => {
@@ -114,7 +114,7 @@ fn unquoted_element(word: &str, is_postgres: bool) -> Option<String> {
     }
 }
 
-fn read_quoted(letters: &mut Letters<'_>, is_postgres: bool) -> Option<String> {
+fn read_quoted(letters: &mut PeekableChars<'_>, is_postgres: bool) -> Option<String> {
     let quote = letters.next()?;
     let mut text = String::new();
     loop {
@@ -137,7 +137,7 @@ fn read_quoted(letters: &mut Letters<'_>, is_postgres: bool) -> Option<String> {
     }
 }
 
-fn read_hex_escape(letters: &mut Letters<'_>, digits: usize) -> Option<char> {
+fn read_hex_escape(letters: &mut PeekableChars<'_>, digits: usize) -> Option<char> {
     let digits: String = letters.take(digits).collect();
     char::from_u32(u32::from_str_radix(&digits, 16).ok()?)
 }

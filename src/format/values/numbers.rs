@@ -1,7 +1,7 @@
 //! Numbers as files spell them. The server keeps every number as f64; one that it would round is refused.
 
 /// Every decimal number with this many digits comes back from f64 unchanged.
-const SAFE_DIGITS: usize = 15;
+const F64_EXACT_DIGITS: usize = 15;
 
 /// A finite number and the digits that it was written with.
 pub(crate) struct Number {
@@ -24,7 +24,7 @@ impl Number {
     pub fn as_float(&self) -> Result<String, String> {
         let count = self.digits.len();
         let is_kept = count == 0
-            || count <= SAFE_DIGITS && self.value.is_normal()
+            || count <= F64_EXACT_DIGITS && self.value.is_normal()
             || self.digits == digits_of(&format!("{:e}", self.value))
             || count < 800 && self.digits == digits_of(&format!("{:.*e}", count - 1, self.value));
         if is_kept {
@@ -87,7 +87,7 @@ fn not_a_number(text: &str) -> String {
 }
 
 /// True if the point may separate thousands: `1.000` is a thousand in countries whose tables have semicolons.
-pub(crate) fn may_have_thousands(text: &str) -> bool {
+pub(crate) fn may_have_thousands_separator(text: &str) -> bool {
     let text = text.trim_start_matches(['-', '+']);
     text.split_once('.').is_some_and(|(whole, rest)| {
         (1..=3).contains(&whole.len())

@@ -12,7 +12,7 @@ use crate::model::{CollectionName, DataType, ObjectId};
 /// A list of beacons for an id, or for a list with ids. `None` if the text has no id, or if the property has several `targets`.
 ///
 /// The beacons name no collection. The server adds it, so they stay right if the collection is renamed.
-pub(crate) fn from_ids(text: &str, targets: &[CollectionName]) -> Option<String> {
+pub(crate) fn beacons_from_ids(text: &str, targets: &[CollectionName]) -> Option<String> {
     let beacon = |id: &str| {
         let id = ObjectId::parse(id.trim()).ok()?;
         Some(format!(r#"{{"beacon":"weaviate://localhost/{id}"}}"#))
@@ -53,7 +53,7 @@ fn id_in_reply(element: &str) -> Option<String> {
 }
 
 /// Why a value is no reference to one of `targets`, with the forms that are accepted.
-pub(super) fn refusal(targets: &[CollectionName]) -> String {
+pub(super) fn invalid_reference_reason(targets: &[CollectionName]) -> String {
     let reason = "is not a list of references in JSON";
     if let Some(hint) = targets.first().and_then(DataType::meant_by) {
         return format!("{reason}; {hint}");
@@ -89,8 +89,8 @@ mod tests {
             ("7".to_owned(), None),
         ] {
             let expected = count.map(|it| format!("[{}]", vec![&*beacon; it].join(",")));
-            assert_eq!(from_ids(&text, &targets[..1]), expected, "{text}");
-            assert_eq!(from_ids(&text, &targets), None, "{text}");
+            assert_eq!(beacons_from_ids(&text, &targets[..1]), expected, "{text}");
+            assert_eq!(beacons_from_ids(&text, &targets), None, "{text}");
         }
     }
 }

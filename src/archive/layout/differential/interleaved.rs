@@ -12,7 +12,7 @@ use crate::pipe::{Budget, Mask, Masked, Vector, Visit, Walk, with_begin};
 /// A page that mixes objects of a base with changed objects, in the order in which they were added, which is that of
 /// their keys.
 #[derive(Default)]
-pub(super) struct Interleaved {
+pub(super) struct InterleavedPage {
     keys: Vec<Key>,
     bytes: usize,
     /// The page of the base, and which of its objects are shown.
@@ -20,7 +20,7 @@ pub(super) struct Interleaved {
     inserted: Vec<Object>,
 }
 
-impl Interleaved {
+impl InterleavedPage {
     pub fn has_room(&self, budget: Budget) -> bool {
         let count = self.keys.len();
         count == 0 || count < budget.objects as usize && self.bytes < budget.bytes
@@ -46,10 +46,11 @@ impl Interleaved {
     }
 
     pub fn into_page(self) -> UnitPage {
-        let masked = |(page, shown): (Arc<UnitPage>, _)| Masked(page.objects.clone(), Shown(shown));
+        let masked =
+            |(page, shown): (Arc<UnitPage>, _)| Masked(page.objects.clone(), BaseObjectMask(shown));
         UnitPage {
             keys: self.keys,
-            objects: Arc::new(Merged {
+            objects: Arc::new(MergedObjects {
                 base: self.base.map(masked),
                 inserted: self.inserted,
             }),
@@ -59,20 +60,20 @@ impl Interleaved {
     }
 }
 
-struct Shown(Vec<bool>);
+struct BaseObjectMask(Vec<bool>);
 
-impl Mask for Shown {
+impl Mask for BaseObjectMask {
     fn shows(&self, at: usize, _: &Key) -> bool {
         self.0.get(at) == Some(&true)
     }
 }
 
-struct Merged {
-    base: Option<Masked<Shown>>,
+struct MergedObjects {
+    base: Option<Masked<BaseObjectMask>>,
     inserted: Vec<Object>,
 }
 
-impl Walk for Merged {
+impl Walk for MergedObjects {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         let mut inserted = self.inserted.iter().peekable();
         if let Some(base) = &self.base {
@@ -104,7 +105,7 @@ enum PropertyOrVector {
 
 impl Object {
     pub fn all_of(objects: &dyn Walk) -> Result<Vec<Object>> {
-        let mut copies = Copies(Vec::new());
+        let mut copies = ObjectCopier(Vec::new());
         objects.walk(&mut copies)?;
         Ok(copies.0)
     }
@@ -130,9 +131,9 @@ impl Object {
     }
 }
 
-struct Copies(Vec<Object>);
+struct ObjectCopier(Vec<Object>);
 
-impl Copies {
+impl ObjectCopier {
     fn add(&mut self, member: PropertyOrVector, bytes: usize) -> Result<()> {
         if let Some(object) = self.0.last_mut() {
             object.members.push(member);
@@ -142,7 +143,7 @@ impl Copies {
     }
 }
 
-impl Visit for Copies {
+impl Visit for ObjectCopier {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.0.push(Object {
             key: key.clone(),

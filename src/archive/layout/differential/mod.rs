@@ -10,8 +10,8 @@ mod streams;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use interleaved::Interleaved;
-use streams::{BaseObjectStream, Changed, Deleted};
+use interleaved::InterleavedPage;
+use streams::{BaseObjectStream, ChangedObjectStream, DeletedKeyStream};
 pub(in crate::archive) use streams::{Rescue, SortedParts};
 
 use super::{UnitPage, UnitReader, Units};
@@ -38,9 +38,9 @@ pub(in crate::archive) struct Sources {
 }
 
 /// A differential merged with its base. Its units are ranges of keys that together cover all objects.
-pub(in crate::archive) struct Differential(Arc<Shared>);
+pub(in crate::archive) struct Differential(Arc<SharedReadState>);
 
-struct Shared {
+struct SharedReadState {
     sources: Sources,
     state: Arc<Trailer>,
     /// Places in the streams, each with the unit that starts there.
@@ -52,8 +52,8 @@ struct Shared {
 #[derive(Default)]
 struct StreamPositions {
     kept: BaseObjectStream,
-    changed: Changed,
-    deleted: Deleted,
+    changed: ChangedObjectStream,
+    deleted: DeletedKeyStream,
 }
 
 /// The first and the last key of a unit.
@@ -61,7 +61,7 @@ type Range = std::ops::RangeInclusive<Key>;
 
 impl Differential {
     pub fn new(state: Arc<Trailer>, sources: Sources) -> Self {
-        Differential(Arc::new(Shared {
+        Differential(Arc::new(SharedReadState {
             sources,
             state,
             waiting: Mutex::default(),
@@ -74,7 +74,7 @@ impl Differential {
     }
 
     fn range(&self, index: u64) -> Result<Range> {
-        let range = self.frame(index).and_then(streams::range_of);
+        let range = self.frame(index).and_then(streams::key_range_of);
         let range = range.map(|(first, last)| first.clone()..=last.clone());
         range.ok_or_else(|| damaged("the table of contents lacks its keys"))
     }
@@ -123,7 +123,7 @@ impl Units for Differential {
 }
 
 struct RangeReader {
-    shared: Arc<Shared>,
+    shared: Arc<SharedReadState>,
     index: u64,
     range: Range,
     /// The reader's position in the three streams; `None` after the end of the range.
@@ -132,8 +132,13 @@ struct RangeReader {
 
 impl StreamPositions {
     /// The next objects in the range, with at most one page of the base; none at its end.
-    fn take(&mut self, sources: &Sources, range: &Range, budget: Budget) -> Result<Interleaved> {
-        let mut page = Interleaved::default();
+    fn take(
+        &mut self,
+        sources: &Sources,
+        range: &Range,
+        budget: Budget,
+    ) -> Result<InterleavedPage> {
+        let mut page = InterleavedPage::default();
         while page.has_room(budget) {
             if self.kept.is_at_end_of_page() && page.has_base() {
                 break;
@@ -162,7 +167,7 @@ impl StreamPositions {
 impl UnitReader for RangeReader {
     fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let Some(mut place) = self.place.take() else {
-            return Ok(Interleaved::default().into_page());
+            return Ok(InterleavedPage::default().into_page());
         };
         let taken = place.take(&self.shared.sources, &self.range, budget)?;
         let taken = taken.into_page();

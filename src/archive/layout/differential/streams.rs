@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::interleaved::{Interleaved, Object};
+use super::interleaved::{InterleavedPage, Object};
 use super::{Range, Sources};
 use crate::archive::layout::{UnitPage, UnitReader, Units};
 use crate::archive::trailer::Frame;
@@ -14,14 +14,14 @@ use crate::pipe::Budget;
 /// How many changed objects are copied at a time.
 const CHANGED_OBJECTS_BUDGET: Budget = Budget::of(200, 1 << 20);
 
-pub(super) fn range_of(frame: &Frame) -> Option<(&Key, &Key)> {
+pub(super) fn key_range_of(frame: &Frame) -> Option<(&Key, &Key)> {
     Some((&frame.first.as_ref()?.0, &frame.last.as_ref()?.0))
 }
 
 /// The indexes of the sorted files that may have keys of the range.
 pub(super) fn files_overlapping_range(files: &[Frame], range: &Range) -> std::ops::Range<usize> {
-    let is_before = |file: &Frame| range_of(file).is_none_or(|(_, last)| last < range.start());
-    let has_begun = |file: &Frame| range_of(file).is_none_or(|(first, _)| first <= range.end());
+    let is_before = |file: &Frame| key_range_of(file).is_none_or(|(_, last)| last < range.start());
+    let has_begun = |file: &Frame| key_range_of(file).is_none_or(|(first, _)| first <= range.end());
     let first = files.partition_point(is_before);
     first..files.partition_point(has_begun).max(first)
 }
@@ -47,7 +47,7 @@ impl SortedParts {
     pub fn new(name: &str, frames: &[Frame], units: Box<dyn Units>) -> Self {
         let mut sorted: Vec<(&Frame, u64)> = frames.iter().zip(0..).collect();
         sorted.retain(|(frame, _)| frame.count > 0);
-        sorted.sort_by(|(one, _), (two, _)| range_of(one).cmp(&range_of(two)));
+        sorted.sort_by(|(one, _), (two, _)| key_range_of(one).cmp(&key_range_of(two)));
         SortedParts {
             name: name.to_owned(),
             units,
@@ -158,7 +158,7 @@ impl BaseObjectStream {
         Ok(self.key().filter(|key| *key <= range.end()))
     }
 
-    pub fn show_in(&self, page: &mut Interleaved) {
+    pub fn show_in(&self, page: &mut InterleavedPage) {
         if let Some(base) = &self.page {
             page.show(base, self.at);
         }
@@ -171,12 +171,12 @@ impl BaseObjectStream {
 
 /// The objects that the differential stores.
 #[derive(Default)]
-pub(super) struct Changed {
+pub(super) struct ChangedObjectStream {
     parts: PartCursor,
     objects: VecDeque<Object>,
 }
 
-impl Changed {
+impl ChangedObjectStream {
     /// The next key in the range.
     pub fn peek(&mut self, parts: &SortedParts, range: &Range) -> Result<Option<&Key>> {
         loop {
@@ -193,7 +193,7 @@ impl Changed {
         Ok(key.filter(|key| *key <= range.end()))
     }
 
-    pub fn move_to(&mut self, page: &mut Interleaved) {
+    pub fn move_to(&mut self, page: &mut InterleavedPage) {
         if let Some(object) = self.objects.pop_front() {
             page.insert(object);
         }
@@ -202,13 +202,13 @@ impl Changed {
 
 /// The keys of the base that are gone.
 #[derive(Default)]
-pub(super) struct Deleted {
+pub(super) struct DeletedKeyStream {
     /// The file that `keys` are from.
     file: Option<usize>,
     keys: Vec<Key>,
 }
 
-impl Deleted {
+impl DeletedKeyStream {
     pub fn has(&mut self, sources: &Sources, key: &Key) -> Result<bool> {
         let Some(at) =
             files_overlapping_range(&sources.deleted, &(key.clone()..=key.clone())).next()

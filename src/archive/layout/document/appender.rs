@@ -11,7 +11,7 @@
 use std::ops::Range;
 
 use crate::archive::header::Header;
-use crate::archive::layout::lines::{Limit, LineEncoder};
+use crate::archive::layout::lines::{LineEncoder, UnitSizeLimit};
 use crate::archive::layout::{Encoder, Location, UnitPlacement, UnitWriter};
 use crate::error::Result;
 use crate::format::{Codec, SEPARATOR};
@@ -23,7 +23,7 @@ use crate::sync::Mutex;
 const CONTENTS_PER_FRAME: u64 = 512;
 
 /// A frame takes pages until it has this much text: small pages share a frame, a page of the usual size has its own.
-const FRAME_TEXT: usize = 2 << 20;
+const TARGET_FRAME_TEXT_BYTES: usize = 2 << 20;
 
 pub(super) struct Appender {
     at: Location,
@@ -69,7 +69,7 @@ pub(super) fn frame_encoder(class: &str, codec: Codec) -> Result<Box<dyn Encoder
         LineEncoder::of_array(class),
         codec,
         codec.stored(SEPARATOR),
-        Limit::Text(FRAME_TEXT),
+        UnitSizeLimit::Text(TARGET_FRAME_TEXT_BYTES),
     )?))
 }
 

@@ -7,20 +7,22 @@
 use std::borrow::Cow;
 use std::io::{BufRead, BufReader};
 
-use crate::archive::header::{self, Header, mark};
-use crate::archive::trailer::{MAX_CONTENTS, Trailer, broken_seal, damaged_or_edited, hex, seal};
+use crate::archive::header::{self, Header, sealed_flag};
+use crate::archive::trailer::{
+    MAX_TRAILER_BYTES, Trailer, broken_seal_error, damaged_or_edited_error, hex, seal,
+};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::format::{Codec, Decoder, Scanner, damaged, decode_exact, if_well_formed};
 use crate::model::Definition;
 use crate::printed;
 use crate::storage::{Handle, Storage, Stream};
 
-const OBJECTS: &str = r#","objects":["#;
+const START_OF_OBJECTS: &str = r#","objects":["#;
 const END_OF_OBJECTS: &str = "\n],\n";
 
 /// The stored bytes of the document's header (H).
 pub(crate) fn head(codec: Codec, header: &Header, is_sealed: bool) -> Vec<u8> {
-    codec.stored((header.text(is_sealed) + OBJECTS).as_bytes())
+    codec.stored((header.text(is_sealed) + START_OF_OBJECTS).as_bytes())
 }
 
 /// The stored bytes of the table of contents (T) and the seal member (S) for a document whose frames end at `end`, and
@@ -59,12 +61,12 @@ pub(crate) struct Opening {
 
 /// Reads the document's header (H). `None` if the file does not start like one of our documents.
 pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Opening>> {
-    let codec = recognise(storage, key)?;
+    let codec = detect_codec(storage, key)?;
     let input = BufReader::with_capacity(64 << 10, Stream::new(storage.read(key)?));
-    let Some((metadata, schema)) = read_head(codec, input)? else {
+    let Some((metadata, schema)) = read_metadata_and_schema(codec, input)? else {
         return Ok(None);
     };
-    let Some(is_sealed) = mark(&metadata) else {
+    let Some(is_sealed) = sealed_flag(&metadata) else {
         return Ok(None);
     };
     let definition =
@@ -105,42 +107,45 @@ fn recompressed_error(written: &str, found: Codec) -> Error {
 /// The maximum length of a damaged header.
 const MAX_TORN_HEADER_BYTES: usize = 16 << 20;
 /// The number of bytes that are read first to recover a header. Most headers are shorter.
-const USUAL_HEAD: usize = 256 << 10;
+const USUAL_HEADER_BYTES: usize = 256 << 10;
 
 /// Reads the initial header of an unfinished document, even if a power failure damaged the write that completed it: the
 /// overwritten fields are reset before parsing. The caller knows the header's hash.
 pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<Header>> {
-    let codec = recognise(storage, key)?;
+    let codec = detect_codec(storage, key)?;
     let handle = storage.read(key)?;
     let within = |most: usize| -> Result<_> {
         let mut start = vec![0; handle.length()?.min(most as u64) as usize];
         handle.read_exact_at(&mut start, 0)?;
         // A long header has several blocks. Resetting a field that lies in two of them would damage an intact header.
-        let intact = read_head(codec, start.as_slice())?.and_then(|(metadata, schema)| {
-            let mut metadata = metadata.into_bytes();
-            header::reset_final_fields(&mut metadata);
-            let metadata = String::from_utf8(metadata).ok()?;
-            mark(&metadata).map(|_| (metadata, schema))
-        });
+        let intact =
+            read_metadata_and_schema(codec, start.as_slice())?.and_then(|(metadata, schema)| {
+                let mut metadata = metadata.into_bytes();
+                header::reset_final_fields(&mut metadata);
+                let metadata = String::from_utf8(metadata).ok()?;
+                sealed_flag(&metadata).map(|_| (metadata, schema))
+            });
         if intact.is_some() {
             return Ok(intact);
         }
         header::reset_final_fields(&mut start);
-        read_head(codec, start.as_slice())
+        read_metadata_and_schema(codec, start.as_slice())
     };
-    let mut heads = [USUAL_HEAD, MAX_TORN_HEADER_BYTES].into_iter().map(within);
+    let mut heads = [USUAL_HEADER_BYTES, MAX_TORN_HEADER_BYTES]
+        .into_iter()
+        .map(within);
     let Some((metadata, schema)) = heads.find_map(Result::transpose).transpose()? else {
         return Ok(None);
     };
     let definition =
         Definition::parse(schema).map_err(|error| error.with_kind(Kind::Difference))?;
-    mark(&metadata)
+    sealed_flag(&metadata)
         .map(|_| Header::parse(&metadata, definition))
         .transpose()
 }
 
 /// The codec of a file, recognised by its first bytes.
-pub(crate) fn recognise(storage: &dyn Storage, key: &str) -> Result<Codec> {
+pub(crate) fn detect_codec(storage: &dyn Storage, key: &str) -> Result<Codec> {
     let mut start = [0; 4];
     let handle = storage.read(key)?;
     let read = handle.read_at(&mut start, 0);
@@ -149,7 +154,7 @@ pub(crate) fn recognise(storage: &dyn Storage, key: &str) -> Result<Codec> {
 }
 
 /// The texts of the metadata and the schema; `None` if the input does not begin with them.
-fn read_head(codec: Codec, input: impl BufRead) -> Result<Option<(String, String)>> {
+fn read_metadata_and_schema(codec: Codec, input: impl BufRead) -> Result<Option<(String, String)>> {
     let mut scanner = Scanner::new(Decoder::new(codec, input)?);
     let mut member = |before: u8, name: &str| -> Result<Option<String>> {
         scanner.byte(before)?;
@@ -170,14 +175,17 @@ fn read_head(codec: Codec, input: impl BufRead) -> Result<Option<(String, String
 }
 
 /// The end of a document, parsed and checked: the table of contents (T) and the seal (S).
-pub(crate) struct Closing {
+pub(crate) struct TrailerAndSeal {
     pub(crate) trailer: Trailer,
     pub(crate) seal: [u8; 32],
 }
 
 /// Reads the seal from the end of the file, then the table of contents. Checks the seal, and that the frames fill the
 /// space between the header and the table of contents.
-pub(crate) fn read_closing(handle: &dyn Handle, opening: &Opening) -> Result<Closing> {
+pub(crate) fn read_trailer_and_seal(
+    handle: &dyn Handle,
+    opening: &Opening,
+) -> Result<TrailerAndSeal> {
     let codec = opening.codec;
     let seal_length = codec.stored_length(seal_text(0, &[0; 32]).len()) as u64;
     let length = handle.length()?;
@@ -186,14 +194,14 @@ pub(crate) fn read_closing(handle: &dyn Handle, opening: &Opening) -> Result<Clo
     let (offset, said) = parse_seal(codec, &stored).ok_or_else(unsealed_error)?;
     let contents_length = seal_at
         .checked_sub(offset)
-        .filter(|length| *length <= MAX_CONTENTS as u64);
+        .filter(|length| *length <= MAX_TRAILER_BYTES as u64);
     let contents = read(handle, offset, contents_length.ok_or_else(unsealed_error)?)?;
     let trailer = parse_contents(codec, &contents)?;
     if seal(&[&opening.stored], &trailer.integrity.frames, &contents) != said {
-        return Err(broken_seal());
+        return Err(broken_seal_error());
     }
     check_contiguity(&trailer, opening.stored.len() as u64, offset)?;
-    Ok(Closing {
+    Ok(TrailerAndSeal {
         trailer,
         seal: said,
     })
@@ -235,10 +243,10 @@ fn parse_seal(codec: Codec, stored: &[u8]) -> Option<(u64, [u8; 32])> {
 fn parse_contents(codec: Codec, stored: &[u8]) -> Result<Trailer> {
     let text = match codec {
         Codec::None => Cow::Borrowed(stored),
-        _ => Cow::Owned(decode_exact(codec, stored, MAX_CONTENTS)?),
+        _ => Cow::Owned(decode_exact(codec, stored, MAX_TRAILER_BYTES)?),
     };
     let members = text.strip_prefix(END_OF_OBJECTS.as_bytes());
-    Trailer::parse_members(members.ok_or_else(broken_seal)?)
+    Trailer::parse_members(members.ok_or_else(broken_seal_error)?)
 }
 
 /// Checks that the frames follow each other without gaps from the end of the header to the start of the table of
@@ -247,19 +255,19 @@ fn check_contiguity(trailer: &Trailer, start: u64, end: u64) -> Result<()> {
     let mut at = start;
     for frame in &trailer.integrity.frames {
         if frame.offset != at || frame.length == 0 {
-            return Err(broken_seal());
+            return Err(broken_seal_error());
         }
-        at = at.checked_add(frame.length).ok_or_else(broken_seal)?;
+        at = at.checked_add(frame.length).ok_or_else(broken_seal_error)?;
     }
     if at == end && trailer.objects_in_frames() == trailer.object_count {
         Ok(())
     } else {
-        Err(broken_seal())
+        Err(broken_seal_error())
     }
 }
 
 fn unsealed_error() -> Error {
-    damaged_or_edited(
+    damaged_or_edited_error(
         "the archive has no checksum at its end: it is unfinished, truncated or was edited",
     )
 }

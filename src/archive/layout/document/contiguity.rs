@@ -5,13 +5,13 @@ use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Receipt;
 
 /// Receipts that have bytes, in the order of the file.
-pub(crate) struct Contiguous<'a> {
+pub(crate) struct ContiguousReceipts<'a> {
     pub(crate) receipts: Vec<&'a Receipt>,
     /// The offset at which the last receipt's frame ends.
     pub(crate) end: u64,
 }
 
-impl<'a> Contiguous<'a> {
+impl<'a> ContiguousReceipts<'a> {
     /// Checks that `receipts` follow each other without gap or overlap from `start`. Batches without objects have the
     /// length 0 and may be anywhere.
     pub(crate) fn of(receipts: &[&'a Receipt], start: u64) -> Result<Self> {
@@ -38,7 +38,7 @@ impl<'a> Contiguous<'a> {
                 .checked_add(place.length)
                 .ok_or_else(|| torn_document_error("it has no end".to_owned()))?;
         }
-        Ok(Contiguous {
+        Ok(ContiguousReceipts {
             receipts: placed.into_iter().map(|(_, receipt)| receipt).collect(),
             end,
         })

@@ -8,14 +8,14 @@ pub(in crate::archive) mod stream;
 use std::sync::Arc;
 
 use appender::Appender;
-use bytes::{head, read_closing, read_opening, tail};
-use contiguity::Contiguous;
+use bytes::{head, read_opening, read_trailer_and_seal, tail};
+use contiguity::ContiguousReceipts;
 
 use super::lines::LineReader;
-use super::sealed_units::{Decode, SealedUnits};
+use super::sealed_units::{OpenUnitReader, SealedUnits};
 use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
 use crate::archive::header::Header;
-use crate::archive::trailer::{Trailer, broken_seal, check_counts, complete_header, hex};
+use crate::archive::trailer::{Trailer, broken_seal_error, check_counts, complete_header, hex};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::format::{Codec, PlainLines, SEPARATOR, damaged};
 use crate::job::Receipt;
@@ -70,7 +70,7 @@ impl Layout for Document {
         receipts: &[&Receipt],
     ) -> Result<Box<dyn UnitWriter>> {
         let start = self.head_length(header);
-        let contiguous = Contiguous::of(receipts, start)?;
+        let contiguous = ContiguousReceipts::of(receipts, start)?;
         let file = at.storage.append_file(&at.key)?;
         check_length(at, &*file, contiguous.end)?;
         file.truncate(contiguous.end)?;
@@ -84,7 +84,7 @@ impl Layout for Document {
     }
 
     fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
-        let contiguous = Contiguous::of(end.receipts, self.head_length(header))?;
+        let contiguous = ContiguousReceipts::of(end.receipts, self.head_length(header))?;
         let trailer = Trailer::new(
             end.receipts,
             contiguous.frames(),
@@ -108,7 +108,7 @@ impl Layout for Document {
     }
 
     fn open(&self, at: &Location) -> Result<LayoutContents> {
-        find(at)?.ok_or_else(broken_seal)
+        find(at)?.ok_or_else(broken_seal_error)
     }
 }
 
@@ -118,7 +118,7 @@ pub(in crate::archive) fn find(at: &Location) -> Result<Option<LayoutContents>> 
         return Ok(None);
     };
     let handle = at.storage.read(&at.key)?;
-    let closing = read_closing(&*handle, &opening)?;
+    let closing = read_trailer_and_seal(&*handle, &opening)?;
     if opening.header.is_streamed {
         complete_header(&mut opening.header, &closing.trailer);
         opening.is_sealed = true;
@@ -127,7 +127,7 @@ pub(in crate::archive) fn find(at: &Location) -> Result<Option<LayoutContents>> 
     let trailer = Arc::new(closing.trailer);
     let codec = opening.codec;
     let separator = codec.stored(SEPARATOR);
-    let decode: Decode = Box::new(move |index, mut stored, buffers| {
+    let decode: OpenUnitReader = Box::new(move |index, mut stored, buffers| {
         let start = if index == 0 { 0 } else { separator.len() };
         if index > 0 && !stored.starts_with(&separator) {
             return Err(damaged("the separator before it is missing"));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::appender::frame_encoder;
 use super::bytes::{head, tail};
-use super::contiguity::Contiguous;
+use super::contiguity::ContiguousReceipts;
 use crate::archive::header::{Header, format_time};
 use crate::archive::layout::{Encoder, UnitPlacement, UnitWriter};
 use crate::archive::trailer::{Ending, Trailer, hex};
@@ -57,7 +57,7 @@ impl StreamedDocument {
     /// Adds the end of the document. Returns the table of contents and the hexadecimal seal. Fails unless `receipts` are
     /// those of all frames.
     pub fn seal(&self, receipts: &[&Receipt], ending: &Ending) -> Result<(Trailer, String)> {
-        let contiguous = Contiguous::of(receipts, self.head.len() as u64)?;
+        let contiguous = ContiguousReceipts::of(receipts, self.head.len() as u64)?;
         let mut state = self.state.lock();
         if contiguous.end != state.end {
             return Err(Error::new(

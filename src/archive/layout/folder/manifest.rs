@@ -8,9 +8,9 @@ use serde_json::value::RawValue;
 
 use super::parts::{can_be_part, list_file_lengths};
 use crate::archive::features::Features;
-use crate::archive::header::{Header, VERSION_2, mark, other_version_error};
+use crate::archive::header::{Header, VERSION_2, other_version_error, sealed_flag};
 use crate::archive::layout::{Location, Sealed};
-use crate::archive::trailer::{self, Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
+use crate::archive::trailer::{self, Frame, MAX_TRAILER_BYTES, Trailer, broken_seal_error, hex};
 use crate::error::{Error, Kind, Result};
 use crate::format::damaged;
 use crate::model::Definition;
@@ -46,7 +46,7 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
     let Ok(wire) = serde_json::from_slice::<Wire<'_>>(&bytes) else {
         return Ok(None);
     };
-    let Some(is_sealed) = mark(wire.metadata.get()) else {
+    let Some(is_sealed) = sealed_flag(wire.metadata.get()) else {
         return Ok(None);
     };
     let definition = Definition::parse(wire.schema.get().to_owned())
@@ -79,7 +79,8 @@ pub(in crate::archive) fn not_an_archive() -> Error {
 
 /// All bytes of a file of the archive.
 pub(in crate::archive) fn read_all(at: &Location, path: &str) -> Result<Vec<u8>> {
-    at.storage.read_whole(&at.within(path), MAX_CONTENTS as u64)
+    at.storage
+        .read_whole(&at.within(path), MAX_TRAILER_BYTES as u64)
 }
 
 /// The bytes of `manifest.json`, which only a finished folder has.
@@ -100,10 +101,10 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
         Kind::NotFound => error.with_kind(Kind::Difference),
         _ => error,
     })?;
-    let mut text = String::from_utf8(manifest).map_err(|_| broken_seal())?;
-    let (length, seal) = split_manifest(&text)
+    let mut text = String::from_utf8(manifest).map_err(|_| broken_seal_error())?;
+    let (length, seal) = split_off_seal(&text)
         .map(|(body, seal)| (body.len(), seal))
-        .ok_or_else(broken_seal)?;
+        .ok_or_else(broken_seal_error)?;
     text.replace_range(length.., "}");
     let trailer = Trailer::parse(&text)?;
     let body = &text[..length];
@@ -112,14 +113,14 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
         || schema != head.header.definition.text().as_bytes()
         || trailer.objects_in_frames() != trailer.object_count
     {
-        return Err(broken_seal());
+        return Err(broken_seal_error());
     }
     check_listing(at, folder, &trailer.integrity.frames)?;
     Ok((trailer, seal))
 }
 
 /// The manifest without its seal and closing brace, and the seal.
-pub(super) fn split_manifest(text: &str) -> Option<(&str, [u8; 32])> {
+pub(super) fn split_off_seal(text: &str) -> Option<(&str, [u8; 32])> {
     let (body, seal) = text.strip_suffix("\"}\n")?.rsplit_once(",\"seal\":\"")?;
     let hash = blake3::Hash::from_hex(seal).ok()?;
     // Only the canonical spelling is accepted: the parser would also read upper case.
@@ -128,7 +129,10 @@ pub(super) fn split_manifest(text: &str) -> Option<(&str, [u8; 32])> {
 
 /// Describes the first of `files` that is missing in `found` or has another length there. Removes the files up to that one
 /// from `found`.
-pub(super) fn first_flaw(files: &[Frame], found: &mut BTreeMap<String, u64>) -> Option<String> {
+pub(super) fn first_missing_or_resized(
+    files: &[Frame],
+    found: &mut BTreeMap<String, u64>,
+) -> Option<String> {
     let flaw = |Frame { path, length, .. }: &Frame| match found.remove(path) {
         Some(actual) if actual == *length => None,
         Some(actual) => Some(format!("`{path}` has {actual} bytes, expected {length}")),
@@ -139,7 +143,7 @@ pub(super) fn first_flaw(files: &[Frame], found: &mut BTreeMap<String, u64>) -> 
 
 fn check_listing(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
     let mut found = list_file_lengths(at, folder)?;
-    if let Some(flaw) = first_flaw(frames, &mut found) {
+    if let Some(flaw) = first_missing_or_resized(frames, &mut found) {
         return Err(damaged(flaw));
     }
     match found.keys().find(|path| can_be_part(path)) {

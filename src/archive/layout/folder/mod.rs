@@ -14,9 +14,9 @@ use std::sync::Arc;
 
 use manifest::{Head, metadata, not_an_archive, parts_bytes, read_end, read_head, write_end};
 use part_format::PartFormat;
-use parts::{Parts, check_written, frames, list_file_lengths, put_empty, remove_unlisted};
+use parts::{Parts, check_written, frames, list_file_lengths, put_empty_part, remove_unlisted};
 
-use super::sealed_units::{Decode, SealedUnits};
+use super::sealed_units::{OpenUnitReader, SealedUnits};
 use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
 use crate::archive::header::{Contents, Header};
 use crate::archive::trailer::{Ending, Trailer, check_counts, hex};
@@ -89,7 +89,7 @@ impl Layout for Folder {
             check_written(at, folder, &frames)?;
         }
         if frames.is_empty() && header.contents == Contents::Full {
-            frames.push(put_empty(at, header, format)?);
+            frames.push(put_empty_part(at, header, format)?);
         }
         if is_exact {
             at.storage.sync_folder(&at.within(folder))?;
@@ -114,7 +114,7 @@ impl Folder {
         let trailer = Arc::new(trailer);
         let format = self.0.clone();
         let header = head.header.for_parts();
-        let decode: Decode =
+        let decode: OpenUnitReader =
             Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));
         Ok(LayoutContents {
             header: head.header,

@@ -175,7 +175,11 @@ pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> 
 }
 
 /// Writes a part without objects, so that other programs find a part in every folder.
-pub(super) fn put_empty(at: &Location, header: &Header, format: &dyn PartFormat) -> Result<Frame> {
+pub(super) fn put_empty_part(
+    at: &Location,
+    header: &Header,
+    format: &dyn PartFormat,
+) -> Result<Frame> {
     let mut encoder = format.encoder(header, 0)?;
     let bytes = encoder.finish()?;
     let mut frame = Frame::of_file(String::new(), bytes);

@@ -10,7 +10,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::{Digester, Shape, Tallies};
 use crate::pipe::{Budget, Buffers};
 
-const BUDGET: Budget = Budget::of(1000, 2 << 20);
+const PAGE_BUDGET: Budget = Budget::of(1000, 2 << 20);
 
 /// Reads every part and writes a new manifest. `header` and `ending` come from the current files.
 pub(super) fn reseal(
@@ -58,7 +58,7 @@ fn read_part(
     let mut first = None;
     let mut last = None;
     loop {
-        let taken = reader.take(BUDGET)?;
+        let taken = reader.take(PAGE_BUDGET)?;
         if let Some(other) = taken.unreadable.first() {
             let message = format!("object {}: {}", other.key, other.reason);
             return Err(Error::new(Kind::Incompatible, message));

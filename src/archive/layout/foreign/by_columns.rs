@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::format::values::json::{Line, MAX_COLUMNS, elements_of, members_of};
+use crate::format::values::json::{JsonObjectWriter, MAX_COLUMNS, elements_of, members_of};
 
 /// The maximum size of the text, in bytes.
 pub(super) const MAX_TEXT_BYTES: u64 = 256 << 20;
@@ -57,7 +57,7 @@ impl ColumnOrientedTable {
 
     /// The row as a JSON object; `None` after the last one.
     pub fn row(&self, index: usize) -> Option<String> {
-        let mut row = Line::default();
+        let mut row = JsonObjectWriter::default();
         for (name, values) in &self.columns {
             row.raw(name, self.text.get(values.get(index)?.clone()));
         }

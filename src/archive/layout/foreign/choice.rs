@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::outline::{LISTS, List, Outline};
+use super::outline::{List, OBJECT_LIST_NAMES, Outline};
 use super::source::{Source, SourceKind};
 use super::{Reading, file_names};
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::format::values::json::{beginning, some_of};
+use crate::format::values::json::{short_excerpt, some_of};
 use crate::model::{CollectionName, Definition};
 
 /// The collection that was chosen for a file of another program.
-pub(super) struct Choice {
+pub(super) struct ChosenCollection {
     pub definition: Definition,
     /// True if the file has no definition: the chosen definition is the user's, or has nothing but the name.
     pub lacks_definition: bool,
@@ -20,7 +20,7 @@ pub(super) struct Choice {
 
 /// The collection to which the objects of a list belong.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Owner {
+pub(super) enum ListOwner {
     /// The objects belong to the chosen collection, unless they name another one.
     Collection,
     /// Only the `class` of the objects names the chosen collection. If that collection also has a list of its own, they
@@ -34,7 +34,7 @@ pub(super) enum Owner {
     Unknown,
 }
 
-impl Choice {
+impl ChosenCollection {
     /// Finds the collection; refuses a file that leaves several or none to choose from.
     pub fn of(outline: &Outline, reading: &Reading, has_siblings: bool) -> Result<Self> {
         let mut named = named_collections(outline);
@@ -43,10 +43,10 @@ impl Choice {
             named = reading.collections.iter().cloned().collect();
         }
         match definitions_in(outline)? {
-            all if all.is_empty() => without_definition(outline, reading, &named),
+            all if all.is_empty() => choose_without_definition(outline, reading, &named),
             all => {
                 let (definition, notes) = choose_definition(all, reading, &named)?.translated()?;
-                Ok(Choice {
+                Ok(ChosenCollection {
                     definition,
                     lacks_definition: false,
                     notes,
@@ -73,7 +73,7 @@ pub(super) fn take_file_names(
     match source.kind {
         SourceKind::Export(_) => {}
         SourceKind::Folder(_) if outline.lists.iter().all(is_classed) => {}
-        SourceKind::Folder(_) => file_names::refuse_mixture(paths, &given)?,
+        SourceKind::Folder(_) => file_names::refuse_mixed_collections(paths, &given)?,
         _ if outline.class.is_some() || !named_collections(outline).is_empty() => {}
         _ => {
             let name = paths
@@ -115,7 +115,7 @@ pub(super) fn all_collections(
                     .all(|it| Some(it) == name.as_ref())
     };
     let is_defined = given.is_empty() || all.is_subset(&given);
-    if Choice::of(outline, reading, false).is_ok()
+    if ChosenCollection::of(outline, reading, false).is_ok()
         || all.len() < 2
         || !is_defined
         || !outline.lists.iter().all(is_clear)
@@ -156,11 +156,11 @@ fn several_collections_error(names: &BTreeSet<CollectionName>) -> Error {
 }
 
 /// Chooses the collection for a file without a definition, by the name that its objects or the user give.
-fn without_definition(
+fn choose_without_definition(
     outline: &Outline,
     reading: &Reading,
     named: &BTreeSet<CollectionName>,
-) -> Result<Choice> {
+) -> Result<ChosenCollection> {
     let given = &reading.definitions;
     let mut given_names = Vec::new();
     for definition in given {
@@ -185,7 +185,7 @@ fn without_definition(
         None => serde_json::json!({}),
     };
     value["class"] = name.as_str().into();
-    Ok(Choice {
+    Ok(ChosenCollection {
         definition: Definition::parse(value.to_string())?,
         lacks_definition: true,
         notes: Vec::new(),
@@ -215,7 +215,8 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
             [] => {}
             _ if has_generic_name(list) || list.findings.all_have_class() => {}
             // A list such as `result.rows` is not named after a collection.
-            [.., parent, name] if LISTS.contains(&name.as_str()) && parent != "collections" => {}
+            [.., parent, name]
+                if OBJECT_LIST_NAMES.contains(&name.as_str()) && parent != "collections" => {}
             [.., name] => {
                 named.extend(CollectionName::parse(name));
                 continue;
@@ -229,7 +230,7 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
 /// True for a list such as `objects`, whose name says nothing about a collection.
 fn has_generic_name(list: &List) -> bool {
     match &list.path[..] {
-        [name] => LISTS.contains(&name.as_str()),
+        [name] => OBJECT_LIST_NAMES.contains(&name.as_str()),
         path => path.is_empty(),
     }
 }
@@ -244,25 +245,27 @@ pub(super) fn owner_of_list(
     list: &List,
     own: &CollectionName,
     siblings: &BTreeSet<CollectionName>,
-) -> Owner {
+) -> ListOwner {
     let findings = &list.findings;
     let is_classed = findings.recognised > 0 && findings.all_have_class();
     match name_of(list) {
-        _ if has_generic_name(list) => Owner::Collection,
-        Some(name) if name == *own => Owner::Collection,
-        _ if is_classed && findings.named_collections.names().any(|it| it == own) => Owner::ByClass,
-        _ if findings.objects == 0 => Owner::Sibling,
-        Some(name) if siblings.contains(&name) => Owner::Sibling,
-        Some(name) if list.path.len() > 1 && LISTS.contains(&list.path[0].as_str()) => {
-            Owner::Other(name.to_string())
+        _ if has_generic_name(list) => ListOwner::Collection,
+        Some(name) if name == *own => ListOwner::Collection,
+        _ if is_classed && findings.named_collections.names().any(|it| it == own) => {
+            ListOwner::ByClass
         }
-        _ => Owner::Unknown,
+        _ if findings.objects == 0 => ListOwner::Sibling,
+        Some(name) if siblings.contains(&name) => ListOwner::Sibling,
+        Some(name) if list.path.len() > 1 && OBJECT_LIST_NAMES.contains(&list.path[0].as_str()) => {
+            ListOwner::Other(name.to_string())
+        }
+        _ => ListOwner::Unknown,
     }
 }
 
 /// Removes the lists of the other collections of a file from which the user has chosen the collection `own`. Returns the note
 /// about them. A list is that of a collection if the schema defines its name, or if the name is written like a collection's.
-pub(super) fn drop_unchosen(
+pub(super) fn drop_other_collections(
     outline: &mut Outline,
     reading: &Reading,
     own: &CollectionName,
@@ -312,7 +315,7 @@ pub(super) fn hint_for_tenant_lists(outline: &Outline, reading: &Reading) -> Opt
         return None;
     }
     let first = lists.next()?;
-    let name = beginning(first.path.first()?);
+    let name = short_excerpt(first.path.first()?);
     Some(format!(
         "if each list is a tenant, restore the output of `jq '{{objects: .[\"{name}\"]}}' FILE` with --tenant-for-all {name}, \
          and then each other list in the same way with --merge"

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::guess::Guess;
-use super::mapping::{Context, DUMP_METADATA, LEFT_OUT_BY_FLAG, Mapping, Target};
+use super::guess::DataTypeGuess;
+use super::mapping::{DUMP_METADATA_NAMES, LEFT_OUT_BY_FLAG, Mapping, RowContext, Target};
 use super::named_columns::NamedColumns;
 use super::reading::FileOptions;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::Origin;
-use crate::format::values::json::{MAX_COLUMNS, beginning, is_uuid, some_of};
+use crate::format::values::json::{MAX_COLUMNS, is_uuid, short_excerpt, some_of};
 use crate::model::{PropertyType, stored_name};
 use crate::pipe::{decode_vector, dimensions};
 
@@ -85,7 +85,7 @@ fn column_as_shell_word(name: &str) -> String {
 fn shown_column(name: &str) -> String {
     match name {
         "" => "the column without a name".to_owned(),
-        name => format!("`{}`", beginning(name)),
+        name => format!("`{}`", short_excerpt(name)),
     }
 }
 
@@ -98,19 +98,19 @@ fn describe_property(mapping: &Mapping, name: &str) -> String {
     }
 }
 
-const STORED_NOWHERE: &str =
+const LOST_KEYS_REASON: &str =
     "stored nowhere, and an id cannot be turned back into the value that it is derived from";
 
 /// The warning for a column from which only the ids are derived.
 fn lost_keys_warning(name: &str) -> String {
-    let shown = beginning(name);
+    let shown = short_excerpt(name);
     let word = column_as_shell_word(name);
     let remedy = if PropertyType::is_valid_name(name, false) {
         format!("declare a property `{}`", stored_name(shown))
     } else {
         format!("declare a property and pass --id-column {word} --column {word}=PROPERTY")
     };
-    format!("`{shown}` is {STORED_NOWHERE}; to keep it, {remedy}")
+    format!("`{shown}` is {LOST_KEYS_REASON}; to keep it, {remedy}")
 }
 
 /// The columns of a file, each with the first value that it has.
@@ -125,7 +125,7 @@ pub(super) struct Columns {
 struct Column {
     /// The start of the column's first value.
     sample: String,
-    context: Context,
+    context: RowContext,
     /// The kind of the sample value, such as `text`, `number` or `object`.
     kind: &'static str,
     /// The length of the sample value, if it can be read as a vector.
@@ -134,7 +134,7 @@ struct Column {
     next_number: Option<u64>,
     /// True if a cell is `\N`.
     has_null_mark: bool,
-    guess: Guess,
+    guess: DataTypeGuess,
     /// True if the column has lists of integers that differ in length, such as those of categories.
     is_ragged: bool,
 }
@@ -148,7 +148,7 @@ impl Column {
 
     fn see(&mut self, value: &str) {
         self.guess.see(value, self.context.origin);
-        if self.guess != Guess::Nothing
+        if self.guess != DataTypeGuess::Nothing
             && self.may_be_vector()
             && !self.has_fractions()
             && value.contains(',')
@@ -166,7 +166,7 @@ impl Column {
     }
 
     fn has_fractions(&self) -> bool {
-        self.guess == Guess::List(Some("number")) || self.sample.contains('.')
+        self.guess == DataTypeGuess::List(Some("number")) || self.sample.contains('.')
     }
 
     fn may_be_vector(&self) -> bool {
@@ -178,7 +178,7 @@ impl Column {
 
 impl Columns {
     /// Records one value of the column `name`.
-    pub fn see(&mut self, mapping: &Mapping, name: &str, value: &str, context: Context) {
+    pub fn see(&mut self, mapping: &Mapping, name: &str, value: &str, context: RowContext) {
         let is_full = self.by_name.len() >= MAX_COLUMNS;
         match self.by_name.get_mut(name) {
             Some(column) if column.sample != "null" || value == "null" => return column.see(value),
@@ -202,7 +202,7 @@ impl Columns {
             _ => "number",
         };
         let mut column = Column {
-            sample: beginning(value).to_owned(),
+            sample: short_excerpt(value).to_owned(),
             context,
             kind,
             dimensions,
@@ -211,9 +211,9 @@ impl Columns {
             is_ragged: false,
             // Only a column that may become a new property is worth the time.
             guess: match mapping.target(name, value, context).0 {
-                Target::Property(name) if mapping.property(&name).is_none() => Guess::Any,
-                Target::Id if mapping.file_options.reading.derive_ids => Guess::Any,
-                _ => Guess::Nothing,
+                Target::Property(name) if mapping.property(&name).is_none() => DataTypeGuess::Any,
+                Target::Id if mapping.file_options.reading.derive_ids => DataTypeGuess::Any,
+                _ => DataTypeGuess::Nothing,
             },
         };
         column.see(value);
@@ -380,8 +380,9 @@ impl Columns {
             advice.supplies_ids = true;
             advice.flags.push("--derive-ids".to_owned());
         }
-        strange
-            .retain(|(name, _, _)| !(names_properties && DUMP_METADATA.contains(&name.as_str())));
+        strange.retain(|(name, _, _)| {
+            !(names_properties && DUMP_METADATA_NAMES.contains(&name.as_str()))
+        });
         let is_defined = mapping.property_names().next().is_some();
         // A column whose name no property can have needs the flag in any case.
         let invalid = strange
@@ -397,7 +398,7 @@ impl Columns {
     }
 
     /// The column of the ids, unless a property keeps its values or the user has left it out.
-    fn unstored_keys(&self, mapping: &Mapping) -> Option<&String> {
+    fn unstored_id_column(&self, mapping: &Mapping) -> Option<&String> {
         let renames = &mapping.file_options.columns.renames;
         let mut ids = self.by_name.iter().filter(|(name, it)| {
             mapping.target(name, &it.sample, it.context) == (Target::Id, None)
@@ -408,7 +409,11 @@ impl Columns {
     }
 
     /// The properties that the definition lacks, with their types. `keys` is a column of ids that needs a property, too.
-    fn undeclared(&self, mapping: &Mapping, keys: Option<&String>) -> BTreeMap<String, String> {
+    fn undeclared_property_types(
+        &self,
+        mapping: &Mapping,
+        keys: Option<&String>,
+    ) -> BTreeMap<String, String> {
         let all = self.targets(mapping);
         let has_vectors = all.iter().any(|(_, _, target)| {
             matches!(
@@ -439,7 +444,7 @@ impl Columns {
                 && mapping.is_selected(&property)
                 && PropertyType::is_valid_name(&property, false)
             {
-                let known = found.entry(property).or_insert(Guess::Any);
+                let known = found.entry(property).or_insert(DataTypeGuess::Any);
                 *known = known.and(guess);
             }
         }
@@ -463,21 +468,21 @@ impl Columns {
                 "`{}` has `\\N`, the NULL of PostgreSQL and MySQL; in a text, `\\N` and escapes \
                  such as `\\n` are stored as they stand; to avoid that, export with \
                  `COPY … (FORMAT csv, HEADER)`",
-                beginning(name)
+                short_excerpt(name)
             ));
         }
         let keys = if has_derived_ids {
-            self.unstored_keys(mapping)
+            self.unstored_id_column(mapping)
         } else {
             None
         };
         notes.extend(keys.map(|name| lost_keys_warning(name)));
         if has_derived_ids && !self.has_ids(mapping) {
-            notes.push(format!("the keys of the objects are {STORED_NOWHERE}"));
+            notes.push(format!("the keys of the objects are {LOST_KEYS_REASON}"));
         }
         let mut plan = ColumnPlan {
             named: self.named(mapping),
-            undeclared: self.undeclared(mapping, keys),
+            undeclared: self.undeclared_property_types(mapping, keys),
             unstored_keys: keys
                 .filter(|it| PropertyType::is_valid_name(it, false))
                 .cloned(),

@@ -14,11 +14,12 @@ use super::columns::Columns;
 use super::mapping::Mapping;
 use crate::archive::wrong_class::class_of;
 use crate::error::{Error, Kind, Result};
-use crate::format::parquet::OwnNames;
+use crate::format::parquet::ArchiveColumnNames;
 use crate::format::values::cells::{Origin, ValueConversion};
 use crate::format::values::json::{
-    Line, RawJsonMember, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
-    number, plain_text, replace_bare_numbers, vector_refusal,
+    JsonObjectWriter, RawJsonMember, identifying_members_only, integer_digits, is_map_of_vectors,
+    is_uuid, members_of, plain_text, replace_bare_numbers, short_excerpt, vector_refusal,
+    vectors_by_name,
 };
 use crate::format::values::{dates, references};
 use crate::model::{CollectionName, DataType, ObjectId};
@@ -41,7 +42,7 @@ pub(super) struct Row {
     /// True if the row's first member is an index that only the metadata of its file has.
     pub has_index: bool,
     /// What the header of the row's table shows about the column names of our own archives; `None` without a header.
-    pub own_names: Option<OwnNames>,
+    pub own_names: Option<ArchiveColumnNames>,
 }
 
 impl Row {
@@ -59,7 +60,7 @@ impl Row {
     }
 
     fn refusal(&self, column: &str, reason: &str) -> String {
-        format!("{}, `{}`: {reason}", self.place(), beginning(column))
+        format!("{}, `{}`: {reason}", self.place(), short_excerpt(column))
     }
 }
 
@@ -95,7 +96,7 @@ pub(super) struct Converter {
 
 /// The line of an object with these `members`, whose properties are replaced by the JSON text `properties`.
 fn replace_properties(members: &[RawJsonMember<'_>], properties: &str) -> String {
-    let mut line = Line::default();
+    let mut line = JsonObjectWriter::default();
     for (name, value) in members {
         let value = if name == "properties" {
             properties
@@ -150,7 +151,7 @@ impl Converter {
             .convert_members(&row, members_of(&row.text).ok()?, seen)
             .ok()?;
         Some(Converted {
-            line: Cow::Owned(key_alone(&converted.line)?),
+            line: Cow::Owned(identifying_members_only(&converted.line)?),
             refusal: Some(format!(
                 "it has the value `{found}`, which is not valid JSON"
             )),
@@ -179,7 +180,7 @@ impl Converter {
                 "id" => is_uuid(value),
                 "vector" => !is_map_of_vectors(value) && vector_refusal(value).is_none(),
                 "properties" => *value == "null" || value.starts_with('{'),
-                "vectors" => named(value)
+                "vectors" => vectors_by_name(value)
                     .is_ok_and(|all| all.iter().all(|(_, it)| vector_refusal(it).is_none())),
                 "class" | "tenant" => matches!(value.as_bytes().first(), Some(b'"' | b'n')),
                 "creationTimeUnix" | "lastUpdateTimeUnix" => value.parse::<i64>().is_ok(),
@@ -198,9 +199,12 @@ impl Converter {
         let conversion = self.mapping.conversion(context);
         let given = self.given_properties(row, &members, conversion);
         let inner = members_of(if given == "null" { "{}" } else { &given });
-        let fault = inner
-            .is_err()
-            .then(|| format!("its `properties` are not an object: {}", beginning(&given)));
+        let fault = inner.is_err().then(|| {
+            format!(
+                "its `properties` are not an object: {}",
+                short_excerpt(&given)
+            )
+        });
         let mut parts = MembersByMeaning::default();
         let (index, others) = members.split_at(usize::from(row.has_index).min(members.len()));
         let mut of_index = context;
@@ -216,7 +220,7 @@ impl Converter {
                 "properties" => {
                     parts.assign(&self.mapping, &members_of(value)?, within, &mut seen)?
                 }
-                "vectors" => parts.vectors.extend(named(value)?),
+                "vectors" => parts.vectors.extend(vectors_by_name(value)?),
                 "vector" if matches!(parts.vector, None | Some("null")) => {
                     parts.vector = Some(value)
                 }
@@ -278,7 +282,7 @@ impl Converter {
             }
             return Ok(converted);
         }
-        let mut line = Line::default();
+        let mut line = JsonObjectWriter::default();
         line.text("id", &id.to_string());
         converted.refusal = self.add_members(row, &parts, properties, conversion, &mut line)?;
         converted.line = Cow::Owned(line.close());
@@ -313,7 +317,7 @@ impl Converter {
         parts: &MembersByMeaning<'_>,
         properties: Result<String, String>,
         conversion: ValueConversion,
-        line: &mut Line,
+        line: &mut JsonObjectWriter,
     ) -> Result<Option<String>> {
         line.raw("class", parts.class);
         let tenant = parts
@@ -337,11 +341,11 @@ impl Converter {
             line.raw("properties", properties.as_deref().ok());
             line.raw(
                 "creationTimeUnix",
-                parts.created.and_then(milliseconds).as_deref(),
+                parts.created.and_then(parse_unix_milliseconds).as_deref(),
             );
             line.raw(
                 "lastUpdateTimeUnix",
-                parts.updated.and_then(milliseconds).as_deref(),
+                parts.updated.and_then(parse_unix_milliseconds).as_deref(),
             );
         }
         Ok(refusal)
@@ -375,7 +379,7 @@ impl Converter {
         if let Ok(id) = ObjectId::parse(spelled.trim()) {
             return (id, None);
         }
-        let refusal = format!("its id `{}` is not a UUID", beginning(&spelled));
+        let refusal = format!("its id `{}` is not a UUID", short_excerpt(&spelled));
         let is_simple = !id.is_some_and(|id| id.starts_with(['{', '[']) && id == spelled);
         (
             ObjectId::derived_from(&spelled),
@@ -399,7 +403,7 @@ impl Converter {
         conversion: ValueConversion,
     ) -> Result<String, String> {
         let is_trusted = self.is_trusted(row, conversion);
-        let mut all = Line::default();
+        let mut all = JsonObjectWriter::default();
         let mut names = BTreeSet::new();
         for ((column, cell), name) in &parts.exact {
             let mut typed = parts.properties.iter();
@@ -416,7 +420,7 @@ impl Converter {
                 ..conversion
             };
             let converted = serde_json::from_str::<&RawValue>(&json)
-                .map_err(|_| format!("`{}` is not JSON", beginning(&json)))
+                .map_err(|_| format!("`{}` is not JSON", short_excerpt(&json)))
                 .and_then(|it| of_json.property(it.get(), self.mapping.property(name)));
             match converted {
                 Ok(converted) => all.raw(name, Some(&converted)),
@@ -455,7 +459,7 @@ impl Converter {
             {
                 match &declared.data_type {
                     DataType::Reference(targets) => {
-                        references::from_ids(&plain_text(value), targets)
+                        references::beacons_from_ids(&plain_text(value), targets)
                     }
                     _ => dates::respelled(value, declared),
                 }
@@ -478,7 +482,7 @@ impl Converter {
         row: &Row,
         parts: &MembersByMeaning<'_>,
         conversion: ValueConversion,
-        line: &mut Line,
+        line: &mut JsonObjectWriter,
     ) -> Result<Option<String>> {
         let mut given: Vec<RawJsonMember<'_>> = parts.vectors.clone();
         let cells = parts.vector_cells.iter();
@@ -486,7 +490,7 @@ impl Converter {
             .map(|(column, cell)| (column, conversion.text(cell).unwrap_or_default()))
             .collect();
         for (column, text) in &cells {
-            match named(text) {
+            match vectors_by_name(text) {
                 Ok(vectors) => given.extend(vectors),
                 Err(_) => {
                     return Ok(Some(
@@ -499,7 +503,7 @@ impl Converter {
         match parts.vector {
             None | Some("null") => {}
             Some(vector) if is_map_of_vectors(vector) && !vector.starts_with("{\"$") => {
-                given.extend(named(vector)?)
+                given.extend(vectors_by_name(vector)?)
             }
             Some(vector) => match conversion.vector(vector) {
                 Ok(vector) => unnamed = Some(vector),
@@ -551,7 +555,7 @@ impl Converter {
         }
         line.raw("vector", unnamed.as_deref());
         if !vectors.is_empty() {
-            let mut all = Line::default();
+            let mut all = JsonObjectWriter::default();
             for (name, vector) in &vectors {
                 all.raw(name, Some(vector));
             }
@@ -562,9 +566,9 @@ impl Converter {
 }
 
 /// The creation or update time of an object in Unix milliseconds, from that number or from a date.
-fn milliseconds(value: &str) -> Option<String> {
-    number(value).map(str::to_owned).or_else(|| {
-        let time: jiff::Timestamp = dates::complete(&plain_text(value))?.text.parse().ok()?;
+fn parse_unix_milliseconds(value: &str) -> Option<String> {
+    integer_digits(value).map(str::to_owned).or_else(|| {
+        let time: jiff::Timestamp = dates::normalize(&plain_text(value))?.text.parse().ok()?;
         Some(time.as_millisecond().to_string())
     })
 }

@@ -12,8 +12,8 @@ use crate::archive::layout::Location;
 use crate::error::Result;
 use crate::model::Definition;
 
-const METADATA: &str = "metadata.json";
-const SCHEMA: &str = "schema.json";
+const METADATA_FILE: &str = "metadata.json";
+const SCHEMA_FILE: &str = "schema.json";
 /// The maximum size of `metadata.json` or `schema.json`. A longer file is not read as a description.
 const MAX_BYTES: u64 = 16 << 20;
 
@@ -34,13 +34,13 @@ pub(super) fn take_description(
         return Ok(());
     };
     let mut schema = None;
-    for name in [METADATA, SCHEMA] {
-        let file = read(at, name)?;
+    for name in [METADATA_FILE, SCHEMA_FILE] {
+        let file = read_json_or_null(at, name)?;
         let found = file.get("schema").unwrap_or(&file);
         let is_schema = found["class"].is_string() && Definition::parse(found.to_string()).is_ok();
         let is_taken = is_schema && *schema.get_or_insert_with(|| found.clone()) == *found;
         let metadata = file.get("metadata").unwrap_or(&file);
-        let is_metadata = name == METADATA && metadata["collection"].is_string();
+        let is_metadata = name == METADATA_FILE && metadata["collection"].is_string();
         if is_metadata {
             outline.metadata = Some(metadata.to_string());
         }
@@ -59,13 +59,14 @@ pub(in crate::archive) fn schema_only_document(at: &Location) -> Result<Option<L
     let entries = at.storage.list(&at.key)?;
     let is_bare = entries
         .iter()
-        .all(|(name, _)| name == METADATA || name == SCHEMA);
-    let is_whole = is_bare && is_foreign_schema_only(&read(at, METADATA)?["metadata"]);
-    Ok(is_whole.then(|| Location::new(&at.storage, at.within(METADATA))))
+        .all(|(name, _)| name == METADATA_FILE || name == SCHEMA_FILE);
+    let is_whole =
+        is_bare && is_foreign_schema_only(&read_json_or_null(at, METADATA_FILE)?["metadata"]);
+    Ok(is_whole.then(|| Location::new(&at.storage, at.within(METADATA_FILE))))
 }
 
 /// The JSON of a file in the folder; null if the file is missing, too long or not JSON.
-fn read(at: &Location, name: &str) -> Result<Value> {
+fn read_json_or_null(at: &Location, name: &str) -> Result<Value> {
     let key = at.within(name);
     if !at.storage.exists(&key)? || at.storage.read(&key)?.length()? > MAX_BYTES {
         return Ok(Value::Null);

@@ -49,7 +49,7 @@ fn collection_named_in_path<'a>(
 }
 
 /// Refuses the `paths` of one folder if they are named after several of these collections.
-pub(super) fn refuse_mixture<'a>(
+pub(super) fn refuse_mixed_collections<'a>(
     paths: impl Iterator<Item = &'a str>,
     all: &[CollectionName],
 ) -> Result<()> {
@@ -96,7 +96,7 @@ mod tests {
             ("Pear_tree_1.csv Pear_tree_2.csv", false),
             ("pearl.csv plumber.csv", false),
         ] {
-            let checked = refuse_mixture(paths.split(' '), &all);
+            let checked = refuse_mixed_collections(paths.split(' '), &all);
             assert_eq!(checked.is_err(), is_refused, "{paths}");
         }
     }

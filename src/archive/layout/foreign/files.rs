@@ -7,7 +7,7 @@ use super::hash::TreeHash;
 use super::reading::FileOptions;
 use super::table;
 use crate::archive::layout::Location;
-use crate::archive::layout::document::bytes::recognise;
+use crate::archive::layout::document::bytes::detect_codec;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::Input;
 use crate::format::{Codec, Decoder, if_well_formed, unreadable_text};
@@ -15,7 +15,7 @@ use crate::storage::{Handle, Stream};
 use crate::sync::Mutex;
 
 /// The extensions of files with one object in each row.
-pub(super) const TABLES: [&str; 5] = ["parquet", "csv", "tsv", "jsonl", "ndjson"];
+pub(super) const TABLE_EXTENSIONS: [&str; 5] = ["parquet", "csv", "tsv", "jsonl", "ndjson"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Syntax {
@@ -36,12 +36,12 @@ pub(super) struct File {
 impl File {
     /// Recognises a file by its first bytes. Refuses what is known not to be readable, by its name.
     pub fn of(at: Location, file_options: &FileOptions) -> Result<Self> {
-        let codec = recognise(&*at.storage, &at.key)?;
+        let codec = detect_codec(&*at.storage, &at.key)?;
         let handle = at.storage.read(&at.key)?;
         let length = handle.length()?;
         let extension = table::extension(&at.key);
         // Without the name of a table, its whole header is needed.
-        let size = if TABLES.contains(&extension.as_str()) {
+        let size = if TABLE_EXTENSIONS.contains(&extension.as_str()) {
             2 << 10
         } else {
             64 << 10

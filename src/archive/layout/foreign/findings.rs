@@ -6,20 +6,20 @@ use std::sync::Arc;
 use super::columns::{Advice, Columns};
 use super::convert::{Converter, Row};
 use super::mapping::Mapping;
-use crate::archive::wrong_class::Classes;
+use crate::archive::wrong_class::ClassCounts;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::Lines;
 use crate::format::values::cells::has_words_for_missing;
-use crate::format::values::json::{MAX_COLUMNS, beginning, members_of, named};
+use crate::format::values::json::{MAX_COLUMNS, members_of, short_excerpt, vectors_by_name};
 
 /// The maximum number of member names that are kept.
-const MAX_NAMES: usize = 100;
+const MAX_MEMBER_NAMES: usize = 100;
 /// The maximum number of names in a message.
 const MAX_NAMES_IN_MESSAGE: usize = 5;
 
 /// The maximum size of an object that is kept as a sample, in bytes.
-const MAX_SAMPLE: usize = 1 << 20;
+const MAX_SAMPLE_BYTES: usize = 1 << 20;
 
 /// True if the converted `line` of an object has a vector that is not empty.
 fn has_vector(line: &str) -> bool {
@@ -27,7 +27,9 @@ fn has_vector(line: &str) -> bool {
     let members = members_of(line).unwrap_or_default();
     members.iter().any(|(name, value)| match &**name {
         "vector" => is_filled(value),
-        "vectors" => named(value).is_ok_and(|all| all.iter().any(|&(_, vector)| is_filled(vector))),
+        "vectors" => {
+            vectors_by_name(value).is_ok_and(|all| all.iter().any(|&(_, vector)| is_filled(vector)))
+        }
         _ => false,
     })
 }
@@ -60,7 +62,7 @@ pub(super) struct Findings {
     /// The words for missing values in each property, or in vectors: their number, and the first with its place.
     missing: BTreeMap<Option<String>, (u64, String)>,
     /// The collections that the objects name.
-    pub named_collections: Classes,
+    pub named_collections: ClassCounts,
     pub columns: Columns,
     /// The first object, so that it need not be read again for a check.
     pub sample: Option<Row>,
@@ -78,7 +80,7 @@ impl Findings {
                 error.within(format_args!("object {}", self.objects)),
             ));
         }
-        if self.objects == 0 && row.text.len() <= MAX_SAMPLE {
+        if self.objects == 0 && row.text.len() <= MAX_SAMPLE_BYTES {
             self.sample = Some(row.clone());
         }
         self.objects += 1;
@@ -105,7 +107,7 @@ impl Findings {
             }
         }
         for name in converted.unknown {
-            if self.unknown.len() < MAX_NAMES || self.unknown.contains_key(&name) {
+            if self.unknown.len() < MAX_MEMBER_NAMES || self.unknown.contains_key(&name) {
                 *self.unknown.entry(name).or_default() += 1;
             }
         }
@@ -148,7 +150,7 @@ impl Findings {
         }
         if !self.unknown.is_empty() {
             let named = self.unknown.iter().take(MAX_NAMES_IN_MESSAGE);
-            let named = named.map(|(name, count)| format!("`{}` ({count})", beginning(name)));
+            let named = named.map(|(name, count)| format!("`{}` ({count})", short_excerpt(name)));
             let mut named: Vec<String> = named.collect();
             if self.unknown.len() > MAX_NAMES_IN_MESSAGE {
                 named.push("others".to_owned());
@@ -240,7 +242,7 @@ impl Findings {
             .map(|(name, (count, _))| {
                 format!(
                     "`{}` ({count})",
-                    beginning(name.as_deref().unwrap_or("vector"))
+                    short_excerpt(name.as_deref().unwrap_or("vector"))
                 )
             });
         let named = Vec::from_iter(

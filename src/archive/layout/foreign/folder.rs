@@ -1,7 +1,7 @@
 //! Finds the tables in a folder. A data set has them in subfolders, beside a file that describes it.
 
 use super::export::METADATA;
-use super::files::{TABLES, is_server_backup, server_backup_error};
+use super::files::{TABLE_EXTENSIONS, is_server_backup, server_backup_error};
 use super::table::extension;
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
@@ -53,7 +53,7 @@ impl Entries {
                 extension if is_marker_file(&name, extension) => {}
                 _ if at.storage.is_folder(&at.within(&path))? => found.folders.push(path),
                 _ if name.starts_with('.') => found.others.push(path),
-                extension if TABLES.contains(&extension) => found.tables.push(path),
+                extension if TABLE_EXTENSIONS.contains(&extension) => found.tables.push(path),
                 _ => found.others.push(path),
             }
         }
@@ -108,7 +108,7 @@ impl Entries {
 /// True for what programs put beside their tables, such as `_SUCCESS`, `.a.csv.crc` and `._a.csv`.
 fn is_marker_file(name: &str, extension: &str) -> bool {
     name.starts_with("._")
-        || name.starts_with('.') && !TABLES.contains(&extension)
+        || name.starts_with('.') && !TABLE_EXTENSIONS.contains(&extension)
         || name.starts_with('_') && extension.is_empty()
 }
 

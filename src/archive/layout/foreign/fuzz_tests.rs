@@ -206,8 +206,8 @@ const CELLS: [&str; 10] = [
 fn converter() -> impl FnMut(&str) -> bool {
     let properties = definition().properties().unwrap();
     move |text: &str| {
-        if let Some(date) = dates::complete(text) {
-            assert_eq!(dates::complete(&date.text).unwrap().text, date.text);
+        if let Some(date) = dates::normalize(text) {
+            assert_eq!(dates::normalize(&date.text).unwrap().text, date.text);
         }
         let cell = quoted(text);
         let json = serde_json::from_str::<&RawValue>(text).ok();

@@ -1,13 +1,13 @@
 //! The data type for a column that no property declares. It holds every value of the column exactly.
 
-use crate::format::parquet::Tagged;
+use crate::format::parquet::TaggedValue;
 use crate::format::values::cells::Origin;
 use crate::format::values::dates;
 use crate::format::values::json::elements_of;
 
 /// The data type that fits all values of a column so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Guess {
+pub(super) enum DataTypeGuess {
     /// There was no value yet.
     Any,
     One(&'static str),
@@ -17,45 +17,47 @@ pub(super) enum Guess {
     Nothing,
 }
 
-impl Guess {
+impl DataTypeGuess {
     /// Widens the guess so that it also fits this value.
     pub fn see(&mut self, json: &str, origin: Origin) {
-        if *self != Guess::Nothing {
-            *self = self.and(Guess::of(json, origin));
+        if *self != DataTypeGuess::Nothing {
+            *self = self.and(DataTypeGuess::of(json, origin));
         }
     }
 
     fn of(json: &str, origin: Origin) -> Self {
         if !json.starts_with('[') {
-            return Guess::of_element(json, origin);
+            return DataTypeGuess::of_element(json, origin);
         }
         let elements = elements_of(json).into_iter().flatten();
         match elements
-            .map(|it| Guess::of_element(it, origin))
-            .fold(Guess::Any, Guess::and)
+            .map(|it| DataTypeGuess::of_element(it, origin))
+            .fold(DataTypeGuess::Any, DataTypeGuess::and)
         {
-            Guess::Any => Guess::List(None),
-            Guess::One(name) if name != "blob" => Guess::List(Some(name)),
-            _ => Guess::Nothing,
+            DataTypeGuess::Any => DataTypeGuess::List(None),
+            DataTypeGuess::One(name) if name != "blob" => DataTypeGuess::List(Some(name)),
+            _ => DataTypeGuess::Nothing,
         }
     }
 
     fn of_element(json: &str, origin: Origin) -> Self {
-        let is_date = |text| dates::complete(text).is_some_and(|it| it.text == text);
-        Guess::One(match json.as_bytes().first() {
-            None | Some(b'n') => return Guess::Any,
+        let is_date = |text| dates::normalize(text).is_some_and(|it| it.text == text);
+        DataTypeGuess::One(match json.as_bytes().first() {
+            None | Some(b'n') => return DataTypeGuess::Any,
             // A cell such as `007` would not survive as a number.
             _ if matches!(origin, Origin::Text(_)) => "text",
             Some(b'"') if is_date(json.trim_matches('"')) => "date",
             Some(b'"') => "text",
             Some(b't' | b'f') => "boolean",
-            Some(b'[' | b'{') if origin != Origin::Parquet => return Guess::Nothing,
-            Some(b'[' | b'{') => match Tagged::parse(json) {
-                Some(Tagged::Bytes(_)) => "blob",
-                Some(Tagged::Uuid(_)) => "uuid",
-                Some(Tagged::Day(_)) => "date",
-                Some(Tagged::F32(_) | Tagged::F64(_)) => return Guess::List(Some("number")),
-                Some(Tagged::Unreadable(_)) | None => return Guess::Nothing,
+            Some(b'[' | b'{') if origin != Origin::Parquet => return DataTypeGuess::Nothing,
+            Some(b'[' | b'{') => match TaggedValue::parse(json) {
+                Some(TaggedValue::Bytes(_)) => "blob",
+                Some(TaggedValue::Uuid(_)) => "uuid",
+                Some(TaggedValue::Day(_)) => "date",
+                Some(TaggedValue::F32(_) | TaggedValue::F64(_)) => {
+                    return DataTypeGuess::List(Some("number"));
+                }
+                Some(TaggedValue::Unreadable(_)) | None => return DataTypeGuess::Nothing,
             },
             Some(_) if json.parse::<i64>().is_ok() => "int",
             Some(_) => "number",
@@ -63,31 +65,33 @@ impl Guess {
     }
 
     /// The type that holds the values of both.
-    pub fn and(self, other: Guess) -> Self {
+    pub fn and(self, other: DataTypeGuess) -> Self {
         let wider = |one: &'static str, two: &'static str| match (one.min(two), one.max(two)) {
             ("int", "number") => Some("number"),
             ("date", "text") => Some("text"),
             _ => (one == two).then_some(one),
         };
         match (self, other) {
-            (Guess::Any, it) | (it, Guess::Any) => it,
-            (Guess::One(one), Guess::One(two)) => {
-                wider(one, two).map_or(Guess::Nothing, Guess::One)
+            (DataTypeGuess::Any, it) | (it, DataTypeGuess::Any) => it,
+            (DataTypeGuess::One(one), DataTypeGuess::One(two)) => {
+                wider(one, two).map_or(DataTypeGuess::Nothing, DataTypeGuess::One)
             }
-            (Guess::List(Some(one)), Guess::List(Some(two))) => {
-                wider(one, two).map_or(Guess::Nothing, |it| Guess::List(Some(it)))
+            (DataTypeGuess::List(Some(one)), DataTypeGuess::List(Some(two))) => {
+                wider(one, two).map_or(DataTypeGuess::Nothing, |it| DataTypeGuess::List(Some(it)))
             }
-            (Guess::List(one), Guess::List(two)) => Guess::List(one.or(two)),
-            _ => Guess::Nothing,
+            (DataTypeGuess::List(one), DataTypeGuess::List(two)) => {
+                DataTypeGuess::List(one.or(two))
+            }
+            _ => DataTypeGuess::Nothing,
         }
     }
 
     /// The type as a definition spells it.
     pub fn data_type(self) -> Option<String> {
         match self {
-            Guess::One(name) => Some(name.to_owned()),
-            Guess::List(name) => Some(format!("{}[]", name.unwrap_or("text"))),
-            Guess::Any | Guess::Nothing => None,
+            DataTypeGuess::One(name) => Some(name.to_owned()),
+            DataTypeGuess::List(name) => Some(format!("{}[]", name.unwrap_or("text"))),
+            DataTypeGuess::Any | DataTypeGuess::Nothing => None,
         }
     }
 }
@@ -112,7 +116,7 @@ mod tests {
             ("{}", None),
             ("null", None),
         ] {
-            let mut guess = Guess::Any;
+            let mut guess = DataTypeGuess::Any;
             values.split(' ').for_each(|it| guess.see(it, Origin::Json));
             assert_eq!(guess.data_type().as_deref(), expected, "{values}");
         }

@@ -13,11 +13,11 @@ use blake3::hazmat::{
 use crate::error::Result;
 
 /// The size of a block, in bytes; a power of two.
-const BLOCK: u64 = 16 << 10;
+const BLOCK_BYTES: u64 = 16 << 10;
 /// The maximum number of incomplete blocks. One that is dropped is read again at the end.
-const MAX_INCOMPLETE: usize = 512;
+const MAX_INCOMPLETE_BLOCKS: usize = 512;
 /// The maximum number of bytes that are read at once at the end.
-const MAX_READ: u64 = 1 << 20;
+const MAX_READ_BYTES: u64 = 1 << 20;
 
 /// Returns the bytes at an offset, as many as the second number says.
 type ReadAt<'a> = &'a dyn Fn(u64, u64) -> Result<Vec<u8>>;
@@ -53,11 +53,11 @@ impl TreeHash {
     /// Hashes the bytes at `offset`, which may have been seen before.
     pub fn add(&mut self, mut offset: u64, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            let within = offset % BLOCK;
-            let (part, rest) = bytes.split_at(bytes.len().min((BLOCK - within) as usize));
+            let within = offset % BLOCK_BYTES;
+            let (part, rest) = bytes.split_at(bytes.len().min((BLOCK_BYTES - within) as usize));
             let start = offset - within;
             // The last block is left for the end, because the root is hashed in another way.
-            if start + BLOCK < self.length && !self.has(start) {
+            if start + BLOCK_BYTES < self.length && !self.has(start) {
                 self.add_to_block(start, within as usize, part);
             }
             offset += part.len() as u64;
@@ -72,27 +72,27 @@ impl TreeHash {
 
     fn add_to_block(&mut self, start: u64, within: usize, part: &[u8]) {
         let known = self.incomplete.remove(&start);
-        if part.len() as u64 == BLOCK {
+        if part.len() as u64 == BLOCK_BYTES {
             return self.add_block(start, part);
         }
         let mut block = known.unwrap_or_else(|| IncompleteBlock {
-            bytes: vec![0; BLOCK as usize],
-            seen: vec![0; BLOCK as usize],
+            bytes: vec![0; BLOCK_BYTES as usize],
+            seen: vec![0; BLOCK_BYTES as usize],
         });
         block.bytes[within..][..part.len()].copy_from_slice(part);
         block.seen[within..][..part.len()].fill(1);
         if memchr::memchr(0, &block.seen).is_none() {
             return self.add_block(start, &block.bytes);
         }
-        if self.incomplete.len() == MAX_INCOMPLETE {
+        if self.incomplete.len() == MAX_INCOMPLETE_BLOCKS {
             self.incomplete.pop_first();
         }
         self.incomplete.insert(start, block);
     }
 
     fn add_block(&mut self, mut start: u64, bytes: &[u8]) {
-        let mut length = BLOCK;
-        let mut value = value_of(start, bytes);
+        let mut length = BLOCK_BYTES;
+        let mut value = hash_subtree(start, bytes);
         while let Some(other) = self
             .subtrees
             .get(&(start ^ length))
@@ -112,14 +112,14 @@ impl TreeHash {
 
     /// The hash of all bytes. Reads those that were not seen.
     pub fn finish(&self, read: ReadAt<'_>) -> Result<blake3::Hash> {
-        if self.length <= BLOCK {
+        if self.length <= BLOCK_BYTES {
             return Ok(blake3::hash(&read(0, self.length)?));
         }
-        let [left, right] = self.halves(0, self.length, read)?;
+        let [left, right] = self.hash_halves(0, self.length, read)?;
         Ok(merge_subtrees_root(&left, &right, Mode::Hash))
     }
 
-    fn halves(&self, start: u64, length: u64, read: ReadAt<'_>) -> Result<[ChainingValue; 2]> {
+    fn hash_halves(&self, start: u64, length: u64, read: ReadAt<'_>) -> Result<[ChainingValue; 2]> {
         let left = left_subtree_len(length);
         Ok([
             self.value(start, left, read)?,
@@ -130,16 +130,16 @@ impl TreeHash {
     fn value(&self, start: u64, length: u64, read: ReadAt<'_>) -> Result<ChainingValue> {
         match self.subtrees.range(start..start + length).next() {
             Some((_, subtree)) if subtree.length == length => Ok(subtree.value),
-            None if length <= MAX_READ => Ok(value_of(start, &read(start, length)?)),
+            None if length <= MAX_READ_BYTES => Ok(hash_subtree(start, &read(start, length)?)),
             _ => {
-                let [left, right] = self.halves(start, length, read)?;
+                let [left, right] = self.hash_halves(start, length, read)?;
                 Ok(merge_subtrees_non_root(&left, &right, Mode::Hash))
             }
         }
     }
 }
 
-fn value_of(start: u64, bytes: &[u8]) -> ChainingValue {
+fn hash_subtree(start: u64, bytes: &[u8]) -> ChainingValue {
     let mut hasher = blake3::Hasher::new();
     hasher
         .set_input_offset(start)
@@ -156,7 +156,7 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(1);
         let mut all = vec![0; 3 << 20];
         rng.fill(&mut all);
-        let block = BLOCK as usize;
+        let block = BLOCK_BYTES as usize;
         for length in [
             0,
             1,

@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use super::reading::FileOptions;
 use crate::error::Result;
-use crate::format::parquet::{OwnColumn, OwnNames};
+use crate::format::parquet::{ArchiveColumn, ArchiveColumnNames};
 use crate::format::values::cells::{Origin, ValueConversion};
 use crate::format::values::json::{RawJsonMember, is_client_metadata, plain_text};
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
 
 /// The names of the metadata members that a dump of another database adds to an object.
-pub(super) const DUMP_METADATA: [&str; 6] =
+pub(super) const DUMP_METADATA_NAMES: [&str; 6] =
     ["_index", "_type", "_score", "_version", "score", "version"];
 
 /// The reason for a column that the user has left out.
@@ -53,7 +53,7 @@ pub(super) enum Target {
 
 /// What the mapping must know of the object that a column is in.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Context {
+pub(super) struct RowContext {
     pub origin: Origin,
     /// True if one member holds the properties.
     pub has_properties: bool,
@@ -61,7 +61,7 @@ pub(super) struct Context {
     pub is_inner: bool,
     /// True if the column is an index that only the metadata of the file has.
     pub is_index: bool,
-    pub own_names: OwnNames,
+    pub own_names: ArchiveColumnNames,
     has_id: bool,
     has_uuid: bool,
 }
@@ -82,7 +82,10 @@ pub(super) struct Mapping {
 }
 
 /// The properties that columns fill: each with its type after the patch, and with its name before it.
-fn declared(definition: Option<&Definition>, patched: Option<&Value>) -> Result<Vec<PropertyType>> {
+fn declared_properties(
+    definition: Option<&Definition>,
+    patched: Option<&Value>,
+) -> Result<Vec<PropertyType>> {
     let listed = |list: &Value| {
         Definition::parse(json!({"class": "A", "properties": list}).to_string())?.properties()
     };
@@ -116,7 +119,7 @@ fn declared(definition: Option<&Definition>, patched: Option<&Value>) -> Result<
 }
 
 /// True if the value begins as an archive writes the column `extra`.
-fn is_extra(value: &str) -> bool {
+fn looks_like_extra_column(value: &str) -> bool {
     value == "null"
         || [r#""{\"properties\":"#, r#""{\"vector"#]
             .iter()
@@ -139,7 +142,8 @@ impl Mapping {
             }
         }
         given.map(Definition::check_type_lists).transpose()?;
-        let declared = declared(given.or(own), file_options.patched.as_ref())?.into_iter();
+        let declared =
+            declared_properties(given.or(own), file_options.patched.as_ref())?.into_iter();
         let properties: BTreeMap<_, _> = declared.map(|it| (stored_name(&it.name), it)).collect();
         let vectors = own.or(given).map(Definition::vectors).transpose()?;
         Ok(Mapping {
@@ -174,7 +178,7 @@ impl Mapping {
     }
 
     /// The declared property that a column with this name fills.
-    fn declared(&self, name: &str, ignores_case: bool) -> Option<String> {
+    fn declared_property_name(&self, name: &str, ignores_case: bool) -> Option<String> {
         let stored = stored_name(name);
         if self.properties.contains_key(&stored) {
             return Some(stored);
@@ -185,7 +189,7 @@ impl Mapping {
     /// The name of the declared property that the column `name` fills, or the name that the server would give to a new
     /// one.
     pub fn stored(&self, name: &str) -> String {
-        self.declared(name, true)
+        self.declared_property_name(name, true)
             .unwrap_or_else(|| stored_name(name))
     }
 
@@ -206,14 +210,14 @@ impl Mapping {
         &self,
         members: &[RawJsonMember<'_>],
         origin: Origin,
-        own_names: Option<OwnNames>,
-    ) -> Context {
+        own_names: Option<ArchiveColumnNames>,
+    ) -> RowContext {
         let renames = &self.file_options.columns.renames;
         let has = |wanted: &str| {
             let mut names = members.iter().map(|(name, _)| &**name);
             names.any(|name| renames.get(name).map_or(name, String::as_str) == wanted)
         };
-        Context {
+        RowContext {
             origin,
             has_properties: members
                 .iter()
@@ -221,13 +225,13 @@ impl Mapping {
             is_inner: false,
             is_index: false,
             own_names: own_names
-                .unwrap_or_else(|| OwnNames::of(members.iter().map(|(name, _)| &**name))),
+                .unwrap_or_else(|| ArchiveColumnNames::of(members.iter().map(|(name, _)| &**name))),
             has_id: has("id"),
             has_uuid: has("uuid"),
         }
     }
 
-    pub fn conversion(&self, context: Context) -> ValueConversion {
+    pub fn conversion(&self, context: RowContext) -> ValueConversion {
         ValueConversion {
             origin: context.origin,
             coerce_dates: self.file_options.reading.coerce_dates,
@@ -239,7 +243,12 @@ impl Mapping {
     }
 
     /// The target of a column, and the declared property that it fills as well.
-    pub fn target(&self, column: &str, value: &str, context: Context) -> (Target, Option<String>) {
+    pub fn target(
+        &self,
+        column: &str,
+        value: &str,
+        context: RowContext,
+    ) -> (Target, Option<String>) {
         let FileOptions {
             reading, columns, ..
         } = &self.file_options;
@@ -258,7 +267,7 @@ impl Mapping {
         let name = renamed.map_or(column, String::as_str);
         let is_of_server = self.conversion(context).is_of_server && !context.origin.is_table();
         let own_names = if context.is_inner {
-            OwnNames::default()
+            ArchiveColumnNames::default()
         } else {
             context.own_names
         };
@@ -267,7 +276,7 @@ impl Mapping {
         let declared = if is_server_member || is_fixed_column {
             None
         } else {
-            self.declared(name, !is_of_server)
+            self.declared_property_name(name, !is_of_server)
         };
         let is_named =
             |flag: &Option<String>| flag.as_deref().is_some_and(|it| it == column || it == name);
@@ -284,11 +293,11 @@ impl Mapping {
                     && (declared.is_none() || context.origin == Origin::Parquet)
             }
         };
-        if let Some(OwnColumn::Exact(property)) = own_names.column(column) {
+        if let Some(ArchiveColumn::Exact(property)) = own_names.column(column) {
             // It follows the column of its property, if that is renamed or left out.
             let mut renames = columns.renames.iter();
             let of_property = renames.find(|(old, _)| match own_names.column(old) {
-                Some(OwnColumn::Property(old)) => old == property,
+                Some(ArchiveColumn::Property(old)) => old == property,
                 _ => *old == property && !own_names.has_namesake(old),
             });
             return match renamed
@@ -320,20 +329,20 @@ impl Mapping {
             None if is("vector") && reading.vector_column.is_none() => Target::Vector,
             None if is("tenant") => Target::Tenant,
             None if context.is_inner => Target::Property(stored_name(name)),
-            None if renamed.is_some() => self.undeclared(name, value, context),
+            None if renamed.is_some() => self.target_of_undeclared(name, value, context),
             None => match own_names.column(column) {
-                Some(OwnColumn::Created) => Target::Created,
-                Some(OwnColumn::Updated) => Target::Updated,
-                Some(OwnColumn::Extra) if is_extra(value) => Target::Extra,
-                Some(OwnColumn::Property(name)) => Target::Property(self.stored(name)),
-                Some(OwnColumn::Vector(name)) => Target::NamedVector(name.to_owned()),
-                _ => self.undeclared(name, value, context),
+                Some(ArchiveColumn::Created) => Target::Created,
+                Some(ArchiveColumn::Updated) => Target::Updated,
+                Some(ArchiveColumn::Extra) if looks_like_extra_column(value) => Target::Extra,
+                Some(ArchiveColumn::Property(name)) => Target::Property(self.stored(name)),
+                Some(ArchiveColumn::Vector(name)) => Target::NamedVector(name.to_owned()),
+                _ => self.target_of_undeclared(name, value, context),
             },
         };
         (target, None)
     }
 
-    fn undeclared(&self, name: &str, value: &str, context: Context) -> Target {
+    fn target_of_undeclared(&self, name: &str, value: &str, context: RowContext) -> Target {
         let is_table = context.origin.is_table();
         let vector = name.strip_prefix("vector_").filter(|vector| {
             let is_list = !vector.is_empty() && !is_table && value.starts_with('[');
@@ -356,7 +365,7 @@ impl Mapping {
                 Target::LeftOut("")
             }
             "" | "Unnamed: 0" | "__index_level_0__" if is_table => Target::Index,
-            _ if is_dump && DUMP_METADATA.contains(&name) => {
+            _ if is_dump && DUMP_METADATA_NAMES.contains(&name) => {
                 Target::LeftOut("it describes the dump")
             }
             _ => match vector {

@@ -46,7 +46,7 @@ pub use survey::Foreign;
 pub(crate) use survey::Survey;
 
 use super::{LayoutContents, Location, UnitReader, Units};
-use crate::archive::trailer::broken_seal;
+use crate::archive::trailer::broken_seal_error;
 use crate::error::{Kind, Remedy, Result};
 use crate::model::CollectionName;
 use crate::pipe::Buffers;
@@ -56,7 +56,7 @@ pub(in crate::archive) fn open_document(
     at: &Location,
     file_options: &FileOptions,
 ) -> Result<LayoutContents> {
-    open_surveyed(FirstPass::of(at, file_options)?, file_options)
+    open_after_first_pass(FirstPass::of(at, file_options)?, file_options)
 }
 
 /// The collections of a document that has several, if they can be restored together; otherwise none.
@@ -70,7 +70,7 @@ pub(in crate::archive) fn collections_in(
     )
 }
 
-fn open_surveyed(pass: FirstPass, file_options: &FileOptions) -> Result<LayoutContents> {
+fn open_after_first_pass(pass: FirstPass, file_options: &FileOptions) -> Result<LayoutContents> {
     let survey = Survey::from_first_pass(pass.clone(), file_options).map_err(|error| {
         match choice::hint_for_tenant_lists(&pass.outline, &file_options.reading) {
             Some(hint)
@@ -83,7 +83,7 @@ fn open_surveyed(pass: FirstPass, file_options: &FileOptions) -> Result<LayoutCo
         }
     })?;
     if survey.is_ours {
-        return Err(broken_seal());
+        return Err(broken_seal_error());
     }
     survey.wrong_class.refuse_all_of(survey.object_count)?;
     survey.check_first_batch()?;
@@ -136,7 +136,7 @@ impl Units for WholeDocument {
     }
 
     fn defined_by(&self, file_options: &FileOptions) -> Option<Result<LayoutContents>> {
-        Some(open_surveyed(self.pass.clone(), file_options))
+        Some(open_after_first_pass(self.pass.clone(), file_options))
     }
 
     fn read(&self, _: u64) -> Result<Box<dyn UnitReader>> {

@@ -7,7 +7,7 @@ use super::convert::{Converter, Row};
 use super::outline::ListLocation;
 use super::source::{Rows, Source};
 use super::text::{Text, next_object};
-use crate::archive::layout::lines::{has_room, push, taken};
+use crate::archive::layout::lines::{has_room, push_or_reject, taken};
 use crate::archive::layout::{UnitPage, UnitReader};
 use crate::error::Result;
 use crate::format::{Lines, damaged};
@@ -95,10 +95,10 @@ impl Objects {
     }
 
     /// Adds the object that was just read to `lines`, or to `unreadable` if it cannot be restored.
-    fn hand_out(&self, lines: &mut Lines, unreadable: &mut Vec<Reject>) -> Result<()> {
+    fn push_current_object(&self, lines: &mut Lines, unreadable: &mut Vec<Reject>) -> Result<()> {
         let converted = self.converter.convert(&self.row, None)?;
         let Some(reason) = converted.refusal else {
-            return push(&converted.line, self.own.as_ref(), lines, unreadable);
+            return push_or_reject(&converted.line, self.own.as_ref(), lines, unreadable);
         };
         let mut alone = Lines::default();
         alone.push(&converted.line)?;
@@ -116,7 +116,7 @@ impl UnitReader for Objects {
         let mut lines = Lines::with_room(budget.bytes, &self.buffers);
         let mut unreadable = Vec::new();
         while has_room(&lines, &unreadable, budget) && self.next()? {
-            self.hand_out(&mut lines, &mut unreadable)
+            self.push_current_object(&mut lines, &mut unreadable)
                 .map_err(|error| error.within(format_args!("object {}", self.ordinal - 1)))?;
         }
         Ok(taken(lines, unreadable))

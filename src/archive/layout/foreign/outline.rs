@@ -9,9 +9,9 @@ use serde_json::Value;
 use super::convert::{Converter, Row};
 use super::findings::Findings;
 use super::source::Source;
-use super::text::{Shape, Text, member_name, next_object, not_json};
+use super::text::{ListShape, Text, invalid_json_error, member_name, next_object};
 use crate::error::{Error, Result};
-use crate::format::values::json::{beginning, members_of};
+use crate::format::values::json::{members_of, short_excerpt};
 use crate::format::{Scanner, damaged, if_well_formed};
 
 /// The maximum depth of nested members in which lists are searched.
@@ -19,7 +19,7 @@ const MAX_DEPTH: usize = 4;
 /// The maximum size in bytes of the first object in a file that has one object after another.
 const MAX_FIRST_OBJECT_BYTES: u64 = 16 << 20;
 /// Members that documents of ours have beside the objects.
-const OWN_MEMBERS: [&str; 8] = [
+const ARCHIVE_MEMBER_NAMES: [&str; 8] = [
     "tenants",
     "aliases",
     "notes",
@@ -31,7 +31,7 @@ const OWN_MEMBERS: [&str; 8] = [
 ];
 
 /// What programs call the list of their objects.
-pub(super) const LISTS: [&str; 9] = [
+pub(super) const OBJECT_LIST_NAMES: [&str; 9] = [
     "objects",
     "data",
     "documents",
@@ -44,7 +44,7 @@ pub(super) const LISTS: [&str; 9] = [
 ];
 
 /// Members with which a reply says that another page follows.
-const NEXT_PAGE: [&str; 5] = [
+const PAGINATION_MEMBER_NAMES: [&str; 5] = [
     "next_page_offset",
     "next_page_token",
     "nextPageToken",
@@ -57,7 +57,7 @@ const NEXT_PAGE: [&str; 5] = [
 pub(super) struct ListLocation {
     /// Where the list's first object begins, in bytes of text.
     pub start: u64,
-    pub shape: Shape,
+    pub shape: ListShape,
     /// How many objects the list has, of all collections.
     pub count: u64,
 }
@@ -81,7 +81,7 @@ pub(super) struct Outline {
     pub stated_count: Option<u64>,
     pub has_seal: bool,
     pub lists: Vec<List>,
-    /// The members of the document that [`OWN_MEMBERS`] names.
+    /// The members of the document that [`ARCHIVE_MEMBER_NAMES`] names.
     pub others: serde_json::Map<String, Value>,
     /// Members that hold neither objects nor anything else that is known.
     pub unknown: Vec<String>,
@@ -107,9 +107,9 @@ impl Outline {
         if is_object_sequence(source)? {
             let start = text.position();
             let path = Vec::new();
-            outline.take_list(&mut text, start, Shape::Lines, path, converter)?;
+            outline.take_list(&mut text, start, ListShape::Lines, path, converter)?;
         } else if text.peek_token()? == Some(b'[') {
-            outline.descend(&mut text, Vec::new(), converter)?;
+            outline.find_nested_lists(&mut text, Vec::new(), converter)?;
         } else {
             let mut first = None;
             let mut count = 0_u64;
@@ -118,7 +118,7 @@ impl Outline {
                 first.get_or_insert_with(|| name.to_owned());
                 count += 1;
                 are_keys &= text.peek_token()? == Some(b'{')
-                    && !LISTS.contains(&name)
+                    && !OBJECT_LIST_NAMES.contains(&name)
                     && !matches!(name, "schema" | "metadata");
                 outline.take_member(text, name, converter)
             })?;
@@ -136,7 +136,11 @@ impl Outline {
     fn or_bare_schema(self, source: &Source) -> Result<Self> {
         let is_properties = |list: &List| list.path == ["properties"];
         let may_have_objects = |list: &List| {
-            list.findings.recognised > 0 || list.path.iter().any(|it| LISTS.contains(&it.as_str()))
+            list.findings.recognised > 0
+                || list
+                    .path
+                    .iter()
+                    .any(|it| OBJECT_LIST_NAMES.contains(&it.as_str()))
         };
         if self.class.is_none()
             || self.schema.is_some()
@@ -164,7 +168,7 @@ impl Outline {
     /// True if no list has objects, so that the members of the text may be columns.
     pub fn may_have_columns(&self) -> bool {
         let has_objects = |list: &List| match &list.path[..] {
-            [name] if !LISTS.contains(&name.as_str()) => {
+            [name] if !OBJECT_LIST_NAMES.contains(&name.as_str()) => {
                 list.findings.recognised > 0 && name != "metadatas"
             }
             _ => list.place.count > 0 || list.path.is_empty(),
@@ -183,7 +187,7 @@ impl Outline {
     }
 
     fn take_member(&mut self, text: &mut Text, name: &str, converter: &Converter) -> Result<()> {
-        let is_known = OWN_MEMBERS.contains(&name);
+        let is_known = ARCHIVE_MEMBER_NAMES.contains(&name);
         match name {
             "metadata" => read_unique_member(&mut self.metadata, text),
             "schema" | "classes" => {
@@ -201,7 +205,7 @@ impl Outline {
                 if is_twice {
                     Err(duplicate_member_error(name))
                 } else {
-                    self.descend(text, vec![name.to_owned()], converter)
+                    self.find_nested_lists(text, vec![name.to_owned()], converter)
                 }
             }
             _ => self.take_plain(text, name),
@@ -210,14 +214,14 @@ impl Outline {
 
     fn take_plain(&mut self, text: &mut Text, name: &str) -> Result<()> {
         self.has_seal |= name == "seal";
-        let value = checked_text(text)?;
+        let value = read_valid_json(text)?;
         self.detect_pagination_field(name, &value);
         match name {
             "object_count" | "totalResults" => self.stated_count = value.parse().ok(),
             "class" | "collection" => self.class = serde_json::from_str(&value).ok(),
-            name if OWN_MEMBERS.contains(&name) && name != "integrity" => {
+            name if ARCHIVE_MEMBER_NAMES.contains(&name) && name != "integrity" => {
                 let value = serde_json::from_str(&value);
-                let value = value.map_err(|cause| not_json(cause, text.position()))?;
+                let value = value.map_err(|cause| invalid_json_error(cause, text.position()))?;
                 self.others.insert(name.to_owned(), value);
             }
             _ => {}
@@ -226,19 +230,24 @@ impl Outline {
     }
 
     fn detect_pagination_field(&mut self, name: &str, value: &str) {
-        if NEXT_PAGE.contains(&name) && !matches!(value, "null" | "false" | "\"\"") {
+        if PAGINATION_MEMBER_NAMES.contains(&name) && !matches!(value, "null" | "false" | "\"\"") {
             self.next_page = Some(name.to_owned());
         }
     }
 
     /// Reads an array or an object, and records the lists of objects in it.
-    fn descend(&mut self, text: &mut Text, path: Vec<String>, converter: &Converter) -> Result<()> {
+    fn find_nested_lists(
+        &mut self,
+        text: &mut Text,
+        path: Vec<String>,
+        converter: &Converter,
+    ) -> Result<()> {
         if text.peek_token()? == Some(b'[') {
             text.token(b'[')?;
             return match text.peek_token()? {
                 Some(b'{' | b']') => {
                     let start = text.position();
-                    self.take_list(text, start, Shape::Array, path, converter)
+                    self.take_list(text, start, ListShape::Array, path, converter)
                 }
                 _ => {
                     self.has_column |= path.len() == 1;
@@ -246,7 +255,7 @@ impl Outline {
                         .push(format!("`{}` (a list, not of objects)", path.join(".")));
                     let is_for_objects = path
                         .first()
-                        .is_some_and(|name| LISTS.contains(&name.as_str()));
+                        .is_some_and(|name| OBJECT_LIST_NAMES.contains(&name.as_str()));
                     if skip_array(text)? || is_for_objects {
                         self.skipped.push(format!("`{}`", path.join(".")));
                     }
@@ -262,12 +271,12 @@ impl Outline {
         text.peek_token()?;
         let start = text.position();
         if text.peek_token()? == Some(b'}') {
-            return self.take_list(text, start, Shape::Map, path, converter);
+            return self.take_list(text, start, ListShape::Map, path, converter);
         }
         let mut name = member_name(text)?;
         // GraphQL replies have their lists below `data.Get`.
         if text.peek_token()? == Some(b'{') && name != "Get" {
-            let mut list = List::new(start, Shape::Map, path);
+            let mut list = List::new(start, ListShape::Map, path);
             let text_of_first = text.text()?;
             list.add(
                 converter,
@@ -285,9 +294,9 @@ impl Outline {
             match text.peek_token()? {
                 Some(b'{' | b'[') => {
                     let below = path.iter().cloned().chain([name]).collect();
-                    self.descend(text, below, converter)?;
+                    self.find_nested_lists(text, below, converter)?;
                 }
-                _ => self.detect_pagination_field(&name, &checked_text(text)?),
+                _ => self.detect_pagination_field(&name, &read_valid_json(text)?),
             }
             if text.peek_token()? != Some(b',') {
                 return text.token(b'}');
@@ -301,7 +310,7 @@ impl Outline {
         &mut self,
         text: &mut Text,
         start: u64,
-        shape: Shape,
+        shape: ListShape,
         path: Vec<String>,
         converter: &Converter,
     ) -> Result<()> {
@@ -324,7 +333,7 @@ impl Outline {
 }
 
 impl List {
-    fn new(start: u64, shape: Shape, path: Vec<String>) -> Self {
+    fn new(start: u64, shape: ListShape, path: Vec<String>) -> Self {
         List {
             path,
             place: ListLocation {
@@ -337,7 +346,7 @@ impl List {
     }
 
     fn of_table(source: &Source, converter: &Converter) -> Result<Self> {
-        let mut list = List::new(0, Shape::Lines, Vec::new());
+        let mut list = List::new(0, ListShape::Lines, Vec::new());
         let mut rows = source.rows();
         let mut row = Row::default();
         while list.findings.failure.is_none() && rows.next(&mut row)? {
@@ -367,7 +376,7 @@ fn is_object_sequence(source: &Source) -> Result<bool> {
         names.any(|name| ["schema", "objects", "classes"].contains(&name.as_str()))
     };
     // Most documents show it at once, and need not be read to their end.
-    if is_document(&top_names(source.open_beginning(64 << 10)?)?) {
+    if is_document(&top_level_member_names(source.open_beginning(64 << 10)?)?) {
         return Ok(false);
     }
     let mut text = source.open_beginning(MAX_FIRST_OBJECT_BYTES)?;
@@ -377,12 +386,12 @@ fn is_object_sequence(source: &Source) -> Result<bool> {
     // The first value may be too long or wrong; those who read it find out.
     let first = if_well_formed(text.text())?;
     let names = match &first {
-        Some(first) => top_names(Scanner::new(first.as_bytes()))?,
-        None => top_names(source.open_beginning(MAX_FIRST_OBJECT_BYTES)?)?,
+        Some(first) => top_level_member_names(Scanner::new(first.as_bytes()))?,
+        None => top_level_member_names(source.open_beginning(MAX_FIRST_OBJECT_BYTES)?)?,
     };
     let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
     if first.is_none() {
-        let is_object = has(&["id", "uuid", "properties", "vector"]) && !has(&LISTS);
+        let is_object = has(&["id", "uuid", "properties", "vector"]) && !has(&OBJECT_LIST_NAMES);
         return Ok(!is_document(&names) && (is_object || source.has_jsonl_extension()));
     }
     let is_by_columns = has(&["id"])
@@ -395,13 +404,13 @@ fn is_object_sequence(source: &Source) -> Result<bool> {
                     .all(|(_, value)| value.starts_with(['{', '[']))
             });
     let is_object = (has(&["id", "uuid", "_additional"]) || source.has_jsonl_extension())
-        && !has(&LISTS)
+        && !has(&OBJECT_LIST_NAMES)
         && !is_by_columns;
     Ok(!is_document(&names) && (is_object || matches!(text.peek_token(), Ok(Some(b'{')))))
 }
 
 /// The names of an object's members; what cannot be read has none.
-fn top_names(mut text: Scanner<impl std::io::Read>) -> Result<Vec<String>> {
+fn top_level_member_names(mut text: Scanner<impl std::io::Read>) -> Result<Vec<String>> {
     let mut names = Vec::new();
     let mut read = || -> Result<()> {
         text.token(b'{')?;
@@ -448,20 +457,20 @@ fn skip_array(text: &mut Text) -> Result<bool> {
 }
 
 /// The next value, which must be JSON.
-fn checked_text(text: &mut Text) -> Result<String> {
+fn read_valid_json(text: &mut Text) -> Result<String> {
     let value = text.text()?;
     let _: IgnoredAny =
-        serde_json::from_str(&value).map_err(|cause| not_json(cause, text.position()))?;
+        serde_json::from_str(&value).map_err(|cause| invalid_json_error(cause, text.position()))?;
     Ok(value)
 }
 
 fn read_unique_member(slot: &mut Option<String>, text: &mut Text) -> Result<()> {
-    match slot.replace(checked_text(text)?) {
+    match slot.replace(read_valid_json(text)?) {
         Some(_) => Err(duplicate_member_error("metadata` or `schema")),
         None => Ok(()),
     }
 }
 
 fn duplicate_member_error(name: &str) -> Error {
-    damaged(format!("the document has `{}` twice", beginning(name)))
+    damaged(format!("the document has `{}` twice", short_excerpt(name)))
 }

@@ -11,10 +11,10 @@ use super::files::{File, Files, Syntax};
 use super::folder::tables_in;
 use super::reading::FileOptions;
 use super::table::{self, Table};
-use super::text::{Shape, Text, next_object};
+use super::text::{ListShape, Text, next_object};
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
-use crate::format::parquet::{ForeignReader, OwnNames};
+use crate::format::parquet::{ArchiveColumnNames, ForeignReader};
 use crate::format::values::cells::Origin;
 use crate::format::values::json::{MAX_COLUMNS, too_many_columns};
 use crate::format::{Codec, Decoder, Scanner, if_well_formed, unreadable_text};
@@ -270,10 +270,12 @@ impl Rows {
 
 impl Reader {
     /// What the header of the table shows about the column names of our own archives; `None` if it has no header.
-    fn own_names(&self) -> Option<OwnNames> {
+    fn own_names(&self) -> Option<ArchiveColumnNames> {
         match self {
-            Reader::Csv(table) => Some(OwnNames::of(table.names.iter().map(String::as_str))),
-            Reader::Parquet(reader) => Some(OwnNames::of(reader.cell_names())),
+            Reader::Csv(table) => Some(ArchiveColumnNames::of(
+                table.names.iter().map(String::as_str),
+            )),
+            Reader::Parquet(reader) => Some(ArchiveColumnNames::of(reader.cell_names())),
             Reader::Lines(_) | Reader::ColumnOrientedTable(_) => None,
         }
     }
@@ -281,7 +283,7 @@ impl Reader {
     fn next(&mut self, row: &mut Row) -> Result<bool> {
         let text = match self {
             Reader::Csv(table) => return table.next(row),
-            Reader::Lines(text) => return next_object(text, Shape::Lines, row.number, row),
+            Reader::Lines(text) => return next_object(text, ListShape::Lines, row.number, row),
             Reader::ColumnOrientedTable(table) => table.row(row.number as usize),
             Reader::Parquet(reader) => {
                 row.origin = reader

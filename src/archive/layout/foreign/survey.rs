@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::choice::{self, Choice, Owner, owner_of_list};
+use super::choice::{self, ChosenCollection, ListOwner, owner_of_list};
 use super::columns::ColumnPlan;
 use super::convert::Converter;
 use super::description::take_description;
@@ -20,18 +20,18 @@ use super::objects::Objects;
 use super::outline::{ListLocation, Outline};
 use super::reading::{FileOptions, Reading};
 use super::source::{Source, SourceKind};
-use crate::archive::header::{Contents, Header, mark};
+use crate::archive::header::{Contents, Header, sealed_flag};
 use crate::archive::layout::Location;
 use crate::archive::trailer::TenantState;
 use crate::archive::wrong_class::WrongClass;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::Codec;
-use crate::format::values::json::{beginning, some_of};
+use crate::format::values::json::{short_excerpt, some_of};
 use crate::model::{CollectionName, Definition};
 
 /// The number of objects that are tried first. A file is refused if all of them fail.
-const FIRST_BATCH: u64 = 1_000;
+const FIRST_BATCH_OBJECTS: u64 = 1_000;
 
 /// What an archive of another program says and lacks.
 #[derive(Clone, Debug, Default)]
@@ -137,7 +137,7 @@ fn choose_definition(
     }
     choice::take_file_names(source, outline, &file_options.reading)?;
     let siblings = &file_options.columns.siblings;
-    let choice = Choice::of(outline, &file_options.reading, !siblings.is_empty())?;
+    let choice = ChosenCollection::of(outline, &file_options.reading, !siblings.is_empty())?;
     let mut foreign = Foreign {
         lacks_definition: choice.lacks_definition,
         notes: choice.notes,
@@ -145,9 +145,11 @@ fn choose_definition(
     };
     if siblings.is_empty() {
         let own = choice.definition.name()?;
-        foreign
-            .notes
-            .extend(choice::drop_unchosen(outline, &file_options.reading, &own)?);
+        foreign.notes.extend(choice::drop_other_collections(
+            outline,
+            &file_options.reading,
+            &own,
+        )?);
     }
     Ok((choice.definition, foreign))
 }
@@ -191,7 +193,7 @@ fn notes_about_files(
 }
 
 /// The doubt about the files of a folder that hold rows, but are not read because of their names.
-fn unread_files_doubt(unread_files_with_rows: &[String]) -> Option<String> {
+fn unread_files_warning(unread_files_with_rows: &[String]) -> Option<String> {
     (!unread_files_with_rows.is_empty()).then(|| {
         format!(
             "not restored: the rows of {}; a table in a folder is not hidden, and its name \
@@ -222,7 +224,7 @@ impl Survey {
         let file_options = &source.file_options(file_options);
         let (definition, mut foreign) = choose_definition(&source, &mut outline, file_options)?;
         let metadata = outline.metadata.as_deref().unwrap_or("{}");
-        let is_ours = outline.has_seal || mark(metadata).is_some();
+        let is_ours = outline.has_seal || sealed_flag(metadata).is_some();
         let mapping = Mapping::new(file_options, Some(&definition))?;
         let mut header = if is_ours {
             Header::parse(metadata, definition)?
@@ -266,7 +268,7 @@ impl Survey {
             &columns,
         ));
         foreign.notes.extend(findings.missing_values_note(&mapping));
-        doubts.extend(unread_files_doubt(&unread_files_with_rows));
+        doubts.extend(unread_files_warning(&unread_files_with_rows));
         if findings.objects > 0 {
             header.contents = Contents::Full;
         }
@@ -283,7 +285,7 @@ impl Survey {
         doubts.extend(outline.next_page.iter().map(|member| {
             format!("the file is one page of a longer reply: its `{member}` says that more objects follow")
         }));
-        doubts.extend(count_mismatch(&outline, &header, total));
+        doubts.extend(count_mismatch_warning(&outline, &header, total));
         doubts.extend(findings.doubt());
         // An empty list in a document with a definition is an empty collection; an empty table may be a mistake.
         let is_empty = places.is_empty() || findings.objects == 0 && foreign.lacks_definition;
@@ -336,7 +338,7 @@ impl Survey {
         }
         let mut objects = self.objects()?;
         let mut first = None;
-        while objects.ordinal < FIRST_BATCH && objects.next()? {
+        while objects.ordinal < FIRST_BATCH_OBJECTS && objects.next()? {
             let Some(refusal) = self.converter.convert(&objects.row, None)?.refusal else {
                 return Ok(());
             };
@@ -367,7 +369,7 @@ fn take_lists(
     let mut places = Vec::new();
     let mut findings = Findings::default();
     let mut elsewhere = Vec::new();
-    let is_proper = |list| owner_of_list(list, own, siblings) == Owner::Collection;
+    let is_proper = |list| owner_of_list(list, own, siblings) == ListOwner::Collection;
     let has_proper_list = outline
         .lists
         .iter()
@@ -377,30 +379,30 @@ fn take_lists(
         let count = list.place.count;
         let path = list.path.join(".");
         match owner_of_list(&list, own, siblings) {
-            Owner::ByClass if has_proper_list => {
+            ListOwner::ByClass if has_proper_list => {
                 elsewhere.push(format!("`{path}` ({})", counted(count, "object")))
             }
-            Owner::Sibling => total += count,
-            Owner::Collection | Owner::ByClass => {
+            ListOwner::Sibling => total += count,
+            ListOwner::Collection | ListOwner::ByClass => {
                 total += count;
                 places.push(list.place);
                 findings.join(list.findings);
             }
-            Owner::Other(name) if count > 0 => doubts.push(format!(
+            ListOwner::Other(name) if count > 0 => doubts.push(format!(
                 "not restored: {} of collection `{name}`",
                 counted(count, "object")
             )),
-            Owner::Unknown if list.findings.recognised > 0 => {
+            ListOwner::Unknown if list.findings.recognised > 0 => {
                 elsewhere.push(format!("`{path}` ({})", counted(count, "object")));
             }
-            Owner::Unknown if count > 0 && path == "errors" => {
+            ListOwner::Unknown if count > 0 && path == "errors" => {
                 doubts.push(
                     "the file is a reply with `errors`, so objects may be missing".to_owned(),
                 );
                 outline.unknown.push(format!("`{path}`"));
             }
-            Owner::Unknown if count > 0 => outline.unknown.push(format!("`{path}`")),
-            Owner::Other(_) | Owner::Unknown => {}
+            ListOwner::Unknown if count > 0 => outline.unknown.push(format!("`{path}`")),
+            ListOwner::Other(_) | ListOwner::Unknown => {}
         }
     }
     if let Some(key) = &outline.first_key
@@ -409,7 +411,7 @@ fn take_lists(
     {
         let message = format!(
             "the file has no list of objects, but members under keys such as `{}`",
-            beginning(key)
+            short_excerpt(key)
         );
         let hint = "if each member is one object, restore the output of `jq '{objects: .}' FILE`; \
                     the keys become the ids, with --derive-ids if they are no UUIDs";
@@ -445,7 +447,7 @@ fn join_first_few(places: &[String]) -> String {
 
 /// The warning for a document that states another number of objects than `count`. A count is all the integrity that
 /// such a document may have.
-fn count_mismatch(outline: &Outline, header: &Header, count: u64) -> Option<String> {
+fn count_mismatch_warning(outline: &Outline, header: &Header, count: u64) -> Option<String> {
     let of_metadata = (header.object_count > 0).then_some(header.object_count);
     let stated = outline.stated_count.or(of_metadata);
     stated

@@ -10,11 +10,11 @@ use super::convert::Row;
 use super::reading::{FileOptions, Reading};
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::Origin;
-use crate::format::values::json::{MAX_COLUMNS, beginning, quoted, too_many_columns};
+use crate::format::values::json::{MAX_COLUMNS, quoted, short_excerpt, too_many_columns};
 use crate::format::{damaged, unreadable_text};
 
 /// The maximum size of a row with the empty rows before it, in bytes.
-const MAX_ROW: usize = 128 << 20;
+const MAX_ROW_BYTES: usize = 128 << 20;
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// True for the `start` of a table. A file without the name of a table must have a header with ids, or with names of
@@ -42,7 +42,7 @@ fn is_header(start: &[u8], reading: &Reading) -> bool {
         let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
         name.chars().all(is_letter)
     };
-    names.iter().any(|name| is_id(name, reading))
+    names.iter().any(|name| is_id_column(name, reading))
         || reading.derive_ids && names.len() > 1 && names.iter().all(is_property)
 }
 
@@ -65,7 +65,10 @@ pub(super) fn check_header(start: &[u8], file_options: &FileOptions) -> Result<(
         if !needs_ids {
             return declared.contains(&name.to_lowercase());
         }
-        is_id(name, reading) || renames.get(*name).is_some_and(|new| is_id(new, reading))
+        is_id_column(name, reading)
+            || renames
+                .get(*name)
+                .is_some_and(|new| is_id_column(new, reading))
     };
     let text = String::from_utf8_lossy(start).replace("\r\n", "\n");
     let lines = (1..).zip(text.trim_start_matches('\u{feff}').split(['\r', '\n']));
@@ -78,7 +81,7 @@ pub(super) fn check_header(start: &[u8], file_options: &FileOptions) -> Result<(
         return Ok(());
     };
     match lines.find(|(_, line)| known(line) > usize::from(!needs_ids)) {
-        Some((header, _)) => Err(no_header(
+        Some((header, _)) => Err(not_a_header_error(
             first,
             non_empty_cells(title).next().unwrap_or_default(),
         )
@@ -97,12 +100,12 @@ fn non_empty_cells(line: &str) -> impl Iterator<Item = &str> {
     cells.filter(|cell| !cell.is_empty())
 }
 
-fn no_header(line: u64, title: &str) -> Error {
-    let message = format!("line {line} (`{}`) is not a header", beginning(title));
+fn not_a_header_error(line: u64, title: &str) -> Error {
+    let message = format!("line {line} (`{}`) is not a header", short_excerpt(title));
     Error::new(Kind::Incompatible, message)
 }
 
-fn is_id(name: &str, reading: &Reading) -> bool {
+fn is_id_column(name: &str, reading: &Reading) -> bool {
     match &reading.id_column {
         Some(column) => name == column,
         None => name.eq_ignore_ascii_case("id") || name.eq_ignore_ascii_case("uuid"),
@@ -184,7 +187,7 @@ impl<R: Read> Table<R> {
             size: 0,
             is_first: true,
         };
-        if table.read_filled_row()? {
+        if table.read_non_empty_row()? {
             table.take_header()?;
         }
         Ok(table)
@@ -202,7 +205,7 @@ impl<R: Read> Table<R> {
                 name => name.to_owned(),
             };
             if !seen.insert(name.clone()) {
-                let message = format!("the header has the column `{}` twice", beginning(&name));
+                let message = format!("the header has the column `{}` twice", short_excerpt(&name));
                 return Err(Error::new(Kind::Incompatible, message));
             }
             names.push(name);
@@ -217,7 +220,7 @@ impl<R: Read> Table<R> {
 
     /// Takes the next row as a JSON object of texts; false at the end. An empty cell has no value.
     pub fn next(&mut self, row: &mut Row) -> Result<bool> {
-        if !self.read_filled_row()? {
+        if !self.read_non_empty_row()? {
             return Ok(false);
         }
         let may_follow_title = std::mem::take(&mut self.is_first);
@@ -228,7 +231,7 @@ impl<R: Read> Table<R> {
             .rposition(|cell| !cell.trim().is_empty())
             .map_or(0, |at| at + 1);
         if may_follow_title && filled > 1 {
-            return Err(no_header(header, &self.names[0])
+            return Err(not_a_header_error(header, &self.names[0])
                 .with_hint("remove the lines above the names of the columns"));
         }
         let count = cells.len();
@@ -269,7 +272,7 @@ impl<R: Read> Table<R> {
         })
     }
 
-    fn read_filled_row(&mut self) -> Result<bool> {
+    fn read_non_empty_row(&mut self) -> Result<bool> {
         self.size = 0;
         loop {
             let has_more = self.read_row()?;
@@ -291,11 +294,11 @@ impl<R: Read> Table<R> {
         let mut place = CellParserState::CellStart;
         let mut opened = self.line;
         loop {
-            if self.size > MAX_ROW {
+            if self.size > MAX_ROW_BYTES {
                 let message = format!(
                     "the row in line {} is longer than {} MiB, or follows millions of empty rows",
                     self.row_line,
-                    MAX_ROW >> 20
+                    MAX_ROW_BYTES >> 20
                 );
                 return Err(Error::new(Kind::Incompatible, message));
             }

@@ -10,7 +10,7 @@ pub(super) type Text = Scanner<Box<dyn Read + Send>>;
 
 /// How the objects of a list stand one after another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(super) enum ListShape {
     Array,
     /// A JSON object with one member for each object of the list.
     Map,
@@ -19,11 +19,16 @@ pub(super) enum Shape {
 }
 
 /// Takes the object after the first `done` of a list, and its name if it has one; false at the end.
-pub(super) fn next_object(text: &mut Text, shape: Shape, done: u64, row: &mut Row) -> Result<bool> {
+pub(super) fn next_object(
+    text: &mut Text,
+    shape: ListShape,
+    done: u64,
+    row: &mut Row,
+) -> Result<bool> {
     let end = match shape {
-        Shape::Array => Some(b']'),
-        Shape::Map => Some(b'}'),
-        Shape::Lines => None,
+        ListShape::Array => Some(b']'),
+        ListShape::Map => Some(b'}'),
+        ListShape::Lines => None,
     };
     let next = text.peek_token()?;
     if next == end {
@@ -32,12 +37,12 @@ pub(super) fn next_object(text: &mut Text, shape: Shape, done: u64, row: &mut Ro
         }
         return Ok(false);
     }
-    if done > 0 && shape != Shape::Lines {
+    if done > 0 && shape != ListShape::Lines {
         text.token(b',')?;
     }
     row.number = done + 1;
     row.name.clear();
-    if shape == Shape::Map {
+    if shape == ListShape::Map {
         row.name = member_name(text)?;
     }
     let mut bytes = std::mem::take(&mut row.text).into_bytes();
@@ -53,11 +58,12 @@ pub(super) fn next_object(text: &mut Text, shape: Shape, done: u64, row: &mut Ro
 /// The name of the next member, with the colon behind it.
 pub(super) fn member_name(text: &mut Text) -> Result<String> {
     let name = text.text()?;
-    let name = serde_json::from_str(&name).map_err(|cause| not_json(cause, text.position()))?;
+    let name =
+        serde_json::from_str(&name).map_err(|cause| invalid_json_error(cause, text.position()))?;
     text.token(b':')?;
     Ok(name)
 }
 
-pub(super) fn not_json(cause: serde_json::Error, at: u64) -> Error {
+pub(super) fn invalid_json_error(cause: serde_json::Error, at: u64) -> Error {
     damaged(format!("the document is invalid near byte {at}: {cause}")).with_cause(cause)
 }

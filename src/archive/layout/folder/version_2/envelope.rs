@@ -7,10 +7,10 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 
 use super::{
-    DELETED, DELETED_HEADING, INDEX, IndexHead, MANIFEST, Manifest, SCHEMA, TableOfContents,
-    file_name,
+    DELETED_KEYS_FIRST_LINE, DELETED_KEYS_FOLDER, INDEX_FOLDER, IndexHead, MANIFEST, Manifest,
+    SCHEMA_FILE, TableOfContents, file_name,
 };
-use crate::archive::encryption::{ENDING, PrivateKey, keyring};
+use crate::archive::encryption::{ENCRYPTED_EXTENSION, PrivateKey, keyring};
 use crate::archive::features::Outline;
 use crate::archive::header::{Contents, Header};
 use crate::archive::index::Index;
@@ -18,13 +18,13 @@ use crate::archive::layout::differential::{Differential, SortedParts, Sources};
 use crate::archive::layout::encrypted::Encrypted;
 use crate::archive::layout::folder::Folder;
 use crate::archive::layout::folder::manifest::{
-    Head, first_flaw, parts_bytes, read_manifest, split_manifest,
+    Head, first_missing_or_resized, parts_bytes, read_manifest, split_off_seal,
 };
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::list_file_lengths;
-use crate::archive::layout::sealed_units::{Decode, SealedUnits};
+use crate::archive::layout::sealed_units::{OpenUnitReader, SealedUnits};
 use crate::archive::layout::{LayoutContents, Location, UnitReader, Units};
-use crate::archive::trailer::{Frame, MAX_CONTENTS, Trailer, broken_seal, hex, seal};
+use crate::archive::trailer::{Frame, MAX_TRAILER_BYTES, Trailer, broken_seal_error, hex, seal};
 use crate::error::Result;
 use crate::format::damaged;
 use crate::model::{Definition, Key, ObjectId, Tenant};
@@ -36,7 +36,7 @@ use crate::storage::{Local, Storage};
 const LONGEST_KEY_FILE: u64 = 1 << 20;
 
 /// The ending of the file with the checksum of a key file that was added after the seal.
-const CHECKSUM: &str = ".blake3";
+const CHECKSUM_EXTENSION: &str = ".blake3";
 
 /// What a finished archive shows without a key.
 pub(crate) struct Envelope {
@@ -58,11 +58,11 @@ pub(crate) struct Envelope {
 impl Envelope {
     /// Reads the manifest and checks the seal.
     pub(in crate::archive) fn read(at: &Location, head: Head, format: Folder) -> Result<Self> {
-        let text = String::from_utf8(read_manifest(at)?).map_err(|_| broken_seal())?;
-        let (body, said) = split_manifest(&text).ok_or_else(broken_seal)?;
+        let text = String::from_utf8(read_manifest(at)?).map_err(|_| broken_seal_error())?;
+        let (body, said) = split_off_seal(&text).ok_or_else(broken_seal_error)?;
         // The seal lists no frames, because the manifest has the checksums of all other files.
         if seal(&[&head.metadata], &[], body.as_bytes()) != said {
-            return Err(broken_seal());
+            return Err(broken_seal_error());
         }
         let mut manifest: Manifest = parse(format!("{body}}}").as_bytes(), MANIFEST)?;
         manifest.outline = manifest.outline.checked()?;
@@ -75,17 +75,19 @@ impl Envelope {
         let files = &manifest.outline.integrity.frames;
         let mut found: BTreeMap<String, u64> = at.storage.list(&at.key)?.into_iter().collect();
         let key_files = key_files(found.keys());
-        let added = found.keys().filter_map(|name| name.strip_suffix(CHECKSUM));
+        let added = found
+            .keys()
+            .filter_map(|name| name.strip_suffix(CHECKSUM_EXTENSION));
         let added = added
             .filter(|name| name.starts_with("key-"))
             .map(str::to_owned)
             .collect();
-        for folder in [format.0.folder(), INDEX, DELETED] {
+        for folder in [format.0.folder(), INDEX_FOLDER, DELETED_KEYS_FOLDER] {
             if found.remove(folder).is_some() {
                 found.extend(list_file_lengths(at, folder)?);
             }
         }
-        let flaw = first_flaw(files, &mut found);
+        let flaw = first_missing_or_resized(files, &mut found);
         Ok(Envelope {
             at: at.clone(),
             header,
@@ -129,14 +131,14 @@ impl Envelope {
         let key = self.at.within(name);
         let hash = blake3::hash(bytes).to_hex();
         storage.put(&key, bytes)?;
-        storage.put(&format!("{key}{CHECKSUM}"), hash.as_bytes())
+        storage.put(&format!("{key}{CHECKSUM_EXTENSION}"), hash.as_bytes())
     }
 
     /// Compares an added key file with its checksum. Earlier releases wrote none.
     pub fn verify_added_key_file(&self, name: &str) -> Result<()> {
         let read =
             |name: &str| read_bytes(&*self.at.storage, &self.at.within(name), LONGEST_KEY_FILE);
-        let Some(expected) = read(&format!("{name}{CHECKSUM}"))? else {
+        let Some(expected) = read(&format!("{name}{CHECKSUM_EXTENSION}"))? else {
             return Ok(());
         };
         if read(name)?.is_some_and(|it| blake3::hash(&it).to_hex().as_bytes() == expected) {
@@ -144,7 +146,7 @@ impl Envelope {
         }
         Err(
             damaged(format!("`{name}` is damaged or missing")).with_hint(format!(
-                "delete it and `{name}{CHECKSUM}`, repeat the rekey, and verify the archive"
+                "delete it and `{name}{CHECKSUM_EXTENSION}`, repeat the rekey, and verify the archive"
             )),
         )
     }
@@ -162,7 +164,7 @@ impl Envelope {
         match read_bytes(
             &*self.at.storage,
             &key,
-            file.length.min(MAX_CONTENTS as u64),
+            file.length.min(MAX_TRAILER_BYTES as u64),
         )? {
             Some(bytes) if *blake3::hash(&bytes).as_bytes() == file.blake3.0 => Ok(bytes),
             Some(_) => Err(damaged(format!("`{path}` is damaged"))),
@@ -205,10 +207,10 @@ impl Envelope {
     /// Opens the archive without decrypting it: its units are its files, which can be checked but not read.
     pub(in crate::archive) fn into_contents(self) -> LayoutContents {
         let outline = Arc::new(self.manifest.outline.clone());
-        let decode: Decode = Box::new(|_, _, _| Err(keyring::locked()));
+        let decode: OpenUnitReader = Box::new(|_, _, _| Err(keyring::locked()));
         let units = SealedUnits::new(&self.at, &outline, decode);
         let header = self.header.clone();
-        Enveloped::into_contents(Arc::new(self), header, outline, Box::new(units), false)
+        UnitsWithEnvelope::into_contents(Arc::new(self), header, outline, Box::new(units), false)
     }
 
     /// Decrypts the definition and the table of contents.
@@ -226,12 +228,13 @@ impl Envelope {
             || contents.state.object_count != self.manifest.outline.object_count
             || parts.iter().any(|part| !counted.contains(&part.path))
         {
-            return Err(broken_seal());
+            return Err(broken_seal_error());
         }
         let mut header = self.header.clone();
         header.options = contents.options.clone();
         if key.is_some() {
-            let schema = self.content(&format!("{SCHEMA}{ENDING}"), key.as_ref())?;
+            let schema =
+                self.content(&format!("{SCHEMA_FILE}{ENCRYPTED_EXTENSION}"), key.as_ref())?;
             header.definition = Definition::parse(String::from_utf8_lossy(&schema).into_owned())?;
         }
         Ok(Unlocked {
@@ -251,7 +254,7 @@ impl Envelope {
         let encryption = &self.outline.features.encryption;
         let load: Box<Load> = if copy.exists(file_name(&path))? {
             Box::new(move |path| {
-                let bytes = read_bytes(&copy, file_name(path), MAX_CONTENTS as u64)?;
+                let bytes = read_bytes(&copy, file_name(path), MAX_TRAILER_BYTES as u64)?;
                 bytes.ok_or_else(|| damaged(format!("the local copy of `{path}` is missing")))
             })
         } else {
@@ -284,7 +287,7 @@ pub(crate) struct BaseIndex {
 }
 
 fn key_files<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
-    let is_key = |name: &&String| name.starts_with("key") && name.ends_with(ENDING);
+    let is_key = |name: &&String| name.starts_with("key") && name.ends_with(ENCRYPTED_EXTENSION);
     names.filter(is_key).cloned().collect()
 }
 
@@ -327,7 +330,7 @@ impl Unlocked {
                 key: self.key.clone(),
             }),
         };
-        let decode: Decode =
+        let decode: OpenUnitReader =
             Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));
         Box::new(SealedUnits::new(&self.envelope.at, parts, decode))
     }
@@ -362,17 +365,17 @@ impl Unlocked {
                     changed: self.sorted(&self.contents.parts),
                     deleted,
                     read_keys: Box::new(move |file| {
-                        deleted_keys(&envelope.content(&file.path, key.as_ref())?)
+                        parse_deleted_keys(&envelope.content(&file.path, key.as_ref())?)
                     }),
                 };
                 Box::new(Differential::new(state.clone(), change(sources)))
             }
         };
-        Enveloped::into_contents(self.envelope, self.header, state, units, true)
+        UnitsWithEnvelope::into_contents(self.envelope, self.header, state, units, true)
     }
 }
 
-fn deleted_keys(bytes: &[u8]) -> Result<Vec<Key>> {
+fn parse_deleted_keys(bytes: &[u8]) -> Result<Vec<Key>> {
     let key = |line: &str| {
         let (id, tenant) = line.split_once('/').unwrap_or((line, ""));
         let tenant = Tenant::named(tenant);
@@ -380,19 +383,19 @@ fn deleted_keys(bytes: &[u8]) -> Result<Vec<Key>> {
         Some(Key { tenant, id })
     };
     let text = std::str::from_utf8(bytes).ok();
-    let lines = text.and_then(|text| text.strip_prefix(DELETED_HEADING));
+    let lines = text.and_then(|text| text.strip_prefix(DELETED_KEYS_FIRST_LINE));
     let keys = lines.and_then(|lines| lines.lines().map(key).collect());
     keys.ok_or_else(|| damaged("a file of deleted keys is invalid"))
 }
 
 /// Units with the envelope of their archive.
-struct Enveloped {
+struct UnitsWithEnvelope {
     envelope: Arc<Envelope>,
     units: Box<dyn Units>,
     is_readable: bool,
 }
 
-impl Enveloped {
+impl UnitsWithEnvelope {
     fn into_contents(
         envelope: Arc<Envelope>,
         header: Header,
@@ -408,7 +411,7 @@ impl Enveloped {
             doubt: trailer.doubt(),
             foreign: None,
             trailer: Some(trailer),
-            units: Box::new(Enveloped {
+            units: Box::new(UnitsWithEnvelope {
                 envelope,
                 units,
                 is_readable,
@@ -417,7 +420,7 @@ impl Enveloped {
     }
 }
 
-impl Units for Enveloped {
+impl Units for UnitsWithEnvelope {
     fn count(&self) -> u64 {
         self.units.count()
     }

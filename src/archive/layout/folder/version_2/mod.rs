@@ -23,14 +23,14 @@ use crate::archive::trailer::{Frame, Trailer};
 use crate::model::Definition;
 
 const MANIFEST: &str = "manifest.json";
-const SCHEMA: &str = "schema.json";
+const SCHEMA_FILE: &str = "schema.json";
 
 /// The subfolder with the index of a base.
-const INDEX: &str = "index";
+const INDEX_FOLDER: &str = "index";
 
 /// The subfolder with the deleted keys of a differential, and the first line of its files.
-const DELETED: &str = "deleted";
-const DELETED_HEADING: &str = "key\n";
+const DELETED_KEYS_FOLDER: &str = "deleted";
+const DELETED_KEYS_FIRST_LINE: &str = "key\n";
 
 /// `manifest.json`, without its seal.
 #[derive(Serialize, Deserialize)]

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::SCHEMA;
+use super::SCHEMA_FILE;
 use crate::archive::assurance::Assurance;
-use crate::archive::encryption::{ENDING, keyring};
+use crate::archive::encryption::{ENCRYPTED_EXTENSION, keyring};
 use crate::archive::features::Features;
 use crate::archive::header::{Header, Options};
 use crate::archive::tenants::tenants_hash;
@@ -39,9 +39,9 @@ impl Opening {
         let header = header.for_new_archive(format, codec);
         let definition = header.definition.text().to_owned();
         let schema = match &features.encryption {
-            None => (SCHEMA.to_owned(), definition.clone().into_bytes()),
+            None => (SCHEMA_FILE.to_owned(), definition.clone().into_bytes()),
             Some(encryption) => (
-                format!("{SCHEMA}{ENDING}"),
+                format!("{SCHEMA_FILE}{ENCRYPTED_EXTENSION}"),
                 encryption.encrypt(definition.as_bytes())?,
             ),
         };
@@ -80,7 +80,7 @@ pub(super) fn metadata_json_text(shown: &Header, features: &Features) -> Result<
 }
 
 /// The header as anybody may see it. An encrypted archive shows only whether two selections are equal.
-pub(super) fn shown_header(header: &Header, features: &Features) -> Result<Header> {
+pub(super) fn public_header(header: &Header, features: &Features) -> Result<Header> {
     if features.encryption.is_none() {
         return Ok(header.clone());
     }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::opening::{self, Opening};
 use super::{
-    DELETED, DELETED_HEADING, Envelope, INDEX, IndexHead, MANIFEST, Manifest, TableOfContents,
-    file_name,
+    DELETED_KEYS_FIRST_LINE, DELETED_KEYS_FOLDER, Envelope, INDEX_FOLDER, IndexHead, MANIFEST,
+    Manifest, TableOfContents, file_name,
 };
-use crate::archive::encryption::{ENDING, Encryption};
+use crate::archive::encryption::{ENCRYPTED_EXTENSION, Encryption};
 use crate::archive::features::{Base, Changes};
 use crate::archive::header::{Contents, Header, VERSION_2, format_time};
 use crate::archive::index::{IndexWriter, Indexed};
@@ -47,7 +47,7 @@ pub(in crate::archive) struct Version2 {
 
 impl Version2 {
     pub fn new(plain: Folder, opening: Opening, workspace: Option<Workspace>) -> Result<Self> {
-        let shown = opening::shown_header(&opening.header()?, &opening.features)?;
+        let shown = opening::public_header(&opening.header()?, &opening.features)?;
         let parts = match opening.features.encryption.clone() {
             None => Folder(plain.0.clone()),
             Some(encryption) => Folder(Arc::new(Encrypted {
@@ -100,7 +100,10 @@ impl Version2 {
             copy.remove("")?;
             copy.make_folder("")?;
         }
-        files.at.storage.make_folder(&files.at.within(INDEX))?;
+        files
+            .at
+            .storage
+            .make_folder(&files.at.within(INDEX_FOLDER))?;
         let mut put = |stem: &str, extension: &str, bytes: &[u8]| {
             let path = files
                 .put_with(Encryption::encrypt_index, stem, extension, bytes)?
@@ -110,7 +113,8 @@ impl Version2 {
             }
             Ok::<_, Error>(path)
         };
-        let mut writer = IndexWriter::new(|_, bytes| put(&format!("{INDEX}/part"), "", bytes));
+        let mut writer =
+            IndexWriter::new(|_, bytes| put(&format!("{INDEX_FOLDER}/part"), "", bytes));
         for entry in workspace.stored(end.receipts) {
             writer.add(entry?)?;
         }
@@ -121,7 +125,7 @@ impl Version2 {
             omits_stamps: true,
             files: writer.finish()?,
         };
-        put(&format!("{INDEX}/head"), ".json", &to_bytes(&head)?)
+        put(&format!("{INDEX_FOLDER}/head"), ".json", &to_bytes(&head)?)
     }
 
     /// The table of contents of a differential's whole state, in ranges that are about as large as the parts of the base.
@@ -137,21 +141,28 @@ impl Version2 {
                     range.count += 1;
                     range.last = Some(KeyText(key));
                 }
-                None => ranges.push(with_keys(Frame::of_file(String::new(), &[]), &[key])),
+                None => ranges.push(with_key_range(Frame::of_file(String::new(), &[]), &[key])),
             }
         }
         Ok(Trailer::of(tallies, ranges, end.ending, true))
     }
 
     /// Writes the keys of the base that the differential neither keeps nor stores. There is at least one file.
-    fn put_deleted(&self, files: &mut Files<'_>, end: &End<'_>) -> Result<Vec<Frame>> {
+    fn put_deleted_keys(&self, files: &mut Files<'_>, end: &End<'_>) -> Result<Vec<Frame>> {
         let workspace = self.workspace()?;
-        files.at.storage.make_folder(&files.at.within(DELETED))?;
+        files
+            .at
+            .storage
+            .make_folder(&files.at.within(DELETED_KEYS_FOLDER))?;
         let mut put = |keys: &[Key]| {
             let lines = keys.iter().map(|key| format!("{key}\n"));
-            let text = DELETED_HEADING.to_owned() + &lines.collect::<String>();
-            let file = files.put(&format!("{DELETED}/part"), ".csv", text.as_bytes())?;
-            Ok::<_, Error>(with_keys(file, keys))
+            let text = DELETED_KEYS_FIRST_LINE.to_owned() + &lines.collect::<String>();
+            let file = files.put(
+                &format!("{DELETED_KEYS_FOLDER}/part"),
+                ".csv",
+                text.as_bytes(),
+            )?;
+            Ok::<_, Error>(with_key_range(file, keys))
         };
         let mut written = Vec::new();
         let mut keys = Vec::new();
@@ -198,7 +209,7 @@ impl Version2 {
             let own = std::mem::replace(&mut contents.state, self.whole_state(base, end)?);
             contents.state.integrity.rejected = own.integrity.rejected;
             contents.parts = own.integrity.frames;
-            contents.deleted = self.put_deleted(&mut files, end)?;
+            contents.deleted = self.put_deleted_keys(&mut files, end)?;
             changes = Some(Changes {
                 stored: own.object_count,
                 deleted: contents.deleted.iter().map(|file| file.count).sum(),
@@ -210,8 +221,8 @@ impl Version2 {
         let path = files.put("contents", ".json", &to_bytes(&contents)?)?.path;
         let folders = [
             Some(self.plain.folder()),
-            index.as_ref().map(|_| INDEX),
-            changes.map(|_| DELETED),
+            index.as_ref().map(|_| INDEX_FOLDER),
+            changes.map(|_| DELETED_KEYS_FOLDER),
         ];
         for folder in folders.into_iter().flatten() {
             remove_unlisted(at, folder, &files.all)?;
@@ -238,7 +249,7 @@ impl Version2 {
     fn indexing_writer(&self, parts: Box<dyn UnitWriter>) -> Box<dyn UnitWriter> {
         match self.workspace.clone() {
             None => parts,
-            Some(workspace) => Box::new(Indexing {
+            Some(workspace) => Box::new(IndexingWriter {
                 parts,
                 workspace,
                 unsynced: Mutex::default(),
@@ -335,7 +346,7 @@ impl Files<'_> {
         plain: &[u8],
     ) -> Result<Frame> {
         let encrypted = self.encryption.map(|it| encrypt(it, plain)).transpose()?;
-        let ending = encrypted.as_ref().map_or("", |_| ENDING);
+        let ending = encrypted.as_ref().map_or("", |_| ENCRYPTED_EXTENSION);
         let stored = encrypted.as_deref().unwrap_or(plain);
         let mut file = Frame::of_file(String::new(), stored);
         file.path = format!("{stem}-{}{extension}{ending}", &hex(&file.blake3.0)[..16]);
@@ -346,7 +357,7 @@ impl Files<'_> {
     }
 }
 
-fn with_keys(file: Frame, keys: &[Key]) -> Frame {
+fn with_key_range(file: Frame, keys: &[Key]) -> Frame {
     Frame {
         count: keys.len() as u64,
         first: keys.first().cloned().map(KeyText),
@@ -356,13 +367,13 @@ fn with_keys(file: Frame, keys: &[Key]) -> Frame {
 }
 
 /// Writes parts to the archive, and their index to the workspace.
-struct Indexing {
+struct IndexingWriter {
     parts: Box<dyn UnitWriter>,
     workspace: Workspace,
     unsynced: Mutex<Vec<Box<dyn Written>>>,
 }
 
-impl UnitWriter for Indexing {
+impl UnitWriter for IndexingWriter {
     fn encoder(&self, part_bytes: u64) -> Result<Box<dyn Encoder>> {
         self.parts.encoder(part_bytes)
     }

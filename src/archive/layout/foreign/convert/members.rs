@@ -3,16 +3,16 @@
 use std::borrow::Cow;
 
 use crate::archive::layout::foreign::columns::Columns;
-use crate::archive::layout::foreign::mapping::{Context, Mapping, Target};
+use crate::archive::layout::foreign::mapping::{Mapping, RowContext, Target};
 use crate::archive::layout::foreign::named_columns::NamedColumns;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::{ValueConversion, word_for_missing};
 use crate::format::values::json::{
-    MAX_COLUMNS, RawJsonMember, beginning, is_map_of_vectors, members_of, too_many_columns,
+    MAX_COLUMNS, RawJsonMember, is_map_of_vectors, members_of, short_excerpt, too_many_columns,
 };
 
 /// The maximum length of the name of a column, in bytes.
-const MAX_NAME: usize = 1_000;
+const MAX_COLUMN_NAME_BYTES: usize = 1_000;
 
 /// The names of the metadata members that a search reply adds to an object.
 const SEARCH_METADATA: [&str; 16] = [
@@ -68,17 +68,17 @@ impl<'a> MembersByMeaning<'a> {
         &mut self,
         mapping: &Mapping,
         members: &[RawJsonMember<'a>],
-        context: Context,
+        context: RowContext,
         seen: &mut Option<&mut Columns>,
     ) -> Result<()> {
         if members.len() > MAX_COLUMNS {
             return Err(too_many_columns());
         }
         for (name, value) in members.iter().cloned() {
-            if name.len() > MAX_NAME {
+            if name.len() > MAX_COLUMN_NAME_BYTES {
                 let message = format!(
-                    "the name of column `{}` is longer than {MAX_NAME} bytes",
-                    beginning(&name)
+                    "the name of column `{}` is longer than {MAX_COLUMN_NAME_BYTES} bytes",
+                    short_excerpt(&name)
                 );
                 return Err(Error::new(Kind::Incompatible, message));
             }
