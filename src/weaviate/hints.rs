@@ -6,8 +6,8 @@
 /// The hint for credentials that a server refuses.
 pub(crate) const KEY_HINT: &str = "pass a valid key with --api-key-file or WEAVIATE_API_KEY";
 /// The end of a hint to pass the gRPC address.
-pub(crate) const WITH_GRPC_FLAG: &str = "with --grpc-url";
+pub(crate) const PASS_GRPC_URL_HINT: &str = "with --grpc-url";
 /// The hint for a gRPC address that does not work.
-pub(crate) const CHECK_GRPC_FLAG: &str = "check --grpc-url";
+pub(crate) const CHECK_GRPC_URL_HINT: &str = "check --grpc-url";
 /// The flag for a token in a hint.
 pub(crate) const TOKEN_FLAG: &str = "a token with --token-file";

@@ -41,11 +41,11 @@ pub use api::schema::{
 pub use api::schema_comparison::{SettingDifference, definition_holds, definitions_match};
 pub use api::shards::{ShardState, ShardStatus, reports_refused_batches};
 pub(crate) use capabilities::{Capability, NEWEST_TESTED};
-pub(crate) use checks::mode::is_about_mode;
+pub(crate) use checks::mode::is_read_only_mode_error;
 pub use delete::eraser::{CollectionEraser, is_closed};
 pub use delete::ids::IdSource;
 pub use grpc::Method as GrpcMethod;
-pub(crate) use hints::{CHECK_GRPC_FLAG, KEY_HINT, TOKEN_FLAG, WITH_GRPC_FLAG};
+pub(crate) use hints::{CHECK_GRPC_URL_HINT, KEY_HINT, PASS_GRPC_URL_HINT, TOKEN_FLAG};
 pub(crate) use http::client::Gate;
 pub(crate) use http::client::server_facts::SharedFacts;
 pub use http::client::{Client, Role};
@@ -61,7 +61,7 @@ pub(crate) use index::search::{Hit, Query};
 pub(crate) use index::state::ShardIndexes;
 pub use read::page::{ReadPlan, Wanted};
 pub use read::source::CollectionSource;
-pub(crate) use read::times::{SKEW, WatchedTenant};
+pub(crate) use read::times::{MAX_CLOCK_SKEW_MS, WatchedTenant};
 pub(crate) use references::with_tenants;
 pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,

@@ -14,7 +14,7 @@ use crate::error::{Error, Kind, Result};
 use crate::storage::Destination;
 
 /// The number of archives that are kept without any --keep flag.
-pub(crate) const USUALLY_KEPT: u32 = 5;
+pub(crate) const DEFAULT_KEEP_LAST: u32 = 5;
 
 /// Commands for finished archives.
 #[derive(Subcommand, Clone, Debug)]
@@ -280,7 +280,7 @@ impl BackupsPruneArgs {
         };
         if policy == Policy::default() {
             Policy {
-                last: USUALLY_KEPT,
+                last: DEFAULT_KEEP_LAST,
                 ..policy
             }
         } else {

@@ -14,7 +14,7 @@ use crate::cli::flags::{Environment, Globals};
 use crate::cli::usage::refused;
 use crate::error::Result;
 use crate::journal::{Reached, StoreKind};
-use crate::weaviate::{CHECK_GRPC_FLAG, Connection, KEY_HINT, TOKEN_FLAG, WITH_GRPC_FLAG};
+use crate::weaviate::{CHECK_GRPC_URL_HINT, Connection, KEY_HINT, PASS_GRPC_URL_HINT, TOKEN_FLAG};
 
 /// A connection with the origin of its address.
 pub(super) struct Connected {
@@ -37,9 +37,10 @@ impl Connected {
     /// Lets hints name this profile as the place for the gRPC address.
     fn advise_grpc_of_profile(&mut self, name: &str) {
         let setting = format!("`grpc_url` in profile `{name}`");
-        self.hints.insert(WITH_GRPC_FLAG, format!("as {setting}"));
         self.hints
-            .insert(CHECK_GRPC_FLAG, format!("check {setting}"));
+            .insert(PASS_GRPC_URL_HINT, format!("as {setting}"));
+        self.hints
+            .insert(CHECK_GRPC_URL_HINT, format!("check {setting}"));
     }
 
     /// Lets hints name the flags for the second end of a command.
@@ -47,8 +48,8 @@ impl Connected {
         let hints = [
             (KEY_HINT, "pass a valid key with --target-api-key-file"),
             (TOKEN_FLAG, "a token with --target-token-file"),
-            (WITH_GRPC_FLAG, "with --target-grpc-url"),
-            (CHECK_GRPC_FLAG, "check --target-grpc-url"),
+            (PASS_GRPC_URL_HINT, "with --target-grpc-url"),
+            (CHECK_GRPC_URL_HINT, "check --target-grpc-url"),
         ];
         self.hints
             .extend(hints.map(|(usual, own)| (usual, own.to_owned())));
@@ -70,7 +71,7 @@ impl Connected {
             None => {
                 let words =
                     format!("as {flag} when you run `elysiactl col copy` again with --resume");
-                self.hints.insert(WITH_GRPC_FLAG, words);
+                self.hints.insert(PASS_GRPC_URL_HINT, words);
             }
         }
     }

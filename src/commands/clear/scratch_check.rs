@@ -141,7 +141,7 @@ fn check_schema_recreated_exactly(
 ) -> Result<()> {
     let left_out = creatable(&kept.definition)?.left_out.into_iter();
     let mut differences = definitions_match(wanted, made)?;
-    differences.extend(client.repair_difference(wanted, made)?);
+    differences.extend(client.async_replication_difference(wanted, made)?);
     let differences = differences.iter().map(ToString::to_string);
     match left_out.chain(differences).next() {
         None => Ok(()),

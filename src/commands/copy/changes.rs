@@ -23,7 +23,7 @@ use crate::journal::KeyWalk;
 use crate::model::{Definition, Key, Renames, Tenant, Times};
 use crate::pipe::{Page, Selection, TenantMove};
 use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, SKEW, with_names};
+use crate::weaviate::{Client, CollectionSource, MAX_CLOCK_SKEW_MS, with_names};
 
 /// The most differing objects that are read, compared or copied in one group.
 pub(super) const GROUP: usize = 500;
@@ -175,8 +175,11 @@ impl End {
         conversion: Option<Arc<Conversion>>,
     ) -> Self {
         End {
-            keys: self.keys.shown_in(moved.clone()),
-            objects: self.objects.shown_in(moved).converted(conversion),
+            keys: self.keys.with_tenant_renamed(moved.clone()),
+            objects: self
+                .objects
+                .with_tenant_renamed(moved)
+                .converted(conversion),
             ..self
         }
     }
@@ -407,7 +410,7 @@ impl Comparison {
         } else {
             times.created
         };
-        if then < self.began - SKEW {
+        if then < self.began - MAX_CLOCK_SKEW_MS {
             Change::Lost
         } else {
             Change::Added
@@ -508,7 +511,7 @@ impl Differences<'_> {
         Ok(match &mut self.copied {
             Some(_) if times.updated >= self.of.rereads_from => false,
             Some(copied) => copied.version_of_key(key)? == Some(Version::Updated(times.updated)),
-            None => times.updated < self.of.began - SKEW,
+            None => times.updated < self.of.began - MAX_CLOCK_SKEW_MS,
         })
     }
 

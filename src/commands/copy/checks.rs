@@ -30,7 +30,7 @@ use crate::journal::StageProgress;
 use crate::model::{Key, Tenant, Times};
 use crate::pipe::Selection;
 use crate::sync::erased;
-use crate::weaviate::SKEW;
+use crate::weaviate::MAX_CLOCK_SKEW_MS;
 
 /// The maximum number of rejected objects that are looked up in the source.
 const MAX_LOOKED_UP: usize = 1_000;
@@ -253,7 +253,7 @@ impl CollectionCopy<'_> {
             i64::MIN
         } else if facts.saw_source_change {
             // `--verify` has not judged the contents of these objects.
-            self.began - SKEW
+            self.began - MAX_CLOCK_SKEW_MS
         } else {
             i64::MAX
         };

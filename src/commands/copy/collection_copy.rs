@@ -36,8 +36,8 @@ use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
 use crate::sync::Mutex;
 use crate::weaviate::{
-    Client, Requirements, SKEW, TenantState, TenantStatus, dropped_vectors, with_names,
-    with_properties,
+    Client, MAX_CLOCK_SKEW_MS, Requirements, TenantState, TenantStatus, dropped_vectors,
+    with_names, with_properties,
 };
 
 /// The current schemas of both ends. Applications may add properties to the source during a copy.
@@ -295,7 +295,7 @@ impl CollectionCopy<'_> {
             .new_object_source(fields, tenants.to_vec())
             .counted(self.seen.counts.iter().cloned())
             .only(self.selection.clone())
-            .shown_in(self.request.moved.clone())
+            .with_tenant_renamed(self.request.moved.clone())
             .converted(self.conversion.clone());
         ActivatingSource::new(
             source,
@@ -427,7 +427,7 @@ impl CollectionCopy<'_> {
     pub fn version_recorder(&self) -> Result<VersionRecorder> {
         Ok(VersionRecorder {
             file: Arc::new(self.open_source_versions_file()?),
-            started: self.began - SKEW,
+            started: self.began - MAX_CLOCK_SKEW_MS,
         })
     }
 

@@ -439,7 +439,7 @@ impl CollectionPlan {
                 .live
                 .new_object_source(Fields::Keys, active)
                 .only(self.selection.clone());
-            let keys = (!follows).then(|| keys.shown_in(request.moved.clone()));
+            let keys = (!follows).then(|| keys.with_tenant_renamed(request.moved.clone()));
             Box::pin(self.target.check_merge_keeps_unselected_properties(
                 session,
                 keys,

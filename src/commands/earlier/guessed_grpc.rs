@@ -9,7 +9,7 @@ use crate::commands::session::shares::PLANNED;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::Reached;
 use crate::printed;
-use crate::weaviate::WITH_GRPC_FLAG;
+use crate::weaviate::PASS_GRPC_URL_HINT;
 
 impl Earlier {
     /// Replaces each guessed gRPC address of the job by that of this command, or refuses to resume the job. `source` is
@@ -69,7 +69,7 @@ impl Earlier {
 
     fn unconfirmed_guess_error(&self, doubt: String) -> Error {
         let confirm = format!(
-            "if no other server was there, confirm that by passing the server's gRPC address {WITH_GRPC_FLAG}; otherwise "
+            "if no other server was there, confirm that by passing the server's gRPC address {PASS_GRPC_URL_HINT}; otherwise "
         );
         let error = Error::new(Kind::Mismatch, doubt).with_kept("the job can still be resumed");
         if PLANNED.is_in(&self.state) {

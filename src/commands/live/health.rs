@@ -13,7 +13,7 @@ use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::printed::{PrintedCommand, Verb};
-use crate::weaviate::{Client, Connection, Role, Transport, is_about_mode};
+use crate::weaviate::{Client, Connection, Role, Transport, is_read_only_mode_error};
 
 /// The time limit of all checks of `health` together. A server that does not answer at all is reported by the first
 /// check, the request for its version.
@@ -78,7 +78,7 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
                 PrintedCommand::new(Verb::Status)
             ))
         }
-        Err(error) if is_about_mode(error) => Some(error.to_string()),
+        Err(error) if is_read_only_mode_error(error) => Some(error.to_string()),
         Err(error) => Some(format!("unknown: {error}")),
     };
     if let Some(words) = words {

@@ -36,7 +36,7 @@ pub(crate) async fn valid_until_server_restart(
     progress: StageProgress,
 ) -> Result<StageProgress> {
     let uptime = session.server_handle(client).uptime().await?;
-    match uptime.map(Uptime::without_needless_entries) {
+    match uptime.map(Uptime::without_redundant_log_length) {
         Some(uptime) => progress.with_basis(&uptime),
         None => Ok(StageProgress::unrecorded()),
     }

@@ -158,7 +158,7 @@ impl Caller {
                 let is_same = source.connection.url == target.connection.url;
                 target.replicas = source
                     .replicas
-                    .of_second_end(&request.limits.target_node_urls, is_same);
+                    .for_second_server(&request.limits.target_node_urls, is_same);
                 let copied = copy::copy_loaded_collections(driver, [&source, &target], all);
                 Box::pin(copied).await
             }

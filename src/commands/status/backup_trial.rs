@@ -13,7 +13,7 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::storage::{Writing, open_for_backup};
-use crate::weaviate::{Client, Connection, Role, TenantStatus, Transport, WITH_GRPC_FLAG};
+use crate::weaviate::{Client, Connection, PASS_GRPC_URL_HINT, Role, TenantStatus, Transport};
 
 /// The number of inactive tenants above which `config init` notes that activating all of them makes a nightly backup
 /// slow.
@@ -147,7 +147,7 @@ impl BackupTrial {
 
 /// The finding for gRPC that cannot be used because of `error`. It is a problem only if `--transport` demands gRPC.
 pub(super) fn unusable_grpc_finding(client: &Client, error: &Error) -> Finding {
-    let remedy = format!("open the server's gRPC port, or pass its address {WITH_GRPC_FLAG}");
+    let remedy = format!("open the server's gRPC port, or pass its address {PASS_GRPC_URL_HINT}");
     if client.transport() == Transport::Grpc {
         return Finding::problem_from_error("grpc", error, &remedy);
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use crate::catalog::Policy;
-use crate::cli::flags::backups::USUALLY_KEPT;
+use crate::cli::flags::backups::DEFAULT_KEEP_LAST;
 pub use crate::cli::flags::backups::{BackupsShowArgs, ScopeArgs, destination};
 use crate::cli::flags::values;
 
@@ -119,7 +119,7 @@ impl BackupsPruneArgs {
         };
         if policy == Policy::default() {
             Policy {
-                last: USUALLY_KEPT,
+                last: DEFAULT_KEEP_LAST,
                 ..policy
             }
         } else {

@@ -196,12 +196,12 @@ impl Client {
 
     /// The difference in the background repair of replicas between the definition that was `asked` for and the one that
     /// this server has `made`, if any.
-    pub(crate) fn repair_difference(
+    pub(crate) fn async_replication_difference(
         &self,
         asked: &Definition,
         made: &Definition,
     ) -> Result<Option<SettingDifference>> {
-        SettingDifference::in_repair(asked, made, &[self.version()])
+        SettingDifference::in_async_replication(asked, made, &[self.version()])
     }
 
     /// Fails if the server has refused the definition, with a hint if one of its limits is the reason.

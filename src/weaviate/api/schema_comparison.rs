@@ -27,7 +27,7 @@ pub struct SettingDifference {
 impl SettingDifference {
     /// The difference in whether the replicas of two replicated collections are repaired in the background, if the servers of
     /// all these releases leave that to the definition. [`definitions_match`] does not report it, so that it stops no job.
-    pub(crate) fn in_repair(
+    pub(crate) fn in_async_replication(
         one: &Definition,
         two: &Definition,
         releases: &[Release],
@@ -305,7 +305,7 @@ mod tests {
         };
         assert!(definitions_match(&of(true), &of(false)).unwrap().is_empty());
         for (other, is_compared) in [("1.37.14", true), ("1.38.0", false), ("unknown", false)] {
-            let found = SettingDifference::in_repair(
+            let found = SettingDifference::in_async_replication(
                 &of(true),
                 &of(false),
                 &["1.28.16".into(), other.into()],

@@ -142,7 +142,7 @@ impl Client {
 
     /// Tells the client that a collection has inactive tenants beside this many `active` ones. It then avoids the list of
     /// all shards, during which the server activates and deactivates no tenant of that collection (1.39).
-    pub(crate) fn expect_inactive_shards(&self, active: usize) {
+    pub(crate) fn note_inactive_shards(&self, active: usize) {
         self.lists_shards_late
             .fetch_or(active <= MAX_SINGLE_SHARD_REQUESTS, Ordering::Relaxed);
     }

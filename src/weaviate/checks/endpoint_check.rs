@@ -18,7 +18,7 @@ use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::sync::erased;
 use crate::weaviate::api::calls::{Collection, ObjectRequest, PageRequest};
 use crate::weaviate::grpc::Grpc;
-use crate::weaviate::hints::WITH_GRPC_FLAG;
+use crate::weaviate::hints::PASS_GRPC_URL_HINT;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::http::connection::Transport;
@@ -45,8 +45,9 @@ impl Client {
             return Ok(());
         }
         let message = format!("the gRPC address of {} is not known", self.address());
-        Err(Error::new(Kind::Usage, message)
-            .with_hint(format!("pass it {WITH_GRPC_FLAG}, or use --transport rest")))
+        Err(Error::new(Kind::Usage, message).with_hint(format!(
+            "pass it {PASS_GRPC_URL_HINT}, or use --transport rest"
+        )))
     }
 
     /// Checks that gRPC reaches the same server as REST. Otherwise another server could be read, written or cleared.
@@ -310,7 +311,7 @@ impl Client {
             self.address()
         );
         self.refused(message).with_hint(format!(
-            "pass the gRPC address of this server {WITH_GRPC_FLAG}, or use --transport rest"
+            "pass the gRPC address of this server {PASS_GRPC_URL_HINT}, or use --transport rest"
         ))
     }
 

@@ -14,7 +14,7 @@ pub(in crate::weaviate) const END_READ_ONLY_MODE_HINT: &str =
     "set OPERATIONAL_MODE=ReadWrite on the server when it is to accept writes again";
 
 /// True for the error that names the nodes in a read-only operational mode.
-pub(crate) fn is_about_mode(error: &Error) -> bool {
+pub(crate) fn is_read_only_mode_error(error: &Error) -> bool {
     error.remedy() == Some(&Remedy::EndReadOnlyMode)
 }
 

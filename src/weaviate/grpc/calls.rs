@@ -11,7 +11,7 @@ use crate::error::{Error, Remedy, Result};
 use crate::sync::erased;
 use crate::weaviate::grpc::status::{is_unanswered, is_unauthorised, is_unrouted, rate_limit_in};
 use crate::weaviate::grpc::{Grpc, Method, NextRequestBuilder, Pending};
-use crate::weaviate::hints::CHECK_GRPC_FLAG;
+use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::{Patience, Transport};
@@ -106,7 +106,7 @@ impl Client {
         );
         Error::new(error.kind(), message)
             .with_reaction(error.reaction())
-            .with_remedy(Remedy::ResumeOverRest, CHECK_GRPC_FLAG)
+            .with_remedy(Remedy::ResumeOverRest, CHECK_GRPC_URL_HINT)
     }
 
     /// True if the server says over REST that it is ready, and then does not answer over gRPC.

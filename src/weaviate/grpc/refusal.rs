@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 use crate::error::{Error, Kind, Reaction};
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::grpc::status::{gateway_status, is_too_large, is_unauthorised};
-use crate::weaviate::hints::CHECK_GRPC_FLAG;
+use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::parse_retry_after;
@@ -60,7 +60,7 @@ impl Client {
             Code::Unavailable => transient("is not available")
                 .with_reaction(Reaction::Transient { after })
                 .with_hint(format!(
-                    "start the server or {CHECK_GRPC_FLAG}, then resume"
+                    "start the server or {CHECK_GRPC_URL_HINT}, then resume"
                 )),
             Code::Cancelled | Code::Aborted | Code::ResourceExhausted => {
                 transient("is not available").with_reaction(Reaction::Transient { after })

@@ -201,7 +201,7 @@ impl Mender {
     }
 
     /// The server's time before the first write to replicas, in Unix milliseconds.
-    pub fn watches_since(&self) -> i64 {
+    pub fn replica_writes_began_at(&self) -> i64 {
         self.doubts.lock().outages.since
     }
 
@@ -216,7 +216,7 @@ impl Mender {
     /// Checks the nodes, and returns the number of outages so far; 0 if replicas are not checked. Fails with a
     /// transient error while a node is starting or a replica of this tenant is down, unless the client may continue
     /// without it.
-    pub async fn look_at_nodes(&self, tenant: &Tenant) -> Result<u64> {
+    pub async fn check_for_outages(&self, tenant: &Tenant) -> Result<u64> {
         if !self.client.checks_replicas(&self.name) {
             return Ok(0);
         }

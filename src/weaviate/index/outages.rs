@@ -49,7 +49,7 @@ pub(crate) struct Uptime {
 impl Uptime {
     /// This state without the length of the cluster's log, if the next restart of any node changes its start anyway.
     /// The log also grows with each change of the schema, such as the activation of tenants.
-    pub fn without_needless_entries(self) -> Self {
+    pub fn without_redundant_log_length(self) -> Self {
         let is_needed = |entries: &u64| {
             let mut starts = self.starts.values();
             self.term.is_none() || starts.any(|start| may_hide_restart(*start, *entries))
@@ -119,7 +119,7 @@ mod tests {
                 term: Some(2),
                 entries: Some(entries),
             };
-            uptime.without_needless_entries()
+            uptime.without_redundant_log_length()
         };
         assert_eq!(uptime(0, 5), uptime(0, 6));
         assert_eq!(uptime(4, 100), uptime(4, 120));

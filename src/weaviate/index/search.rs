@@ -7,7 +7,7 @@ use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
-use crate::weaviate::hints::CHECK_GRPC_FLAG;
+use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::points::Embedding;
@@ -151,7 +151,9 @@ impl Client {
             return Err(self
                 .unexpected("search", &reply)
                 .with_reaction(Reaction::Forbidden)
-                .with_hint(format!("a search needs GraphQL or gRPC; {CHECK_GRPC_FLAG}")));
+                .with_hint(format!(
+                    "a search needs GraphQL or gRPC; {CHECK_GRPC_URL_HINT}"
+                )));
         }
         let value: Value = self.parse("search", &reply)?;
         if let Some(said) = value.pointer("/errors/0/message").and_then(Value::as_str) {
@@ -191,7 +193,7 @@ impl Client {
     }
 
     /// Like [`Client::hits`] at one of [`Client::clients_to_search`]; `None` if it is a node that may be down.
-    pub(crate) async fn hits_at(
+    pub(crate) async fn hits_at_node(
         &self,
         node: &Client,
         query: Query<'_>,

@@ -123,7 +123,7 @@ impl CollectionSource {
 
     /// Returns the objects of the source's only tenant under the name of another tenant. Bounds and cursors keep the
     /// tenant that the server knows.
-    pub(crate) fn shown_in(self, moved: Option<TenantMove>) -> Self {
+    pub(crate) fn with_tenant_renamed(self, moved: Option<TenantMove>) -> Self {
         CollectionSource { moved, ..self }
     }
 
@@ -368,7 +368,7 @@ impl CollectionSource {
 
     /// Like [`Source::fetch`], with the `counts` of tenants that were just activated. If there are any, the small
     /// tenants of the page are read at the same time.
-    pub(crate) async fn fetch_counted(
+    pub(crate) async fn fetch_with_counts(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -571,7 +571,7 @@ impl Source for CollectionSource {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        self.fetch_counted(lane, cursor, budget, &BTreeMap::new())
+        self.fetch_with_counts(lane, cursor, budget, &BTreeMap::new())
             .await
     }
 

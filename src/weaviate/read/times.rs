@@ -19,7 +19,7 @@ const OBJECTS_PER_PAGE: u32 = 960;
 const MAX_BYTES_IN_FLIGHT: usize = 16 << 20;
 
 /// The clocks of the nodes of one server may differ by this, in milliseconds.
-pub(crate) const SKEW: i64 = 60_000;
+pub(crate) const MAX_CLOCK_SKEW_MS: i64 = 60_000;
 
 /// Gets sorted keys with their update times, and moves back those times that the caller's own writes explain. The last
 /// argument is the time after which writes count.
@@ -101,7 +101,11 @@ impl Client {
                 return Ok(false);
             }
             // A time that no node has reached yet was left by a wrong clock. It would count as a new write every night.
-            match self.server_time().await?.map(|it| it + 1_000 + SKEW) {
+            match self
+                .server_time()
+                .await?
+                .map(|it| it + 1_000 + MAX_CLOCK_SKEW_MS)
+            {
                 Some(latest) if newest > latest => {
                     suspect = self
                         .newest_update(name, watched, latest, limit, excuse)

@@ -74,7 +74,7 @@ impl Client {
     }
 
     /// Adds to the evidence that the replica which answered lacks objects.
-    pub(crate) fn note_lacking(&self, name: &CollectionName, why: String) {
+    pub(crate) fn note_replica_lacks_objects(&self, name: &CollectionName, why: String) {
         if let Some(collection) = self.replicated.get(name) {
             collection.evidence.lock().lacking = Some(why);
         }

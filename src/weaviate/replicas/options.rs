@@ -14,7 +14,7 @@ pub(crate) struct Replicas {
 impl Replicas {
     /// The options for the second server of a command, with these nodes. Without any, it has those of the first end if
     /// it is the same server.
-    pub fn of_second_end(&self, node_urls: &[String], is_same_server: bool) -> Replicas {
+    pub fn for_second_server(&self, node_urls: &[String], is_same_server: bool) -> Replicas {
         let is_shared = node_urls.is_empty() && is_same_server;
         Replicas {
             node_urls: if is_shared {

@@ -68,7 +68,7 @@ async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
     };
     let mut nodes = Vec::new();
     replace_nodes(&mut nodes, &args.target_node_url)?;
-    let second = first.of_second_end(&nodes, is_same_server);
+    let second = first.for_second_server(&nodes, is_same_server);
     let access = if args.with_access {
         Some(AccessDifferences::read_and_compare(&session, &request).await?)
     } else {

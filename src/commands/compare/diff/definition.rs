@@ -72,7 +72,9 @@ fn setting_differences(
     };
     differences.extend(auto_tenant_setting_differences(ours, theirs)?);
     let releases = [one, two].map(|it| it.version.as_str().into());
-    differences.extend(SettingDifference::in_repair(ours, theirs, &releases)?);
+    differences.extend(SettingDifference::in_async_replication(
+        ours, theirs, &releases,
+    )?);
     let mut details: Vec<String> = differences.iter().map(describe_difference).collect();
     let left = creatable(ours)?.left_out;
     let right = creatable(theirs)?.left_out;

@@ -412,7 +412,7 @@ impl<'a> CatchUp<'a> {
             .live
             .new_object_source(Fields::Keys, self.compared.clone())
             .only(self.member.selection.clone())
-            .shown_in(self.member.request.moved.clone());
+            .with_tenant_renamed(self.member.request.moved.clone());
         let KeyRange { after, until } = part;
         let recorded =
             |key: &Key| key.in_tenant(&self.member.request.tenant_in_target(&key.tenant));

@@ -14,7 +14,7 @@ use crate::commands::receiver::TimeToLiveRule;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::Selection;
-use crate::weaviate::SKEW;
+use crate::weaviate::MAX_CLOCK_SKEW_MS;
 
 impl Standby<'_> {
     /// Returns the rule that says which objects of the source may have expired by now; `None` if it had no time to live
@@ -22,7 +22,7 @@ impl Standby<'_> {
     pub fn source_expiry_rule(&self) -> Result<Option<TimeToLiveRule<'_>>> {
         let passed = (Timestamp::now().as_second() - self.started) * 1_000;
         TimeToLiveRule::from_schema_at_time(
-            self.source_time + passed + SKEW,
+            self.source_time + passed + MAX_CLOCK_SKEW_MS,
             &self.record.about.source_definition,
         )
     }

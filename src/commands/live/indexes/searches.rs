@@ -161,11 +161,16 @@ impl IndexCheck<'_> {
                 return Ok(None);
             }
             let limit = query.limit.min(self.max_search_results() as u32);
-            let error =
-                match Box::pin(self.live.client.hits_at(node, Query { limit, ..query })).await {
-                    Ok(hits) => return Ok(hits),
-                    Err(error) => error,
-                };
+            let error = match Box::pin(
+                self.live
+                    .client
+                    .hits_at_node(node, Query { limit, ..query }),
+            )
+            .await
+            {
+                Ok(hits) => return Ok(hits),
+                Err(error) => error,
+            };
             let is_forbidden = error.reaction() == Reaction::Forbidden;
             if error.reaction() == Reaction::TooLarge && limit > 1 {
                 self.limit.fetch_min(limit as usize / 2, Ordering::Relaxed);

@@ -98,7 +98,7 @@ impl CollectionBackedSource for CollectionSource {
         budget: Budget,
         counts: &BTreeMap<Tenant, u64>,
     ) -> impl Future<Output = Result<Page>> + Send {
-        CollectionSource::fetch_counted(self, lane, cursor, budget, counts)
+        CollectionSource::fetch_with_counts(self, lane, cursor, budget, counts)
     }
 }
 

@@ -173,7 +173,7 @@ impl IdListing {
                 return Ok(false);
             }
             let now = ServerContact {
-                uptime: uptime.map(Uptime::without_needless_entries),
+                uptime: uptime.map(Uptime::without_redundant_log_length),
                 retries: live.policy.progress.retries(),
             };
             match listing.next_step(&now) {

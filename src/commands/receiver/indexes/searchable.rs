@@ -357,7 +357,7 @@ impl<'a> MakeSearchableStage<'a> {
             check
                 .live
                 .policy
-                .run("check the nodes", || mender.look_at_nodes(tenant))
+                .run("check the nodes", || mender.check_for_outages(tenant))
         };
         let mut outages = look().await?;
         let mut mended = 0;

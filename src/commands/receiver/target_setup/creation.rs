@@ -435,7 +435,10 @@ impl Target<'_> {
             &self.name,
             &differences,
         )?;
-        if let Some(lost) = self.client.repair_difference(&self.definition, &made)? {
+        if let Some(lost) = self
+            .client
+            .async_replication_difference(&self.definition, &made)?
+        {
             self.session.warn(&format!(
                 "collection `{}` differs from {} in the repair of its replicas: {lost}",
                 self.name, self.rules.words.origin

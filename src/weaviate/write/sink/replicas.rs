@@ -30,7 +30,11 @@ impl CollectionSink {
         };
         let outages = match mender.outages() {
             Some(known) if batch.outages.is_none() => known,
-            _ => mender.look_at_nodes(&batch.request.key(0).tenant).await?,
+            _ => {
+                mender
+                    .check_for_outages(&batch.request.key(0).tenant)
+                    .await?
+            }
         };
         if batch
             .outages
@@ -49,7 +53,12 @@ impl CollectionSink {
             return Ok(());
         };
         self.flush(mender, batch).await?;
-        if Some(mender.look_at_nodes(&batch.request.key(0).tenant).await?) == batch.outages {
+        if Some(
+            mender
+                .check_for_outages(&batch.request.key(0).tenant)
+                .await?,
+        ) == batch.outages
+        {
             return Ok(());
         }
         Err(Error::transient(format!(

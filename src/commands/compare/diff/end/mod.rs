@@ -452,7 +452,7 @@ impl Live {
             .new_object_source(fields, all.clone())
             .counted(counts);
         let source = source
-            .shown_in(self.moved.clone())
+            .with_tenant_renamed(self.moved.clone())
             .only(selection)
             .converted(self.conversion.clone());
         let Some(TenantsToActivate {

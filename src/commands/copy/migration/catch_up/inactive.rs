@@ -17,7 +17,7 @@ use crate::event::Event;
 use crate::model::Tenant;
 use crate::retry::Policy;
 use crate::sync::erased;
-use crate::weaviate::{SKEW, TenantStatus};
+use crate::weaviate::{MAX_CLOCK_SKEW_MS, TenantStatus};
 
 /// The most tenants of one source that the job keeps active during a block, because each costs the server memory.
 const MAX_REMAINDER: usize = 32;
@@ -33,7 +33,7 @@ impl CatchUp<'_> {
         let look = || self.member.compare_tenants(self.facts, &self.done.tenants);
         let now = policy.run("list tenants", look).await?;
         if !now.inactive.is_empty() {
-            self.member.source.expect_inactive_shards(now.active.len());
+            self.member.source.note_inactive_shards(now.active.len());
         }
         Ok(now)
     }
@@ -89,7 +89,7 @@ impl CatchUp<'_> {
         // This pass also stands for the last comparison of these tenants, so it reads the same objects.
         copier.comparison.rereads_target_from = self.facts.written_until.unwrap_or(i64::MAX);
         if self.facts.saw_source_change {
-            copier.comparison.rereads_from = self.member.began - SKEW;
+            copier.comparison.rereads_from = self.member.began - MAX_CLOCK_SKEW_MS;
         }
         let handled = self.current.copied + self.current.deleted;
         erased(self.apply_changes_checking_replicas(&copier)).await?;

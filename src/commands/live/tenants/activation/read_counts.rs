@@ -123,7 +123,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         }
         if uncounted > 0 {
             let why = "an activated tenant has another count than the objects that it lists";
-            client.note_lacking(name, why.to_owned());
+            client.note_replica_lacks_objects(name, why.to_owned());
             let note = TENANTS_WITH_COUNT_MISMATCH.of_member(lane.member);
             let before = note.of(&self.folder.state()?)?.unwrap_or(0);
             self.folder

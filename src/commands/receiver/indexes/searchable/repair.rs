@@ -55,10 +55,10 @@ impl MakeSearchableStage<'_> {
                 .await?;
             if target.rules.merge || !target.is_created_but_unreleased()? {
                 // Objects that the job has found equal stay untouched.
-                some = Box::pin(
-                    self.check
-                        .fetch_keys_updated_since(&some, target.indexing.mender.watches_since()),
-                )
+                some = Box::pin(self.check.fetch_keys_updated_since(
+                    &some,
+                    target.indexing.mender.replica_writes_began_at(),
+                ))
                 .await?;
             }
             self.announce_reindexing_and_activate_tenants(&some).await?;
