@@ -59,7 +59,7 @@ impl Base {
     }
 
     /// Describes a differential with this base and these changes as a JSON object, for reports and JSON output.
-    pub fn members(&self, changes: &Changes) -> serde_json::Value {
+    pub fn differential_as_json(&self, changes: &Changes) -> serde_json::Value {
         serde_json::json!({
             "base": self.name,
             "stored": changes.stored,

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::features::Base;
 use super::header::{Header, other_version_error};
-use super::layout::document::{self, Document};
-use super::layout::folder::Folder;
-use super::layout::folder::manifest::{Head, not_an_archive, read_head};
-use super::layout::folder::version_2::{Envelope, Unlocked};
-use super::layout::foreign::{self, FileOptions};
-use super::layout::jsonl::JsonLines;
-use super::layout::parquet::Parquet;
+use super::layout::document::{self, DocumentLayout};
+use super::layout::folder::FolderLayout;
+use super::layout::folder::manifest::{FolderHeader, not_an_archive, read_folder_header};
+use super::layout::folder::version_2::{LockedArchive, UnlockedArchive};
+use super::layout::foreign::{self, ForeignFileOptions};
+use super::layout::jsonl::JsonLinesPartFormat;
+use super::layout::parquet::ParquetPartFormat;
 use super::layout::{Layout, LayoutContents, Location};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, damaged};
@@ -52,21 +52,21 @@ impl Format {
     /// The layout for this format.
     pub(crate) fn layout(self, codec: Codec) -> Arc<dyn Layout> {
         match self {
-            Format::Json => Arc::new(Document(codec)),
-            Format::Jsonl => Arc::new(Folder(Arc::new(JsonLines(codec)))),
-            Format::Parquet => Arc::new(Folder(Arc::new(Parquet(codec)))),
+            Format::Json => Arc::new(DocumentLayout(codec)),
+            Format::Jsonl => Arc::new(FolderLayout(Arc::new(JsonLinesPartFormat(codec)))),
+            Format::Parquet => Arc::new(FolderLayout(Arc::new(ParquetPartFormat(codec)))),
         }
     }
 }
 
 /// The layout of a folder, according to its header.
-pub(super) fn folder_layout_of(header: &Header) -> Result<Folder> {
+pub(super) fn folder_layout_of(header: &Header) -> Result<FolderLayout> {
     let options = &header.options;
     let codec = Codec::parse(&options.compression);
     let codec = codec.map_err(|error| error.with_kind(Kind::Incompatible))?;
     match options.format.as_str() {
-        "jsonl" => Ok(Folder(Arc::new(JsonLines(codec)))),
-        "parquet" => Ok(Folder(Arc::new(Parquet(codec)))),
+        "jsonl" => Ok(FolderLayout(Arc::new(JsonLinesPartFormat(codec)))),
+        "parquet" => Ok(FolderLayout(Arc::new(ParquetPartFormat(codec)))),
         other => Err(other_version_error(format!(
             "folders of format `{other}` cannot be read"
         ))),
@@ -88,7 +88,7 @@ pub(super) fn exported_collections(
 /// True for an export of a server, or for one collection in it.
 pub(super) fn is_export(at: &Location) -> Result<bool> {
     if at.storage.is_folder(&at.key)? {
-        at.storage.exists(&at.within(foreign::EXPORT_METADATA))
+        at.storage.exists(&at.key_of_file(foreign::EXPORT_METADATA))
     } else {
         Ok(!at.storage.exists(&at.key)? && at.storage.exists(foreign::EXPORT_METADATA)?)
     }
@@ -96,22 +96,26 @@ pub(super) fn is_export(at: &Location) -> Result<bool> {
 
 /// Opens a finished archive that this program wrote; `None` for anything else. Reads no objects, and of version
 /// 2.0 only the envelope.
-pub(super) fn open_ours(at: &Location) -> Result<Option<LayoutContents>> {
+pub(super) fn open_if_native_archive(at: &Location) -> Result<Option<LayoutContents>> {
     // One request tells all: a destination may have thousands of archives.
     let entries = at.storage.list(&at.key)?;
     if entries.is_empty() && !at.storage.is_folder(&at.key)? {
-        return document::find(at);
+        return document::open_if_ours(at);
     }
     let is_finished = entries.iter().any(|(name, _)| name == "manifest.json");
     let staging = Staging::of(&*at.storage, &at.key);
     if !is_finished || !staging.is_published_with(&entries) && staging.is_unfinished()? {
         return Ok(None);
     }
-    let Some(head) = if_found(read_head(at))?.flatten() else {
+    let Some(head) = if_found(read_folder_header(at))?.flatten() else {
         return Ok(None);
     };
     if head.features.is_some() {
-        return Ok(Some(read_envelope(at, head)?.whole()?.into_contents()));
+        return Ok(Some(
+            read_envelope(at, head)?
+                .require_all_files_present()?
+                .into_contents(),
+        ));
     }
     folder_layout_of(&head.header)?
         .open_with(at, head)
@@ -119,20 +123,22 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<LayoutContents>> {
 }
 
 /// Opens an archive of any layout.
-pub(super) fn open(at: &Location, file_options: &FileOptions) -> Result<LayoutContents> {
+pub(super) fn open(at: &Location, file_options: &ForeignFileOptions) -> Result<LayoutContents> {
     if is_export(at)? {
         return foreign::open_document(at, file_options);
     }
     if !at.storage.is_folder(&at.key)? {
-        return match document::find(at)? {
+        return match document::open_if_ours(at)? {
             Some(found) => Ok(found),
             None => foreign::open_document(at, file_options),
         };
     }
-    match read_head(at) {
+    match read_folder_header(at) {
         Ok(Some(head)) if head.features.is_some() => open_version_2(at, head),
         Ok(Some(head)) => folder_layout_of(&head.header)?.open_with(at, head),
-        Ok(None) if foreign::is_data_set(at)? => foreign::open_document(at, file_options),
+        Ok(None) if foreign::is_folder_of_foreign_tables(at)? => {
+            foreign::open_document(at, file_options)
+        }
         Ok(None) => {
             let document = foreign::schema_only_document(at)?.ok_or_else(not_an_archive)?;
             foreign::open_document(&document, file_options)
@@ -142,18 +148,18 @@ pub(super) fn open(at: &Location, file_options: &FileOptions) -> Result<LayoutCo
     }
 }
 
-pub(super) fn read_envelope(at: &Location, head: Head) -> Result<Envelope> {
+pub(super) fn read_envelope(at: &Location, head: FolderHeader) -> Result<LockedArchive> {
     let format = folder_layout_of(&head.header)?;
-    Envelope::read(at, head, format)
+    LockedArchive::read(at, head, format)
 }
 
 /// Opens a folder of version 2.0 and its base.
-fn open_version_2(at: &Location, head: Head) -> Result<LayoutContents> {
-    let own = read_envelope(at, head)?.whole()?;
-    let open_base = |base: &Base| -> Result<Unlocked> {
+fn open_version_2(at: &Location, head: FolderHeader) -> Result<LayoutContents> {
+    let own = read_envelope(at, head)?.require_all_files_present()?;
+    let open_base = |base: &Base| -> Result<UnlockedArchive> {
         let opened = envelope_of_base(at, base)?
-            .whole()
-            .and_then(Envelope::unlock);
+            .require_all_files_present()
+            .and_then(LockedArchive::unlock);
         opened.map_err(|error| error.within(format_args!("its base `{}`", base.name)))
     };
     let base = own.outline.features.base.clone();
@@ -162,17 +168,17 @@ fn open_version_2(at: &Location, head: Head) -> Result<LayoutContents> {
 }
 
 /// The envelope of the base of the differential at `at`.
-pub(super) fn envelope_of_base(at: &Location, base: &Base) -> Result<Envelope> {
+pub(super) fn envelope_of_base(at: &Location, base: &Base) -> Result<LockedArchive> {
     let lost = |what: &str| {
         let message = format!("it is a differential, and its base `{}` {what}", base.name);
         damaged(message).with_hint("put the base back beside it, or choose another archive")
     };
     let at = Location::new(&at.storage, &base.name);
     let is_name = !base.name.contains('/') && !base.name.starts_with('.');
-    if !is_name || !at.storage.exists(&at.within("manifest.json"))? {
+    if !is_name || !at.storage.exists(&at.key_of_file("manifest.json"))? {
         return Err(lost("is missing"));
     }
-    let head = if_found(read_head(&at))?.flatten();
+    let head = if_found(read_folder_header(&at))?.flatten();
     let head = head.ok_or_else(|| lost("is damaged"))?;
     if !head.features.as_ref().is_some_and(|it| it.is_base()) {
         return Err(lost("was replaced by another archive"));
@@ -188,7 +194,7 @@ pub(super) fn envelope_of_base(at: &Location, base: &Base) -> Result<Envelope> {
 /// bytes that were written last.
 pub(super) fn find_unfinished(at: &Location) -> Result<Option<(Header, Arc<dyn Layout>)>> {
     if at.storage.is_folder(&at.key)? {
-        let Some(head) = read_head(at)? else {
+        let Some(head) = read_folder_header(at)? else {
             return Ok(None);
         };
         let layout: Arc<dyn Layout> = Arc::new(folder_layout_of(&head.header)?);
@@ -197,7 +203,7 @@ pub(super) fn find_unfinished(at: &Location) -> Result<Option<(Header, Arc<dyn L
     let header = document::bytes::recover_header(&*at.storage, &at.key)?;
     let found = header.map(|header| {
         let codec = Codec::parse(&header.options.compression)?;
-        Ok((header, Arc::new(Document(codec)) as Arc<dyn Layout>))
+        Ok((header, Arc::new(DocumentLayout(codec)) as Arc<dyn Layout>))
     });
     found.transpose()
 }

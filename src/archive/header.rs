@@ -82,13 +82,13 @@ pub struct Options {
 
 impl Options {
     /// Begins an entry of `incarnation` that is no shard name.
-    pub(crate) const HASH_SIGN: char = '#';
+    pub(crate) const NON_SHARD_ENTRY_PREFIX: char = '#';
 
     /// The shard names of the source; empty if they do not identify it.
     pub(crate) fn shards(&self) -> Vec<String> {
         let names = self.incarnation.iter();
         names
-            .filter(|it| !it.starts_with(Self::HASH_SIGN))
+            .filter(|it| !it.starts_with(Self::NON_SHARD_ENTRY_PREFIX))
             .cloned()
             .collect()
     }
@@ -162,7 +162,7 @@ impl Header {
     }
 
     /// A copy for the readers and writers of parts. It lacks the names of the skipped tenants, which may be very many.
-    pub(crate) fn for_parts(&self) -> Header {
+    pub(crate) fn without_skipped_tenants(&self) -> Header {
         let mut header = self.clone();
         header.options.skipped_tenants = Vec::new();
         header
@@ -193,14 +193,14 @@ impl Header {
 
     /// The hash that identifies this archive from the start: blake3 of the initial metadata and definition.
     pub fn hash(&self) -> String {
-        blake3::hash(self.before_completion().text(false).as_bytes())
+        blake3::hash(self.before_completion().to_unclosed_json(false).as_bytes())
             .to_hex()
             .to_string()
     }
 
     /// The metadata, which has the same length before and after the archive is sealed.
     pub(crate) fn metadata(&self, is_sealed: bool) -> String {
-        self.metadata_of(
+        self.metadata_json_for_version(
             if self.is_streamed {
                 STREAMED_DOCUMENT_VERSION
             } else {
@@ -216,10 +216,10 @@ impl Header {
             is_streamed: true,
             ..self.clone()
         };
-        lasting.metadata_of(VERSION_2, false)
+        lasting.metadata_json_for_version(VERSION_2, false)
     }
 
-    fn metadata_of(&self, version: &str, is_sealed: bool) -> String {
+    fn metadata_json_for_version(&self, version: &str, is_sealed: bool) -> String {
         let finished = match &self.finished {
             Some(time) => quoted(&format_time(time)),
             None => "null".to_owned(),
@@ -255,7 +255,7 @@ impl Header {
     }
 
     /// The header as JSON text: the start of a document; with a closing brace, the metadata file of a folder.
-    pub(crate) fn text(&self, is_sealed: bool) -> String {
+    pub(crate) fn to_unclosed_json(&self, is_sealed: bool) -> String {
         format!(
             r#"{{"metadata":{},"schema":{}"#,
             self.metadata(is_sealed),
@@ -263,7 +263,7 @@ impl Header {
         )
     }
 
-    /// Parses the metadata of any program.
+    /// Parses metadata of version 1.0 or 1.1, or without a version, whichever program wrote it.
     pub(crate) fn parse(metadata: &str, definition: Definition) -> Result<Self> {
         Header::parse_version(metadata, definition, &[VERSION, STREAMED_DOCUMENT_VERSION])
     }
@@ -304,7 +304,7 @@ impl Header {
 
 impl Header {
     /// Reads metadata of another program. What is not understood there stops no restore: it is unknown, and said in `notes`.
-    pub(crate) fn of_foreign(
+    pub(crate) fn parse_foreign_metadata(
         metadata: &str,
         definition: Definition,
         notes: &mut Vec<String>,
@@ -480,7 +480,10 @@ mod tests {
         two.object_count = u64::MAX;
         two.finished = Some(one.started);
         two.resumed = u32::MAX;
-        assert_eq!(one.text(false).len(), two.text(true).len());
+        assert_eq!(
+            one.to_unclosed_json(false).len(),
+            two.to_unclosed_json(true).len()
+        );
         assert_eq!(one.hash(), two.hash());
         for (header, is_sealed) in [(&one, false), (&two, true)] {
             let read =

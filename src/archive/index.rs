@@ -1,6 +1,6 @@
 //! An index: the key, the update time and the hash of objects, sorted by key, in files of a limited size.
 //!
-//! A file is a sequence of entries and ends with their BLAKE3 hash. An entry has a [packed key](PackedKeys), the time and
+//! A file is a sequence of entries and ends with their BLAKE3 hash. An entry has a [packed key](KeySequenceCodec), the time and
 //! the hash: 57 bytes in most cases.
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::trailer::KeyText;
 use crate::error::Result;
-use crate::format::{Digester, PackedKeys, damaged};
+use crate::format::{Digester, KeySequenceCodec, damaged};
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit};
 
@@ -18,7 +18,7 @@ const ENTRIES_PER_FILE: usize = 20_000;
 
 /// An object in an index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Indexed {
+pub(crate) struct ObjectIndexEntry {
     pub key: Key,
     /// The object's update time in Unix milliseconds.
     pub updated: i64,
@@ -27,11 +27,14 @@ pub(crate) struct Indexed {
 }
 
 /// Adds each visited object to a digest and to a list of entries.
-pub(crate) struct Hashing<'a>(pub &'a mut Digester, pub &'a mut Vec<Indexed>);
+pub(crate) struct DigestAndIndexVisitor<'a>(
+    pub &'a mut Digester,
+    pub &'a mut Vec<ObjectIndexEntry>,
+);
 
-impl Visit for Hashing<'_> {
+impl Visit for DigestAndIndexVisitor<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.1.push(Indexed {
+        self.1.push(ObjectIndexEntry {
             key: key.clone(),
             updated: times.updated,
             hash: [0; 32],
@@ -63,7 +66,7 @@ pub(crate) struct IndexFile {
     pub last: KeyText,
 }
 
-/// Returns the content of the file with a name.
+/// Returns the content of the index file with the given name.
 type LoadFile = Arc<dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync>;
 
 /// The keys, update times and hashes of objects, in files that are sorted by key. Cheap to clone.
@@ -85,12 +88,12 @@ impl Index {
     }
 
     /// The last key of each file.
-    pub fn ends(&self) -> impl Iterator<Item = &Key> {
+    pub fn last_key_of_each_file(&self) -> impl Iterator<Item = &Key> {
         self.files.iter().map(|file| &file.last.0)
     }
 
     /// The entries after a key, or all. Holds one file in memory.
-    pub fn after(&self, key: Option<&Key>) -> Entries {
+    pub fn after(&self, key: Option<&Key>) -> SortedIndexEntries {
         let is_before = |last: &Key| key.is_some_and(|key| last <= key);
         let first = self.files.partition_point(|file| is_before(&file.last.0));
         let index = self.clone();
@@ -105,17 +108,17 @@ impl Index {
                 Err(error) => vec![Err(error)],
             }
         };
-        let is_passed = move |entry: &Result<Indexed>| matches!((entry, &after), (Ok(entry), Some(after)) if entry.key <= *after);
+        let is_passed = move |entry: &Result<ObjectIndexEntry>| matches!((entry, &after), (Ok(entry), Some(after)) if entry.key <= *after);
         let all = (first..self.files.len()).flat_map(of_file);
-        Entries(Box::new(all.skip_while(is_passed)))
+        SortedIndexEntries(Box::new(all.skip_while(is_passed)))
     }
 }
 
 /// Entries in the order of their keys.
-pub(crate) struct Entries(Box<dyn Iterator<Item = Result<Indexed>> + Send>);
+pub(crate) struct SortedIndexEntries(Box<dyn Iterator<Item = Result<ObjectIndexEntry>> + Send>);
 
-impl Iterator for Entries {
-    type Item = Result<Indexed>;
+impl Iterator for SortedIndexEntries {
+    type Item = Result<ObjectIndexEntry>;
 
     fn next(&mut self) -> Option<Self::Item> {
         self.0.next()
@@ -123,7 +126,7 @@ impl Iterator for Entries {
 }
 
 /// The entries of two indexes that share no key.
-pub(super) fn merged(one: Entries, two: Entries) -> Entries {
+pub(super) fn merged(one: SortedIndexEntries, two: SortedIndexEntries) -> SortedIndexEntries {
     let mut one = one.peekable();
     let mut two = two.peekable();
     let next = move || match (one.peek(), two.peek()) {
@@ -131,16 +134,16 @@ pub(super) fn merged(one: Entries, two: Entries) -> Entries {
         (None, _) | (_, Some(Err(_))) => two.next(),
         _ => one.next(),
     };
-    Entries(Box::new(std::iter::from_fn(next)))
+    SortedIndexEntries(Box::new(std::iter::from_fn(next)))
 }
 
-/// Stores the file with a number, and returns its name.
+/// Stores the index file with the given number and content, and returns its name.
 type SaveFile<'a> = dyn FnMut(usize, &[u8]) -> Result<String> + Send + 'a;
 
 /// Cuts entries, which must come in order, into files.
 pub(crate) struct IndexWriter<'a> {
     save: Box<SaveFile<'a>>,
-    entries: Vec<Indexed>,
+    entries: Vec<ObjectIndexEntry>,
     files: Vec<IndexFile>,
 }
 
@@ -153,7 +156,7 @@ impl<'a> IndexWriter<'a> {
         }
     }
 
-    pub fn add(&mut self, entry: Indexed) -> Result<()> {
+    pub fn add(&mut self, entry: ObjectIndexEntry) -> Result<()> {
         self.entries.push(entry);
         if self.entries.len() == ENTRIES_PER_FILE {
             self.end_file()?;
@@ -177,9 +180,9 @@ impl<'a> IndexWriter<'a> {
     }
 }
 
-pub(super) fn encode(entries: &[Indexed]) -> Result<Vec<u8>> {
+pub(super) fn encode(entries: &[ObjectIndexEntry]) -> Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(entries.len() * 57 + 32);
-    let mut keys = PackedKeys::new();
+    let mut keys = KeySequenceCodec::new();
     for entry in entries {
         keys.write(&entry.key, &mut bytes)?;
         bytes.extend_from_slice(&entry.updated.to_le_bytes());
@@ -190,18 +193,18 @@ pub(super) fn encode(entries: &[Indexed]) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn decode(bytes: &[u8]) -> Option<Vec<Indexed>> {
+fn decode(bytes: &[u8]) -> Option<Vec<ObjectIndexEntry>> {
     let (mut body, checksum) = bytes.split_last_chunk::<32>()?;
     if blake3::hash(body).as_bytes() != checksum {
         return None;
     }
     let mut entries = Vec::with_capacity(body.len() / 57);
-    let mut keys = PackedKeys::new();
+    let mut keys = KeySequenceCodec::new();
     while !body.is_empty() {
         let (key, rest) = keys.read(body)?;
         let (updated, rest) = rest.split_first_chunk()?;
         let (hash, rest) = rest.split_first_chunk()?;
-        entries.push(Indexed {
+        entries.push(ObjectIndexEntry {
             key,
             updated: i64::from_le_bytes(*updated),
             hash: *hash,
@@ -219,7 +222,7 @@ mod tests {
 
     #[test]
     fn entries_are_read_as_written_from_any_key_and_damage_is_found() {
-        let entry = |number: u128| Indexed {
+        let entry = |number: u128| ObjectIndexEntry {
             key: Key {
                 tenant: Tenant::named(["", "a", "b"][number as usize / 15_000]),
                 id: ObjectId::from_u128(number),
@@ -227,7 +230,7 @@ mod tests {
             updated: number as i64 - 5,
             hash: [number as u8; 32],
         };
-        let all: Vec<Indexed> = (0..45_000).map(entry).collect();
+        let all: Vec<ObjectIndexEntry> = (0..45_000).map(entry).collect();
         let mut stored = Vec::new();
         let mut writer = IndexWriter::new(|number, bytes| {
             stored.push(bytes.to_vec());
@@ -254,7 +257,7 @@ mod tests {
     }
 
     fn bodies() -> [Vec<u8>; 1] {
-        let entry = |tenant: &str| Indexed {
+        let entry = |tenant: &str| ObjectIndexEntry {
             key: Key::of(ObjectId::from_u128(7)).in_tenant(&Tenant::named(tenant)),
             updated: 5,
             hash: [1; 32],

@@ -38,27 +38,29 @@ mod wrong_class;
 
 pub(crate) use crate::format::values::cells::VectorType;
 pub use crate::pipe::{Selection, dimensions, is_tenant_name};
-pub(crate) use assurance::Assurance;
+pub(crate) use assurance::ReplicaReadGuarantee;
 pub use ends::sink::{ArchiveSink, Batch, SinkOptions};
 pub use ends::source::ArchiveSource;
 pub(crate) use features::{Base, Changes, Features, Outline};
 pub use formats::Format;
 pub use header::{Contents, Header, Options, VERSION};
-pub(crate) use index::{Entries, Hashing, Index, IndexWriter, Indexed};
+pub(crate) use index::{
+    DigestAndIndexVisitor, Index, IndexWriter, ObjectIndexEntry, SortedIndexEntries,
+};
 pub use layout::Sealed;
 pub use layout::document::stream::StreamedDocument;
 pub(crate) use layout::folder::version_2::{BaseIndex, Opening};
-pub(crate) use layout::foreign::{ColumnOptions, FileOptions};
+pub(crate) use layout::foreign::{ColumnOptions, ForeignFileOptions};
 pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
 pub(crate) use open::split_path;
 pub use reseal::reseal;
-pub(crate) use restore_point::{HeldTenants, open_holder};
+pub(crate) use restore_point::{TenantsSuppliedByArchive, open_older_archive};
 pub use salvage::{Salvaged, salvage};
-pub(crate) use tenants::SKIPPED;
+pub(crate) use tenants::SKIPPED_TENANT_STATUS;
 pub use tenants::tenants_hash;
 pub use trailer::{Ending, Frame, Hex, Integrity, KeyText, TenantEntry, TenantState, Trailer};
-pub(crate) use training::Training;
+pub(crate) use training::QuantizerTrainingStates;
 pub use unfinished::{UnfinishedArchive, short_name};
 pub use verify::{Verdict, verify};
-pub(crate) use workspace::{List, Workspace};
+pub(crate) use workspace::{DifferentialListKind, Workspace};

@@ -8,19 +8,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::assurance::Assurance;
+use super::assurance::ReplicaReadGuarantee;
 use super::encryption::keyring;
 use super::features::Outline;
 use super::formats;
 use super::header::Header;
-use super::layout::folder::version_2::{BaseIndex, Envelope};
-use super::layout::foreign::{ColumnPlan, FileOptions, Foreign, Reading, collections_in};
-use super::layout::{Layout, LayoutContents, Location, Units};
+use super::layout::folder::version_2::{BaseIndex, LockedArchive};
+use super::layout::foreign::{ColumnPlan, Foreign, ForeignFileOptions, Reading, collections_in};
+use super::layout::{ArchiveUnits, Layout, LayoutContents, Location};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
-use super::view::{MovedTenant, View};
+use super::view::{MovedTenant, RestoreView};
 use crate::error::{Error, Kind, Result};
-use crate::format::{Conversion, damaged};
+use crate::format::{ObjectConversion, damaged};
 use crate::model::{CollectionName, Definition};
 use crate::pipe::TenantMove;
 use crate::printed::{self, PrintedCommand, Verb};
@@ -30,7 +30,7 @@ use crate::sync::Mutex;
 
 /// A finished archive. Cheap to clone.
 #[derive(Clone)]
-pub struct Archive(pub(crate) Arc<Opened>, pub(super) View);
+pub struct Archive(pub(crate) Arc<SharedArchiveState>, pub(super) RestoreView);
 
 impl std::fmt::Debug for Archive {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -38,9 +38,9 @@ impl std::fmt::Debug for Archive {
     }
 }
 
-pub(crate) struct Opened {
+pub(crate) struct SharedArchiveState {
     at: Location,
-    pub(crate) units: Box<dyn Units>,
+    pub(crate) units: Box<dyn ArchiveUnits>,
     header: Header,
     trailer: Option<Arc<Trailer>>,
     /// The names of the tenants that the backup selected; `None` if it selected all.
@@ -56,7 +56,7 @@ pub(crate) struct Opened {
     is_damaged: AtomicBool,
 }
 
-impl Opened {
+impl SharedArchiveState {
     /// The entry of a unit in the table of contents; `None` for a foreign document.
     pub(crate) fn frame(&self, index: u64) -> Option<&Frame> {
         let trailer = self.trailer.as_ref()?;
@@ -64,13 +64,13 @@ impl Opened {
     }
 
     /// Checks the stored bytes of a unit; an error names the damaged frame.
-    pub(super) fn check(&self, index: u64) -> Result<()> {
+    pub(super) fn verify_unit_checksum(&self, index: u64) -> Result<()> {
         let checked = self.units.check(index);
-        checked.map_err(|error| self.blame(error, index))
+        checked.map_err(|error| self.record_and_explain_damage(error, index))
     }
 
     /// If an error means that a unit is damaged, remembers that, and adds the unit and a hint to the error.
-    pub(crate) fn blame(&self, error: Error, index: u64) -> Error {
+    pub(crate) fn record_and_explain_damage(&self, error: Error, index: u64) -> Error {
         if error.kind() != Kind::Difference {
             return error;
         }
@@ -99,8 +99,8 @@ impl Opened {
 
 impl Archive {
     /// What the backup has shown about the replicas of its collection; `None` for one replica, and in older archives.
-    pub(crate) fn assurance(&self) -> Option<Assurance> {
-        Assurance::among(&self.trailer()?.notes)
+    pub(crate) fn replica_assurance(&self) -> Option<ReplicaReadGuarantee> {
+        ReplicaReadGuarantee::find_in_notes(&self.trailer()?.notes)
     }
 
     /// Opens and checks the archive at `path`, file or folder, which may be the address of an object store.
@@ -122,10 +122,10 @@ impl Archive {
     pub(crate) fn open_with(
         path: &Path,
         policy: &Policy,
-        file_options: &FileOptions,
+        file_options: &ForeignFileOptions,
     ) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
-        let found = Archive::find(storage, name, file_options);
+        let found = Archive::detect_layout_and_open(storage, name, file_options);
         let archive = found.map_err(|error| with_hint_for_path(error, path, policy))?;
         // The reader of another program's file adds the tenant itself.
         if let Some(name) = &file_options.reading.tenant_for_all
@@ -133,13 +133,13 @@ impl Archive {
             && !archive.definition().has_tenants()?
         {
             let moved = TenantMove::of(archive.definition(), &[], Some(name))?;
-            return Ok(archive.moved(moved));
+            return Ok(archive.with_tenant_move(moved));
         }
         Ok(archive)
     }
 
     /// The archive as if it held only one of its tenants, under another name or as a collection without tenants.
-    pub(crate) fn moved(mut self, moved: TenantMove) -> Self {
+    pub(crate) fn with_tenant_move(mut self, moved: TenantMove) -> Self {
         self.1.tenant = Some(Arc::new(MovedTenant::new(moved, self.0.trailer.as_deref())));
         self
     }
@@ -150,19 +150,19 @@ impl Archive {
         self
     }
 
-    /// The tenant that [`Archive::moved`] has moved.
+    /// The tenant that [`Archive::with_tenant_move`] has moved.
     pub(crate) fn tenant_move(&self) -> Option<&TenantMove> {
         self.1.tenant.as_ref().map(|it| &it.moved)
     }
 
     /// The archive with sources that convert the selected objects.
-    pub(crate) fn converted(mut self, conversion: Option<Arc<Conversion>>) -> Self {
+    pub(crate) fn with_conversion(mut self, conversion: Option<Arc<ObjectConversion>>) -> Self {
         self.1.conversion = conversion;
         self
     }
 
     /// The conversion that the archive's sources apply to the selected objects.
-    pub(crate) fn conversion(&self) -> Option<&Conversion> {
+    pub(crate) fn conversion(&self) -> Option<&ObjectConversion> {
         self.1.conversion.as_deref()
     }
 
@@ -173,7 +173,10 @@ impl Archive {
 
     /// Reinterprets a file of another program with other definitions and names than it was opened with. It is not read
     /// again.
-    pub(crate) fn defined_by(&self, file_options: &FileOptions) -> Result<Self> {
+    pub(crate) fn reinterpret_with_options(
+        &self,
+        file_options: &ForeignFileOptions,
+    ) -> Result<Self> {
         match self.0.units.defined_by(file_options) {
             Some(found) => Archive::of(&self.0.at, found),
             None => Ok(self.clone()),
@@ -212,7 +215,7 @@ impl Archive {
     pub(crate) fn collections_at(
         path: &Path,
         policy: &Policy,
-        file_options: &FileOptions,
+        file_options: &ForeignFileOptions,
     ) -> Result<BTreeSet<CollectionName>> {
         let (storage, name) = split_path(path, policy)?;
         collections_in(&Location::new(&storage, name), file_options)
@@ -220,14 +223,14 @@ impl Archive {
 
     /// Opens and checks the archive `key` of a storage.
     pub fn open_in(storage: Arc<dyn Storage>, key: &str) -> Result<Self> {
-        Archive::find(storage, key, &FileOptions::default())
+        Archive::detect_layout_and_open(storage, key, &ForeignFileOptions::default())
     }
 
     /// Opens the archive `key` if this program wrote and finished it; `None` for any other file or folder, which is not
     /// read further. Of an archive of version 2.0, only what needs neither a key nor a base is opened: no objects.
     pub fn find_ours(storage: &Arc<dyn Storage>, key: &str) -> Result<Option<Self>> {
         let at = Location::new(storage, key);
-        let found = formats::open_ours(&at).transpose();
+        let found = formats::open_if_native_archive(&at).transpose();
         found.map(|found| Archive::of(&at, found)).transpose()
     }
 
@@ -245,10 +248,10 @@ impl Archive {
         Ok(formats::find_unfinished(&Location::new(storage, key))?.map(|(header, _)| header))
     }
 
-    pub(super) fn find(
+    pub(super) fn detect_layout_and_open(
         storage: Arc<dyn Storage>,
         key: &str,
-        file_options: &FileOptions,
+        file_options: &ForeignFileOptions,
     ) -> Result<Self> {
         let at = Location::new(&storage, key);
         if !exists(&at)? {
@@ -293,17 +296,17 @@ impl Archive {
     }
 
     /// What the archive shows without a key; `None` before version 2.0.
-    pub(crate) fn envelope(&self) -> Option<&Arc<Envelope>> {
+    pub(crate) fn locked_archive(&self) -> Option<&Arc<LockedArchive>> {
         self.0.units.envelope()
     }
 
-    pub(crate) fn outline(&self) -> Outline {
-        let outline = self.envelope().map(|it| it.outline.clone());
+    pub(crate) fn summary_readable_without_key(&self) -> Outline {
+        let outline = self.locked_archive().map(|it| it.outline.clone());
         outline.unwrap_or_default()
     }
 
     pub(crate) fn is_encrypted(&self) -> bool {
-        let envelope = self.envelope();
+        let envelope = self.locked_archive();
         envelope.is_some_and(|it| it.outline.features.encryption.is_some())
     }
 
@@ -314,21 +317,30 @@ impl Archive {
 
     /// The index of a base: from the folder `copy` if that has it, otherwise from the archive. Without a key for it, the
     /// error is of kind `Unauthorised`.
-    pub(crate) fn index(&self, copy: &Path) -> Result<BaseIndex> {
+    pub(crate) fn load_base_index(&self, copy: &Path) -> Result<BaseIndex> {
         let missing = || damaged("it has no index");
-        self.envelope().ok_or_else(missing)?.clone().index(copy)
+        self.locked_archive()
+            .ok_or_else(missing)?
+            .clone()
+            .load_base_index(copy)
     }
 
     /// The base of a differential, as [`Archive::find_ours`] opens it.
-    pub(crate) fn base(&self) -> Result<Option<Self>> {
-        let Some(base) = self.outline().features.base else {
+    pub(crate) fn open_base_archive(&self) -> Result<Option<Self>> {
+        let Some(base) = self.summary_readable_without_key().features.base else {
             return Ok(None);
         };
         let envelope = formats::envelope_of_base(&self.0.at, &base);
         let envelope =
             envelope.map_err(|it| it.within(format_args!("`{}`", self.path().display())))?;
         let at = Location::new(&self.0.at.storage, base.name);
-        Archive::of(&at, envelope.whole().map(Envelope::into_contents)).map(Some)
+        Archive::of(
+            &at,
+            envelope
+                .require_all_files_present()
+                .map(LockedArchive::into_contents),
+        )
+        .map(Some)
     }
 
     /// Opens and checks an archive whose layout is known.
@@ -343,7 +355,7 @@ impl Archive {
                 Some(trailer) => tenants::narrow_to_selected_tenants(options, trailer)?,
                 None => tenants::selected_in_foreign_document(options),
             };
-            Ok(Opened {
+            Ok(SharedArchiveState {
                 at: at.clone(),
                 units: found.units,
                 header: found.header,
@@ -359,8 +371,8 @@ impl Archive {
             })
         });
         opened
-            .map(|opened| Archive(Arc::new(opened), View::default()))
-            .map_err(|error| error.map_texts(shortened))
+            .map(|opened| Archive(Arc::new(opened), RestoreView::default()))
+            .map_err(|error| error.map_texts(truncate_long_message))
             .map_err(|error| error.within(format_args!("`{}`", at.path().display())))
     }
 
@@ -397,7 +409,7 @@ impl Archive {
         let later = self
             .tenants()
             .iter()
-            .filter(|it| it.status == tenants::SKIPPED);
+            .filter(|it| it.status == tenants::SKIPPED_TENANT_STATUS);
         let mut skipped: BTreeSet<&String> = later.map(|it| &it.name).collect();
         if self.tenant_move().is_none() {
             skipped.extend(&self.header().options.skipped_tenants);
@@ -459,7 +471,7 @@ impl Archive {
     }
 
     /// True for a file of another program that does not say when it was saved. A file that does is a backup.
-    pub(crate) fn is_import(&self) -> bool {
+    pub(crate) fn is_undated_foreign_file(&self) -> bool {
         !self.is_ours() && self.header().started == jiff::Timestamp::UNIX_EPOCH
     }
 
@@ -518,7 +530,7 @@ fn exists(at: &Location) -> Result<bool> {
 }
 
 /// Cuts a text after 3,000 characters. A message may quote a file, whose values have any length.
-fn shortened(text: &str) -> String {
+fn truncate_long_message(text: &str) -> String {
     match text.char_indices().nth(3_000) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text.to_owned(),

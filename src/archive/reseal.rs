@@ -13,11 +13,11 @@ use serde_json::Value;
 use super::ends::sink::{ArchiveSink, SinkOptions};
 use super::formats::{Format, folder_layout_of};
 use super::header::{Header, sealed_flag};
-use super::layout::folder::manifest::read_all;
-use super::layout::foreign::{Objects, Reading, Survey};
+use super::layout::folder::manifest::read_archive_file;
+use super::layout::foreign::{ForeignFileAnalysis, ForeignObjectReader, Reading};
 use super::layout::{Location, Sealed, UnitPage, UnitReader as _};
 use super::open::{hint_for_archive_file, split_path};
-use super::tenants::hash_of;
+use super::tenants::hash_of_tenant_names;
 use super::trailer::Ending;
 use super::unfinished::UnfinishedArchive;
 use crate::archive::Trailer;
@@ -63,7 +63,7 @@ pub(crate) async fn reseal_in(storage: Arc<dyn Storage>, name: &str) -> Result<S
 }
 
 async fn reseal_document(at: &Location) -> Result<Sealed> {
-    let survey = Survey::of(at, &Reading::default())?;
+    let survey = ForeignFileAnalysis::of(at, &Reading::default())?;
     // All objects are written as objects of one collection.
     survey.wrong_class.refuse_any()?;
     if !survey.unread.is_empty() {
@@ -78,10 +78,10 @@ async fn reseal_document(at: &Location) -> Result<Sealed> {
     let ending = read_current_ending(&survey.header, &survey.others)?;
     let mut header = survey.header.clone();
     if !header.options.tenants_hash.is_empty() {
-        header.options.tenants_hash = hash_of(&ending.tenants);
+        header.options.tenants_hash = hash_of_tenant_names(&ending.tenants);
     }
     let copy = UnfinishedArchive::new(at.storage.clone(), header, Format::Json, survey.codec);
-    let copy = copy.replacing(&at.key);
+    let copy = copy.with_name(&at.key);
     let outcome = replace_document(at, &survey, &ending, &copy).await;
     if outcome.is_err() {
         // Nobody resumes the copy. The first error is the one to report.
@@ -92,28 +92,28 @@ async fn reseal_document(at: &Location) -> Result<Sealed> {
 
 async fn replace_document(
     at: &Location,
-    survey: &Survey,
+    survey: &ForeignFileAnalysis,
     ending: &Ending,
     copy: &UnfinishedArchive,
 ) -> Result<Sealed> {
     let sink = copy.begin(SinkOptions::default())?;
-    let receipts = copy_objects(survey.objects()?, sink).await?;
+    let receipts = copy_objects(survey.open_object_reader()?, sink).await?;
     let receipts: Vec<&Receipt> = receipts.iter().collect();
     let sealed = copy.seal(&receipts, ending, true)?;
-    at.storage.replace(&copy.place().key, &at.key)?;
+    at.storage.replace(&copy.staging_location().key, &at.key)?;
     Ok(sealed)
 }
 
 /// Copies objects into a new archive, and keeps the receipts.
-pub(super) struct Copy {
+pub(super) struct NewArchiveObjectWriter {
     sink: ArchiveSink,
     receipts: Vec<Receipt>,
     tenants: BTreeSet<String>,
 }
 
-impl Copy {
+impl NewArchiveObjectWriter {
     pub fn new(sink: ArchiveSink) -> Self {
-        Copy {
+        NewArchiveObjectWriter {
             sink,
             receipts: Vec::new(),
             tenants: BTreeSet::new(),
@@ -157,8 +157,8 @@ impl Copy {
     }
 }
 
-async fn copy_objects(mut objects: Objects, sink: ArchiveSink) -> Result<Vec<Receipt>> {
-    let mut copy = Copy::new(sink);
+async fn copy_objects(mut objects: ForeignObjectReader, sink: ArchiveSink) -> Result<Vec<Receipt>> {
+    let mut copy = NewArchiveObjectWriter::new(sink);
     loop {
         let taken = objects.take(PAGE_BUDGET)?;
         if taken.keys.is_empty() {
@@ -195,8 +195,8 @@ fn read_current_ending(header: &Header, members: &Value) -> Result<Ending> {
         format!("{count} could not be read when the archive was made")
     }));
     let mut notes: Vec<String> = read(members, "notes")?;
-    notes.retain(|it| it != Trailer::EDITED);
-    notes.push(Trailer::EDITED.to_owned());
+    notes.retain(|it| it != Trailer::EDITED_NOTE);
+    notes.push(Trailer::EDITED_NOTE.to_owned());
     Ok(Ending {
         finished: header.finished.unwrap_or(header.started),
         resumed: header.resumed,
@@ -216,7 +216,7 @@ fn read_current_ending(header: &Header, members: &Value) -> Result<Ending> {
 
 fn reseal_folder(at: &Location) -> Result<Sealed> {
     let text = |file: &str| -> Result<String> {
-        let bytes = read_all(at, file)?;
+        let bytes = read_archive_file(at, file)?;
         String::from_utf8(bytes).map_err(|_| damaged(format!("`{file}` is not UTF-8")))
     };
     let json = |file: &str| -> Result<Value> {

@@ -12,12 +12,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::assurance::Assurance;
-use super::layout::folder::version_2::Envelope;
-use super::layout::{LayoutContents, Location, UnitReader, Units};
+use super::assurance::ReplicaReadGuarantee;
+use super::layout::folder::version_2::LockedArchive;
+use super::layout::{ArchiveUnits, LayoutContents, Location, UnitReader};
 use super::open::Archive;
 use super::trailer::{Frame, KeyText, TenantEntry, TenantState, Trailer};
-use super::training::Training;
+use super::training::QuantizerTrainingStates;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::format::damaged;
 use crate::model::{Key, ObjectId, Tenant};
@@ -26,13 +26,13 @@ use crate::sync::Mutex;
 
 /// The number of holders (older archives that supply tenants) that stay open between two of their units. Each keeps the
 /// buffers of its last unit.
-const MAX_OPEN_HOLDERS: usize = 3;
+const MAX_OPEN_OLDER_ARCHIVES: usize = 3;
 
 /// The state in which a tenant from an older archive is restored.
-const OLDER_TENANT_STATE: &str = "COLD";
+const STATUS_OF_OLDER_ARCHIVE_TENANTS: &str = "COLD";
 
 /// What one archive supplies to a restore point.
-pub(crate) struct HeldTenants {
+pub(crate) struct TenantsSuppliedByArchive {
     name: String,
     seal: String,
     shown: Arc<Selection>,
@@ -47,7 +47,7 @@ pub(crate) struct HeldTenants {
     is_checked: bool,
 }
 
-impl HeldTenants {
+impl TenantsSuppliedByArchive {
     pub fn of(archive: &Archive, tenants: BTreeSet<Tenant>) -> Self {
         let trailer = archive.trailer();
         let frames = trailer.into_iter().flat_map(|it| &it.integrity.frames);
@@ -57,21 +57,24 @@ impl HeldTenants {
         let entries = trailer.into_iter().flat_map(|it| &it.integrity.tenants);
         let entries = entries.filter(|it| tenants.contains(&it.tenant));
         let notes = trailer.map_or(&[][..], |it| &it.notes);
-        let training = Training::among(notes);
+        let training = QuantizerTrainingStates::from_notes(notes);
         let training = tenants
             .iter()
             .map(|it| (it.clone(), training.is_trained(it)));
-        let mut cautions = Vec::from_iter(notes.iter().find(|it| *it == Trailer::EDITED).cloned());
-        let doubt = archive.assurance().filter(|it| *it != Assurance::Proven);
+        let mut cautions =
+            Vec::from_iter(notes.iter().find(|it| *it == Trailer::EDITED_NOTE).cloned());
+        let doubt = archive
+            .replica_assurance()
+            .filter(|it| *it != ReplicaReadGuarantee::Proven);
         cautions.extend(doubt.map(|it| it.to_string()));
-        HeldTenants {
+        TenantsSuppliedByArchive {
             name: archive.place().1.to_owned(),
             seal: archive.hash().to_owned(),
             units: units.collect(),
             entries: entries.cloned().collect(),
             training: training.collect(),
             cautions,
-            has_only_declared: trailer.is_some_and(|it| it.has_only_declared()),
+            has_only_declared: trailer.is_some_and(|it| it.has_only_declared_properties()),
             is_checked: false,
             shown: Arc::new(Selection {
                 tenants: Some(tenants),
@@ -81,10 +84,14 @@ impl HeldTenants {
     }
 
     /// Compares the stored bytes of these tenants in their `archive` with their checksums. `stop` may end that early.
-    pub fn check(&mut self, archive: &Archive, stop: impl Fn() -> Result<()>) -> Result<()> {
+    pub fn verify_checksums(
+        &mut self,
+        archive: &Archive,
+        stop: impl Fn() -> Result<()>,
+    ) -> Result<()> {
         for (index, _) in &self.units {
             stop()?;
-            archive.0.check(*index)?;
+            archive.0.verify_unit_checksum(*index)?;
         }
         self.is_checked = true;
         Ok(())
@@ -118,14 +125,17 @@ fn frame_narrowed_to_tenants(frame: &Frame, tenants: &BTreeSet<Tenant>) -> Optio
 impl Archive {
     /// The archive as if its backup had also read the tenants of these `holders`, which lie beside it. It keeps its own name
     /// and seal.
-    pub(crate) fn with_holders(&self, holders: Vec<HeldTenants>) -> Result<Archive> {
+    pub(crate) fn with_tenants_from_older_archives(
+        &self,
+        holders: Vec<TenantsSuppliedByArchive>,
+    ) -> Result<Archive> {
         if holders.is_empty() {
             return Ok(self.clone());
         }
         let Some(stored) = self.trailer() else {
             return Ok(self.clone());
         };
-        let older = holders.iter().flat_map(HeldTenants::tenants);
+        let older = holders.iter().flat_map(TenantsSuppliedByArchive::tenants);
         let older = BTreeSet::from_iter(older.map(Tenant::to_string));
         let mut header = self.header().clone();
         header
@@ -136,13 +146,13 @@ impl Archive {
         trailer.tenants.retain(|it| !older.contains(&it.name));
         let own = stored.integrity.tenants.iter().map(|it| it.tenant.clone());
         let own = own.filter(|it| !older.contains(it.as_str()));
-        let mut parts = vec![HeldTenants::of(self, own.collect())];
+        let mut parts = vec![TenantsSuppliedByArchive::of(self, own.collect())];
         parts.extend(holders);
         trailer
             .tenants
             .extend(older.into_iter().map(|name| TenantState {
                 name,
-                status: OLDER_TENANT_STATE.to_owned(),
+                status: STATUS_OF_OLDER_ARCHIVE_TENANTS.to_owned(),
             }));
         trailer.tenants.sort_by(|one, two| one.name.cmp(&two.name));
         let places = merge_into_trailer(&mut trailer, &mut parts);
@@ -167,14 +177,17 @@ impl Archive {
         Archive::of(&Location::new(storage, name), Ok(found))
     }
 
-    /// The names of the older archives that [`Archive::with_holders`] has added.
-    pub(crate) fn holder_names(&self) -> Vec<&str> {
+    /// The names of the older archives that [`Archive::with_tenants_from_older_archives`] has added.
+    pub(crate) fn older_archive_names(&self) -> Vec<&str> {
         self.0.units.holder_names()
     }
 }
 
 /// Moves the units, counts and notes of all parts into one table of contents. Returns where each of its units is stored.
-fn merge_into_trailer(trailer: &mut Trailer, parts: &mut [HeldTenants]) -> Vec<StoredUnit> {
+fn merge_into_trailer(
+    trailer: &mut Trailer,
+    parts: &mut [TenantsSuppliedByArchive],
+) -> Vec<UnitLocation> {
     let integrity = &mut trailer.integrity;
     integrity.digest = None;
     integrity.tenants.clear();
@@ -184,7 +197,7 @@ fn merge_into_trailer(trailer: &mut Trailer, parts: &mut [HeldTenants]) -> Vec<S
     let mut notes = BTreeSet::new();
     for (part, held) in parts.iter_mut().enumerate() {
         for (index, frame) in std::mem::take(&mut held.units) {
-            places.push(StoredUnit {
+            places.push(UnitLocation {
                 part,
                 index,
                 objects: frame.count,
@@ -201,20 +214,22 @@ fn merge_into_trailer(trailer: &mut Trailer, parts: &mut [HeldTenants]) -> Vec<S
     let counts = integrity.tenants.iter().map(|it| it.count);
     trailer.object_count = counts.fold(0, u64::saturating_add);
     if parts.iter().all(|it| it.has_only_declared) {
-        notes.insert(Trailer::ONLY_DECLARED.to_owned());
+        notes.insert(Trailer::ONLY_DECLARED_PROPERTIES_NOTE.to_owned());
     }
     let summary = trailer
         .notes
         .iter()
-        .find(|it| it.starts_with(Trailer::POINT_SUMMARY));
+        .find(|it| it.starts_with(Trailer::RESTORE_POINT_SUMMARY_PREFIX));
     notes.extend(summary.cloned());
     trailer.notes = Vec::from_iter(notes);
-    trailer.notes.extend(Training::of(training).notes());
+    trailer
+        .notes
+        .extend(QuantizerTrainingStates::of(training).notes());
     places
 }
 
 /// Where a unit of a restore point is stored.
-struct StoredUnit {
+struct UnitLocation {
     part: usize,
     /// The unit's number in the archive that stores it.
     index: u64,
@@ -226,8 +241,8 @@ struct StoredUnit {
 struct RestorePointUnits {
     newest: Archive,
     /// The tenants that each archive supplies. The first entry is that of the newest archive.
-    tenants_by_archive: Vec<HeldTenants>,
-    places: Vec<StoredUnit>,
+    tenants_by_archive: Vec<TenantsSuppliedByArchive>,
+    places: Vec<UnitLocation>,
     /// The holders that were read last, each with the number of its part.
     open: Mutex<VecDeque<(usize, Archive)>>,
     /// The names of the holders in which a read has found damage.
@@ -244,7 +259,7 @@ impl RestorePointUnits {
             .cloned();
         let archive = match known {
             Some((_, archive)) => archive,
-            None => open_holder(
+            None => open_older_archive(
                 &self.newest,
                 &self.tenants_by_archive[part].name,
                 &self.tenants_by_archive[part].seal,
@@ -252,7 +267,7 @@ impl RestorePointUnits {
         };
         let mut open = self.open.lock();
         open.retain(|(number, _)| *number != part);
-        open.truncate(MAX_OPEN_HOLDERS - 1);
+        open.truncate(MAX_OPEN_OLDER_ARCHIVES - 1);
         open.push_front((part, archive.clone()));
         Ok(archive)
     }
@@ -261,7 +276,7 @@ impl RestorePointUnits {
     fn with_stored_unit<T>(
         &self,
         index: u64,
-        work: impl FnOnce(&dyn Units, u64) -> Result<T>,
+        work: impl FnOnce(&dyn ArchiveUnits, u64) -> Result<T>,
     ) -> Result<T> {
         let stored = self.places.get(index as usize).ok_or_else(|| {
             let message = format!("the archives have no frame {index}");
@@ -273,25 +288,26 @@ impl RestorePointUnits {
         let holder = self.archive_holding_part(stored.part)?;
         let done = work(&*holder.0.units, stored.index);
         done.map_err(|error| {
-            let error = holder.0.blame(error, stored.index);
+            let error = holder.0.record_and_explain_damage(error, stored.index);
             self.damaged.lock().extend(holder.names_found_damaged());
-            lost_holder_error(error)
+            unusable_older_archive_error(error)
         })
     }
 }
 
 /// Opens the holder with this name beside the `newest` archive, for a job that has begun with it.
-pub(crate) fn open_holder(newest: &Archive, name: &str, seal: &str) -> Result<Archive> {
-    let holder = Archive::open_in(newest.place().0.clone(), name).map_err(lost_holder_error)?;
+pub(crate) fn open_older_archive(newest: &Archive, name: &str, seal: &str) -> Result<Archive> {
+    let holder =
+        Archive::open_in(newest.place().0.clone(), name).map_err(unusable_older_archive_error)?;
     if holder.hash() != seal {
         let message = format!("`{}` was replaced", holder.path().display());
-        return Err(lost_holder_error(damaged(message)));
+        return Err(unusable_older_archive_error(damaged(message)));
     }
     Ok(holder)
 }
 
 /// The error for a holder that fails during a job. It must not pass for damage of the newest archive.
-fn lost_holder_error(error: Error) -> Error {
+fn unusable_older_archive_error(error: Error) -> Error {
     if !matches!(error.kind(), Kind::Difference | Kind::NotFound) {
         return error;
     }
@@ -302,7 +318,7 @@ fn lost_holder_error(error: Error) -> Error {
     )
 }
 
-impl Units for RestorePointUnits {
+impl ArchiveUnits for RestorePointUnits {
     fn count(&self) -> u64 {
         self.places.len() as u64
     }
@@ -335,8 +351,8 @@ impl Units for RestorePointUnits {
         self.damaged.lock().iter().cloned().collect()
     }
 
-    fn envelope(&self) -> Option<&Arc<Envelope>> {
-        self.newest.envelope()
+    fn envelope(&self) -> Option<&Arc<LockedArchive>> {
+        self.newest.locked_archive()
     }
 
     fn read(&self, index: u64) -> Result<Box<dyn UnitReader>> {

@@ -13,20 +13,20 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use blocks::Blocks;
-use differential::Doubts;
-use remains::{Block, DamagedBlockReader, read_range, read_remaining_bytes};
+use blocks::DocumentBlockSplitter;
+use differential::DamageCounts;
+use remains::{DamagedBlockReader, RecoveredBlock, read_range, read_surviving_bytes};
 use secret::ArchiveKeys;
 
 use super::encryption::ENCRYPTED_EXTENSION;
 use super::ends::sink::SinkOptions;
 use super::formats::{Format, find_unfinished, folder_layout_of};
 use super::header::Header;
-use super::layout::document::bytes::read_opening;
-use super::layout::folder::manifest::read_head;
+use super::layout::document::bytes::read_document_header;
+use super::layout::folder::manifest::read_folder_header;
 use super::layout::{Location, UnitPage, UnitReader};
 use super::open::{Archive, split_path};
-use super::reseal::Copy;
+use super::reseal::NewArchiveObjectWriter;
 use super::trailer::{Ending, TenantState, Trailer};
 use super::unfinished::UnfinishedArchive;
 use crate::count::counted;
@@ -64,8 +64,9 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
         .map_err(|error| error.within(format_args!("`{}`", from.display())))?;
     let target = storage::open(into, &policy)?;
     target.make_folder("")?;
-    let (copy, sink) = begin_new_archive(damaged.draft(target)?)?;
-    let written = copy_remaining_objects(damaged, &copy, Copy::new(sink)).await;
+    let (copy, sink) = begin_new_archive(damaged.plan_new_archive(target)?)?;
+    let written =
+        copy_surviving_objects_and_publish(damaged, &copy, NewArchiveObjectWriter::new(sink)).await;
     if written.is_err() {
         // Nobody resumes the copy. The first error is the one to report.
         let _ = copy.discard();
@@ -86,10 +87,10 @@ fn begin_new_archive(draft: UnfinishedArchive) -> Result<(UnfinishedArchive, sup
     }
 }
 
-async fn copy_remaining_objects(
+async fn copy_surviving_objects_and_publish(
     mut damaged: DamagedArchive,
     copy: &UnfinishedArchive,
-    mut objects: Copy,
+    mut objects: NewArchiveObjectWriter,
 ) -> Result<Salvaged> {
     let mut unchecked = 0;
     while let Some(block) = damaged.next()? {
@@ -141,15 +142,15 @@ async fn copy_remaining_objects(
 struct DamagedArchive {
     header: Header,
     remains: DamagedBlockReader,
-    blocks: Source,
+    blocks: BlockSource,
     /// The keys of the archive, if it is encrypted.
     secret: Option<ArchiveKeys>,
     /// What the damaged files of a differential and its base leave in doubt.
-    doubts: Arc<Mutex<Doubts>>,
+    doubts: Arc<Mutex<DamageCounts>>,
 }
 
 /// Where the blocks come from.
-enum Source {
+enum BlockSource {
     /// The table of contents, which is intact.
     Listed {
         archive: Archive,
@@ -157,7 +158,7 @@ enum Source {
         lost: u64,
     },
     /// A document without a table of contents.
-    Document(Blocks),
+    Document(DocumentBlockSplitter),
     /// The keys of the parts of a folder without a table of contents.
     Folder(Location, std::vec::IntoIter<String>),
 }
@@ -165,7 +166,7 @@ enum Source {
 impl DamagedArchive {
     fn open(at: &Location) -> Result<Self> {
         let is_folder = at.storage.is_folder(&at.key)?;
-        let head = match is_folder.then(|| read_head(at)) {
+        let head = match is_folder.then(|| read_folder_header(at)) {
             Some(Err(error)) if error.is_failed_read() => return Err(error),
             head => head.and_then(Result::ok).flatten(),
         };
@@ -200,10 +201,10 @@ impl DamagedArchive {
         if is_folder {
             let mut header = unfinished()?;
             if let Some(secret) = &secret {
-                header.definition = secret.definition(at)?;
+                header.definition = secret.read_and_decrypt_definition(at)?;
             }
             let format = folder_layout_of(&header)?.0;
-            let folder = at.within(format.folder());
+            let folder = at.key_of_file(format.folder());
             let mut parts = Vec::new();
             for (name, _) in at.storage.list(&folder)? {
                 if name
@@ -213,22 +214,22 @@ impl DamagedArchive {
                     parts.push(format!("{folder}/{name}"));
                 }
             }
-            let blocks = Source::Folder(at.clone(), parts.into_iter());
+            let blocks = BlockSource::Folder(at.clone(), parts.into_iter());
             return DamagedArchive::without_trailer(header, blocks, secret);
         }
-        let header = match read_opening(&*at.storage, &at.key) {
+        let header = match read_document_header(&*at.storage, &at.key) {
             Ok(Some(opening)) => opening.header,
             // The fields that are written at the end may be damaged.
             _ => unfinished()?,
         };
-        let blocks = Source::Document(Blocks::open(at, &header)?);
+        let blocks = BlockSource::Document(DocumentBlockSplitter::open(at, &header)?);
         DamagedArchive::without_trailer(header, blocks, None)
     }
 
     fn with_trailer(
         archive: Archive,
         secret: Option<ArchiveKeys>,
-        doubts: Arc<Mutex<Doubts>>,
+        doubts: Arc<Mutex<DamageCounts>>,
     ) -> Result<Self> {
         let header = archive.header().clone();
         let at_end = archive
@@ -238,7 +239,7 @@ impl DamagedArchive {
         Ok(DamagedArchive {
             remains: DamagedBlockReader::of(&header, &definitions)?,
             header,
-            blocks: Source::Listed {
+            blocks: BlockSource::Listed {
                 archive,
                 next: 0,
                 lost: 0,
@@ -250,7 +251,7 @@ impl DamagedArchive {
 
     fn without_trailer(
         header: Header,
-        blocks: Source,
+        blocks: BlockSource,
         secret: Option<ArchiveKeys>,
     ) -> Result<Self> {
         Ok(DamagedArchive {
@@ -264,7 +265,7 @@ impl DamagedArchive {
 
     /// True if the table of contents is intact.
     fn has_trailer(&self) -> bool {
-        matches!(self.blocks, Source::Listed { .. })
+        matches!(self.blocks, BlockSource::Listed { .. })
     }
 
     /// The header of the new archive. Without the table of contents, nobody knows which tenants were selected.
@@ -278,7 +279,7 @@ impl DamagedArchive {
     }
 
     /// The new archive. It is encrypted if the damaged one is, with the same key.
-    fn draft(&self, target: Arc<dyn Storage>) -> Result<UnfinishedArchive> {
+    fn plan_new_archive(&self, target: Arc<dyn Storage>) -> Result<UnfinishedArchive> {
         let header = self.new_header();
         let options = &self.header.options;
         let format = Format::parse(&options.format)?;
@@ -286,20 +287,20 @@ impl DamagedArchive {
         match &self.secret {
             None => Ok(UnfinishedArchive::new(target, header, format, codec)),
             Some(secret) => {
-                let opening = secret.opening(&header, (format.name(), codec))?;
-                UnfinishedArchive::of_opening(target, opening, None)
+                let opening = secret.opening_with_same_keys(&header, (format.name(), codec))?;
+                UnfinishedArchive::new_version_2(target, opening, None)
             }
         }
     }
 
     /// What is left of the next block; `None` at the end.
-    fn next(&mut self) -> Result<Option<Block>> {
+    fn next(&mut self) -> Result<Option<RecoveredBlock>> {
         let plain = |stored: Vec<u8>| match &self.secret {
-            Some(secret) => secret.decrypt_intact(&stored),
+            Some(secret) => secret.decrypt_until_damage(&stored),
             None => stored,
         };
         match &mut self.blocks {
-            Source::Listed {
+            BlockSource::Listed {
                 archive,
                 next,
                 lost,
@@ -310,27 +311,35 @@ impl DamagedArchive {
                 };
                 *next += 1;
                 let block = match archive.0.units.read(index).and_then(read_all_objects) {
-                    Ok(objects) => Block::intact(objects),
+                    Ok(objects) => RecoveredBlock::intact(objects),
                     // A part of a folder may be missing.
                     Err(error) if !matches!(error.kind(), Kind::Difference | Kind::NotFound) => {
                         return Err(error);
                     }
                     // A range of a differential has no bytes of its own.
-                    Err(_) if archive.outline().features.base.is_some() => Block::default(),
+                    Err(_)
+                        if archive
+                            .summary_readable_without_key()
+                            .features
+                            .base
+                            .is_some() =>
+                    {
+                        RecoveredBlock::default()
+                    }
                     Err(_) => {
                         let (storage, key) = archive.place();
-                        let stored = read_remaining_bytes(&Location::new(storage, key), frame)?;
+                        let stored = read_surviving_bytes(&Location::new(storage, key), frame)?;
                         self.remains.read(&plain(stored))?
                     }
                 };
                 *lost += frame.count.saturating_sub(block.count());
                 Ok(Some(block))
             }
-            Source::Document(blocks) => match blocks.next()? {
+            BlockSource::Document(blocks) => match blocks.next()? {
                 Some(stored) => self.remains.read(&stored).map(Some),
                 None => Ok(None),
             },
-            Source::Folder(at, parts) => match parts.next() {
+            BlockSource::Folder(at, parts) => match parts.next() {
                 Some(part) => {
                     let stored = read_range(at, &part, 0..u64::MAX)?;
                     self.remains.read(&plain(stored)).map(Some)
@@ -344,7 +353,7 @@ impl DamagedArchive {
     fn count_lost_objects(&self, saved: u64) -> Option<u64> {
         let count = self.header.object_count;
         match &self.blocks {
-            Source::Listed { archive, lost, .. } => {
+            BlockSource::Listed { archive, lost, .. } => {
                 Some(lost + archive.trailer().map_or(0, |trailer| trailer.lost))
             }
             _ => (count > 0).then(|| count.saturating_sub(saved)),
@@ -359,7 +368,7 @@ impl DamagedArchive {
             status: "HOT".to_owned(),
         };
         let trailer = match &self.blocks {
-            Source::Listed { archive, .. } => archive.trailer().cloned(),
+            BlockSource::Listed { archive, .. } => archive.trailer().cloned(),
             _ => None,
         };
         let known = trailer.map(ending_of);

@@ -15,7 +15,7 @@ use crate::model::selected_by;
 
 /// In the table of contents: the status of a tenant that was left out because it was deactivated after the header was
 /// written.
-pub(crate) const SKIPPED: &str = "SKIPPED";
+pub(crate) const SKIPPED_TENANT_STATUS: &str = "SKIPPED";
 
 /// A hash of the names of tenants, in any order.
 pub fn tenants_hash<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
@@ -28,7 +28,7 @@ pub fn tenants_hash<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     hasher.finalize().to_hex()[..32].to_owned()
 }
 
-pub(super) fn hash_of(tenants: &[TenantState]) -> String {
+pub(super) fn hash_of_tenant_names(tenants: &[TenantState]) -> String {
     tenants_hash(tenants.iter().map(|tenant| tenant.name.as_str()))
 }
 
@@ -43,7 +43,7 @@ pub(super) fn narrow_to_selected_tenants(
     }
     match options.tenants_hash.as_str() {
         "" => reapply_tenant_patterns(&options.tenants, Arc::make_mut(trailer)),
-        hash if hash == hash_of(&trailer.tenants) => {}
+        hash if hash == hash_of_tenant_names(&trailer.tenants) => {}
         _ => {
             return Err(damaged(
                 "the tenants at the end of the archive differ from those at its beginning",

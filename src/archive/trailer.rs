@@ -220,7 +220,7 @@ impl Frame {
     }
 
     /// False if the frame's first and last key show that nothing in it is selected.
-    pub(super) fn is_touched_by(&self, selection: &Selection) -> bool {
+    pub(super) fn may_contain_selected(&self, selection: &Selection) -> bool {
         match (&self.first, &self.last) {
             (Some(first), Some(last)) => selection.touches(&first.0, &last.0),
             _ => true,
@@ -230,41 +230,45 @@ impl Frame {
 
 impl Trailer {
     /// The note of an archive that has got new checksums after an edit. This text is part of the format.
-    pub(crate) const EDITED: &str = "edited and resealed";
+    pub(crate) const EDITED_NOTE: &str = "edited and resealed";
     /// Begins the note with a hash of each tenant that the backup has not read. This text is part of the format.
-    pub(crate) const LEFT_OUT: &str = "left-out tenants: ";
+    pub(crate) const LEFT_OUT_TENANTS_NOTE_PREFIX: &str = "left-out tenants: ";
     /// Begins the note with the summary of the archive's restore point. This text is part of the format.
-    pub(crate) const POINT_SUMMARY: &str = "restore point: ";
+    pub(crate) const RESTORE_POINT_SUMMARY_PREFIX: &str = "restore point: ";
     /// Begins the note with the record of the archive's restore point. This text is part of the format.
-    pub(crate) const POINT_RECORD: &str = "restore point by tenant: ";
+    pub(crate) const RESTORE_POINT_RECORD_PREFIX: &str = "restore point by tenant: ";
 
     /// The note of an archive whose objects have only members that its definition declares. This text is part of the format.
-    pub(crate) const ONLY_DECLARED: &str = "all members are declared";
+    pub(crate) const ONLY_DECLARED_PROPERTIES_NOTE: &str = "all members are declared";
 
     /// True for a note that identifies tenants by their hashes, or names their holders. Even an encrypted archive shows
     /// such a note, because backups and retention have no key.
-    pub(crate) fn is_about_holders(note: &str) -> bool {
+    pub(crate) fn is_left_out_tenants_note(note: &str) -> bool {
         let starts = [
-            Trailer::LEFT_OUT,
-            Trailer::POINT_SUMMARY,
-            Trailer::POINT_RECORD,
+            Trailer::LEFT_OUT_TENANTS_NOTE_PREFIX,
+            Trailer::RESTORE_POINT_SUMMARY_PREFIX,
+            Trailer::RESTORE_POINT_RECORD_PREFIX,
         ];
         starts.iter().any(|start| note.starts_with(start))
     }
 
     /// The rest of the note that begins with `start`.
-    pub(crate) fn note_after(&self, start: &str) -> Option<&str> {
+    pub(crate) fn note_text_after_prefix(&self, start: &str) -> Option<&str> {
         self.notes.iter().find_map(|it| it.strip_prefix(start))
     }
 
     /// True if the archive has got new checksums after an edit.
     pub(crate) fn is_edited(&self) -> bool {
-        self.notes.iter().any(|it| it == Trailer::EDITED)
+        self.notes.iter().any(|it| it == Trailer::EDITED_NOTE)
     }
 
     /// True if the backup has seen every object, and none had a member that the definition lacks.
-    pub(crate) fn has_only_declared(&self) -> bool {
-        !self.is_edited() && self.notes.iter().any(|it| it == Trailer::ONLY_DECLARED)
+    pub(crate) fn has_only_declared_properties(&self) -> bool {
+        !self.is_edited()
+            && self
+                .notes
+                .iter()
+                .any(|it| it == Trailer::ONLY_DECLARED_PROPERTIES_NOTE)
     }
 
     /// The table of contents for `frames`, whose batches have these `receipts`.
@@ -323,7 +327,7 @@ impl Trailer {
     }
 
     /// The members as JSON text, without the braces.
-    pub(crate) fn members(&self) -> Result<String> {
+    pub(crate) fn to_json_without_braces(&self) -> Result<String> {
         let mut text = serde_json::to_string(self).map_err(|cause| {
             Error::new(Kind::Failed, "cannot write the table of contents").with_cause(cause)
         })?;
@@ -332,14 +336,14 @@ impl Trailer {
         Ok(text)
     }
 
-    /// Parses the output of [`Trailer::members`], in braces.
+    /// Parses the output of [`Trailer::to_json_without_braces`], in braces.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let trailer: Trailer = serde_json::from_str(text).map_err(damaged_contents_error)?;
         trailer.checked()
     }
 
-    /// Parses the output of [`Trailer::members`] without copying it, because it grows with the tenants.
-    pub(crate) fn parse_members(members: &[u8]) -> Result<Self> {
+    /// Parses the output of [`Trailer::to_json_without_braces`] without copying it, because it grows with the tenants.
+    pub(crate) fn parse_json_without_braces(members: &[u8]) -> Result<Self> {
         let text = BufReader::new(b"{".chain(members).chain(&b"}"[..]));
         let trailer: Trailer = serde_json::from_reader(text).map_err(damaged_contents_error)?;
         trailer.checked()
@@ -376,7 +380,7 @@ impl Trailer {
     }
 
     /// Why the archive is incomplete, if it says so.
-    pub(crate) fn doubt(&self) -> Option<String> {
+    pub(crate) fn incompleteness_reason(&self) -> Option<String> {
         if !self.doubts.is_empty() {
             return Some(self.doubts.join("; "));
         }
@@ -445,7 +449,7 @@ pub(super) fn hex(hash: &[u8; 32]) -> String {
 }
 
 /// The seal over the stored bytes.
-pub(crate) fn seal(head: &[&[u8]], frames: &[Frame], contents: &[u8]) -> [u8; 32] {
+pub(crate) fn compute_seal_hash(head: &[&[u8]], frames: &[Frame], contents: &[u8]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new();
     for piece in head {
         hasher.update(piece);
@@ -469,7 +473,7 @@ mod tests {
         };
         for (ending, lost) in [(Ending::default(), 0), (losing, 7)] {
             let trailer = Trailer::of(Tallies::default(), Vec::new(), &ending, true);
-            let text = format!("{{{}}}", trailer.members().unwrap());
+            let text = format!("{{{}}}", trailer.to_json_without_braces().unwrap());
             assert_eq!(text.contains(r#""lost":7"#), lost == 7, "{text}");
             assert_eq!(text.contains("lost"), lost == 7, "{text}");
             assert_eq!(Trailer::parse(&text).unwrap().lost, lost);
@@ -481,7 +485,7 @@ mod tests {
         let mut tallies = Tallies::default();
         tallies.add(&Tenant::NONE, 1, Digest::default(), Some(&[]));
         let trailer = Trailer::of(tallies, Vec::new(), &Ending::default(), true);
-        let text = format!("{{{}}}", trailer.members().unwrap());
+        let text = format!("{{{}}}", trailer.to_json_without_braces().unwrap());
         assert!(text.contains(r#","vectors":[]"#), "{text}");
         let older = Trailer::parse(&text.replace(r#","vectors":[]"#, "")).unwrap();
         assert_eq!(older.integrity.tenants[0].vectors, None);
@@ -494,7 +498,7 @@ mod tests {
         tallies.add(&Tenant::NONE, 1, Digest::default(), Some(&[]));
         tallies.add(&Tenant::named("a"), 1, Digest::default(), Some(&[]));
         let trailer = Trailer::of(tallies, Vec::new(), &Ending::default(), true);
-        let text = format!("{{{}}}", trailer.members().unwrap());
+        let text = format!("{{{}}}", trailer.to_json_without_braces().unwrap());
         assert!(Trailer::parse(&text).is_ok());
         let huge = text.replace(r#""count":1"#, &format!(r#""count":{}"#, u64::MAX));
         let error = Trailer::parse(&huge).unwrap_err();

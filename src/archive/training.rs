@@ -15,12 +15,12 @@ const STATE_NAMES: [(Option<bool>, &str); 3] = [
 
 /// The state of the quantizer in each tenant. By default, nothing is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Training {
+pub(crate) struct QuantizerTrainingStates {
     usual: Option<bool>,
     exceptions: BTreeMap<Tenant, Option<bool>>,
 }
 
-impl Training {
+impl QuantizerTrainingStates {
     /// Summarises the states of all tenants that are read.
     pub fn of(mut states: BTreeMap<Tenant, Option<bool>>) -> Self {
         let tenants_in = |state: &Option<bool>| states.values().filter(|it| *it == state).count();
@@ -30,7 +30,7 @@ impl Training {
             .max_by_key(tenants_in);
         let usual = usual.flatten();
         states.retain(|_, state| *state != usual);
-        Training {
+        QuantizerTrainingStates {
             usual,
             exceptions: states,
         }
@@ -43,7 +43,7 @@ impl Training {
 
     /// The states for a selection of the objects: trained becomes unknown. The selected objects may be too few to learn
     /// from, although the whole source was not.
-    pub fn of_selection(mut self) -> Self {
+    pub fn with_trained_as_unknown(mut self) -> Self {
         for state in self.exceptions.values_mut().chain([&mut self.usual]) {
             *state = state.filter(|is_trained| !is_trained);
         }
@@ -66,8 +66,8 @@ impl Training {
     }
 
     /// Reads the training states from the notes of an archive.
-    pub fn among(notes: &[String]) -> Self {
-        let mut found = Training::default();
+    pub fn from_notes(notes: &[String]) -> Self {
+        let mut found = QuantizerTrainingStates::default();
         for note in notes.iter().filter_map(|it| it.strip_prefix(NOTE_PREFIX)) {
             let (word, names) = note.split_once(" in ").unwrap_or((note, ""));
             let state = STATE_NAMES
@@ -94,7 +94,9 @@ mod tests {
         for number in 0..81 {
             let state = |at: usize| STATE_NAMES[number / 3usize.pow(at as u32) % 3].0;
             let states = BTreeMap::from_iter((0..4).map(|at| (tenants[at].clone(), state(at))));
-            let read = Training::among(&Training::of(states.clone()).notes());
+            let read = QuantizerTrainingStates::from_notes(
+                &QuantizerTrainingStates::of(states.clone()).notes(),
+            );
             for (tenant, state) in &states {
                 assert_eq!(read.is_trained(tenant), *state, "{states:?}");
             }
@@ -105,8 +107,11 @@ mod tests {
     fn only_the_exceptions_are_named() {
         let states = [("a", true), ("b", false), ("c", false)];
         let states = states.map(|(name, state)| (Tenant::named(name), Some(state)));
-        let notes = Training::of(states.into()).notes();
+        let notes = QuantizerTrainingStates::of(states.into()).notes();
         assert_eq!(notes, ["quantizer: trained in a", "quantizer: untrained"]);
-        assert_eq!(Training::of(BTreeMap::new()), Training::default());
+        assert_eq!(
+            QuantizerTrainingStates::of(BTreeMap::new()),
+            QuantizerTrainingStates::default()
+        );
     }
 }

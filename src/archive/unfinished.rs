@@ -10,9 +10,9 @@ use std::sync::Arc;
 use super::ends::sink::{ArchiveSink, SinkOptions};
 use super::formats::{Format, find_unfinished, folder_layout_of};
 use super::header::{Contents, Header};
-use super::layout::folder::manifest::read_head;
-use super::layout::folder::version_2::{Opening, Version2};
-use super::layout::{End, Layout, Location, Sealed};
+use super::layout::folder::manifest::read_folder_header;
+use super::layout::folder::version_2::{Opening, Version2Layout};
+use super::layout::{Layout, Location, SealInputs, Sealed};
 use super::open::Archive;
 use super::trailer::Ending;
 use super::workspace::Workspace;
@@ -29,7 +29,7 @@ pub struct UnfinishedArchive {
     header: Header,
     layout: Arc<dyn Layout>,
     name: String,
-    /// True if this process has created the archive and keeps it for its later steps. See [`UnfinishedArchive::held`].
+    /// True if this process has created the archive and keeps it for its later steps. See [`UnfinishedArchive::keep_if_sole_remote_writer`].
     is_held: bool,
 }
 
@@ -56,13 +56,13 @@ impl UnfinishedArchive {
     }
 
     /// Like [`UnfinishedArchive::new`], for a folder of version 2.0. A base and a differential need a workspace.
-    pub(crate) fn of_opening(
+    pub(crate) fn new_version_2(
         storage: Arc<dyn Storage>,
         opening: Opening,
         workspace: Option<Workspace>,
     ) -> Result<Self> {
         let header = opening.header()?;
-        let layout = Version2::new(folder_layout_of(&header)?, opening, workspace)?;
+        let layout = Version2Layout::new(folder_layout_of(&header)?, opening, workspace)?;
         Ok(UnfinishedArchive::of_layout(
             storage,
             header,
@@ -73,7 +73,7 @@ impl UnfinishedArchive {
     /// Like [`UnfinishedArchive::resume`], for an archive whose header cannot be read back.
     pub(crate) fn resume_as(self, name: &str) -> Result<Self> {
         UnfinishedArchive::resume(self.storage.clone(), name, &self.header_hash())?;
-        Ok(self.replacing(name))
+        Ok(self.with_name(name))
     }
 
     /// The same archive with a numbered name: number 2 adds `_2` before the extension.
@@ -84,7 +84,7 @@ impl UnfinishedArchive {
     }
 
     /// An archive that will replace `name`.
-    pub(crate) fn replacing(self, name: &str) -> Self {
+    pub(crate) fn with_name(self, name: &str) -> Self {
         let name = name.to_owned();
         UnfinishedArchive { name, ..self }
     }
@@ -144,7 +144,7 @@ impl UnfinishedArchive {
     /// True if an archive with this name exists, finished or not.
     pub fn is_taken(&self) -> Result<bool> {
         // There an archive is a folder, and has its final name from the start.
-        if self.is_in_store() {
+        if self.is_in_object_store() {
             return self.storage.is_folder(&self.name);
         }
         Ok(self.storage.exists(&self.name)? || self.staging().is_unfinished()?)
@@ -152,24 +152,24 @@ impl UnfinishedArchive {
 
     /// The highest number that a finished archive of the same collection, contents and second has in its name, in any
     /// format; 0 if there is none. A later archive needs a higher number, because nothing else shows the order.
-    pub(crate) fn last_number_in_second(&self) -> Result<u32> {
+    pub(crate) fn highest_existing_name_number(&self) -> Result<u32> {
         highest_name_number(&*self.storage, &name_stem(&self.header, &*self.layout))
     }
 
     /// True if an unfinished archive will get this name. A listing does not show such an archive in a local folder, where
     /// it has a hidden name until it is finished.
     pub(crate) fn is_reserved_by_hidden_archive(&self) -> Result<bool> {
-        Ok(!self.is_in_store() && self.staging().is_unfinished()?)
+        Ok(!self.is_in_object_store() && self.staging().is_unfinished()?)
     }
 
-    fn is_in_store(&self) -> bool {
+    fn is_in_object_store(&self) -> bool {
         is_remote(&self.path())
     }
 
     /// The archive for the later steps of the process that has just created it, which then need fewer requests. `None` if
     /// each step should find it again: that costs nothing in a folder, and another process may take over a checkpoint.
-    pub(crate) fn held(self) -> Option<Self> {
-        let is_held = self.is_in_store()
+    pub(crate) fn keep_if_sole_remote_writer(self) -> Option<Self> {
+        let is_held = self.is_in_object_store()
             && !self.storage.is_append_only()
             && !self.storage.has_late_writers();
         is_held.then_some(UnfinishedArchive { is_held, ..self })
@@ -178,7 +178,7 @@ impl UnfinishedArchive {
     fn is_unfinished(&self) -> Result<bool> {
         // It has no report yet.
         if self.is_held {
-            return self.staging().is_marked();
+            return self.staging().has_unfinished_marker();
         }
         self.staging().is_unfinished()
     }
@@ -186,7 +186,7 @@ impl UnfinishedArchive {
     /// Fails if the stored header is no longer that of this archive, because something has replaced the held archive.
     fn check_header(&self) -> Result<()> {
         let hash = self.header_hash();
-        match read_head(&self.place()) {
+        match read_folder_header(&self.staging_location()) {
             Ok(Some(head)) if head.header.hash() == hash => Ok(()),
             Err(error) if error.kind() != Kind::NotFound => Err(error),
             _ => UnfinishedArchive::resume(self.storage.clone(), &self.name, &hash).map(drop),
@@ -198,7 +198,7 @@ impl UnfinishedArchive {
     }
 
     /// The location of the archive until it is published.
-    pub(crate) fn place(&self) -> Location {
+    pub(crate) fn staging_location(&self) -> Location {
         Location::new(&self.storage, self.staging().key())
     }
 
@@ -211,25 +211,25 @@ impl UnfinishedArchive {
         }
         if is_taken && staging.is_unfinished()? {
             // It may come from an earlier try of this job, or from another job that started in the same second.
-            if self.layout.is_begun(&self.place())? {
+            if self.layout.is_begun(&self.staging_location())? {
                 UnfinishedArchive::resume(self.storage.clone(), &self.name, &self.header_hash())?;
             }
             staging.discard()?;
         }
-        self.place().check_space(0)?;
+        self.staging_location().check_space(0)?;
         staging.begin()?;
         self.begin(options)
     }
 
     /// Writes the header and opens the archive for units.
     pub(crate) fn begin(&self, options: SinkOptions) -> Result<ArchiveSink> {
-        let writer = self.layout.begin(&self.place(), &self.header)?;
+        let writer = self.layout.begin(&self.staging_location(), &self.header)?;
         ArchiveSink::new(writer, &self.header.definition, &options)
     }
 
     /// Opens the archive again and removes everything that was not committed.
     pub fn reopen(&self, receipts: &[&Receipt], options: SinkOptions) -> Result<ArchiveSink> {
-        let place = self.place();
+        let place = self.staging_location();
         if !self.is_unfinished()? {
             return Err(vanished_error(&place));
         }
@@ -252,20 +252,20 @@ impl UnfinishedArchive {
             let counts = receipts.iter().map(|receipt| u64::from(receipt.count));
             header.object_count = counts.sum();
         }
-        let end = End {
+        let end = SealInputs {
             receipts,
             ending,
             has_digest,
         };
-        self.layout.seal(&self.place(), &header, &end)
+        self.layout.seal(&self.staging_location(), &header, &end)
     }
 
     /// The seal of an archive that an earlier run published.
     fn existing_seal(&self) -> Result<Sealed> {
         if !self.storage.exists(&self.name)? {
-            return Err(vanished_error(&self.place()));
+            return Err(vanished_error(&self.staging_location()));
         }
-        let archive = self.check_sealed(&self.name)?;
+        let archive = self.open_and_check_header(&self.name)?;
         Ok(Sealed {
             seal: archive.hash().to_owned(),
             object_count: archive.object_count(),
@@ -273,7 +273,7 @@ impl UnfinishedArchive {
         })
     }
 
-    fn check_sealed(&self, key: &str) -> Result<Archive> {
+    fn open_and_check_header(&self, key: &str) -> Result<Archive> {
         let archive = Archive::open_as(&*self.layout, &Location::new(&self.storage, key))?;
         if archive.header().hash() != self.header_hash() {
             return Err(name_taken_error(&self.path()));
@@ -284,7 +284,7 @@ impl UnfinishedArchive {
     /// The complete archive, published or not.
     pub fn sealed(&self) -> Result<Archive> {
         if self.staging().is_unfinished()? {
-            Archive::open_as(&*self.layout, &self.place())
+            Archive::open_as(&*self.layout, &self.staging_location())
         } else {
             Archive::open_as(&*self.layout, &Location::new(&self.storage, &*self.name))
         }
@@ -299,7 +299,7 @@ impl UnfinishedArchive {
     pub(crate) fn publish_and_open(&self) -> Result<Option<Archive>> {
         let staging = self.staging();
         if self.is_unfinished()? {
-            let archive = self.check_sealed(&staging.key())?;
+            let archive = self.open_and_check_header(&staging.key())?;
             staging.publish()?;
             return Ok(self.is_held.then_some(archive));
         }

@@ -8,7 +8,7 @@ use std::thread;
 
 use super::open::Archive;
 use super::trailer::{Frame, Hex, Trailer};
-use crate::archive::ends::unit::Unit;
+use crate::archive::ends::unit::UnitReadCursor;
 use crate::error::{Error, IoContext as _, Result};
 use crate::format::{Digest, Digester, Shape, Tallies, damaged};
 use crate::job::TenantTally;
@@ -50,11 +50,11 @@ const MAX_THREADS: u64 = 6;
 impl Archive {
     /// Reads the whole archive; see [`verify`].
     pub fn verify(&self) -> Result<Verdict> {
-        self.check_files()?;
+        self.check_files_outside_units()?;
         if !self.is_readable() {
             return self.verify_without_key();
         }
-        let (tallies, passed) = self.read_in_parallel()?;
+        let (tallies, passed) = self.tally_units_in_parallel()?;
         if let Some(trailer) = self.trailer() {
             check_tallies(trailer, &tallies.sorted())?;
         }
@@ -63,10 +63,10 @@ impl Archive {
 
     /// Like [`Archive::verify`] after a comparison, which has found `tenants` in it. The units that it has read are not
     /// decoded again if the result agrees with the archive's own digests.
-    pub(crate) fn verify_after(&self, tenants: &[TenantTally]) -> Result<()> {
+    pub(crate) fn verify_after_comparison(&self, tenants: &[TenantTally]) -> Result<()> {
         let read = self.0.read_whole.lock().clone();
         let others = (0..self.0.units.count()).filter(|index| !read.contains(index));
-        let (mut tallies, _) = self.read_units(others, &AtomicU64::new(u64::MAX))?;
+        let (mut tallies, _) = self.tally_units(others, &AtomicU64::new(u64::MAX))?;
         // The tenants may be very many, so they are copied only if the other units add to them.
         let found = if tallies.list().is_empty() {
             Cow::Borrowed(tenants)
@@ -75,13 +75,15 @@ impl Archive {
             Cow::Owned(tallies.into_sorted())
         };
         match self.trailer() {
-            Some(trailer) if check_tallies(trailer, &found).is_ok() => self.check_files(),
+            Some(trailer) if check_tallies(trailer, &found).is_ok() => {
+                self.check_files_outside_units()
+            }
             _ => self.verify().map(drop),
         }
     }
 
     /// True if these counts and digests of sorted tenants are those that the archive states.
-    pub(crate) fn has_objects(&self, tenants: &[TenantTally]) -> bool {
+    pub(crate) fn matches_tallies(&self, tenants: &[TenantTally]) -> bool {
         self.trailer().is_some_and(|trailer| {
             let mut tallies = Tallies::default();
             for (found, said) in tenants.iter().zip(&trailer.integrity.tenants) {
@@ -95,33 +97,34 @@ impl Archive {
 
     /// Compares the stored bytes with their checksums without decoding them, except those that a source has just read.
     /// `stop` may end that early.
-    pub(crate) fn verify_stored(&self, stop: impl Fn() -> Result<()>) -> Result<()> {
+    pub(crate) fn verify_stored_checksums(&self, stop: impl Fn() -> Result<()>) -> Result<()> {
         if self.is_readable() {
             let read = self.0.read_whole.lock().clone();
             for index in (0..self.0.units.count()).filter(|it| !read.contains(it)) {
                 stop()?;
-                self.0.check(index)?;
+                self.0.verify_unit_checksum(index)?;
             }
-            return self.check_files();
+            return self.check_files_outside_units();
         }
         let check_envelope = |archive: &Archive| {
-            let Some(envelope) = archive.envelope() else {
+            let Some(envelope) = archive.locked_archive() else {
                 return Ok(());
             };
             let named = |error: Error| error.within(format_args!("`{}`", archive.path().display()));
             for file in envelope.files() {
                 stop()?;
-                envelope.check(file).map_err(named)?;
+                envelope.verify_file_checksum(file).map_err(named)?;
             }
-            envelope.check_all_added().map_err(named)
+            envelope.verify_all_added_key_files().map_err(named)
         };
         check_envelope(self)?;
-        self.base()?.map_or(Ok(()), |base| check_envelope(&base))
+        self.open_base_archive()?
+            .map_or(Ok(()), |base| check_envelope(&base))
     }
 
     /// Reads all units, a range of them on each core. Returns their tallies and the number of objects that belong to
     /// other collections, or the error of the first damaged unit.
-    fn read_in_parallel(&self) -> Result<(Tallies, u64)> {
+    fn tally_units_in_parallel(&self) -> Result<(Tallies, u64)> {
         let units = self.0.units.count();
         let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         // A file of another program may be a single stream.
@@ -133,7 +136,7 @@ impl Archive {
         let damaged = &AtomicU64::new(u64::MAX);
         let read = |at: u64| {
             let range = units * at / threads..units * (at + 1) / threads;
-            self.read_units(range, damaged)
+            self.tally_units(range, damaged)
         };
         thread::scope(|scope| {
             let start = |at| thread::Builder::new().spawn_scoped(scope, move || read(at));
@@ -152,7 +155,7 @@ impl Archive {
 
     /// Reads these units, and returns their tallies and the number of objects of other collections. Stops early if
     /// another thread has found an earlier unit `damaged`; then that error is the result.
-    fn read_units(
+    fn tally_units(
         &self,
         units: impl Iterator<Item = u64>,
         damaged: &AtomicU64,
@@ -160,30 +163,30 @@ impl Archive {
         let mut digester = Digester::new(Shape::of(self.definition())?);
         let mut passed = 0;
         for index in units.take_while(|index| *index < damaged.load(Ordering::Relaxed)) {
-            passed += self.read_unit(index, &mut digester).map_err(|error| {
+            passed += self.digest_unit(index, &mut digester).map_err(|error| {
                 damaged.fetch_min(index, Ordering::Relaxed);
-                self.0.blame(error, index)
+                self.0.record_and_explain_damage(error, index)
             })?;
         }
         Ok((digester.take(), passed))
     }
 
     /// Checks the files of version 2.0 that no unit reads: all of them if only the envelope is open.
-    fn check_files(&self) -> Result<()> {
-        let Some(envelope) = self.envelope() else {
+    fn check_files_outside_units(&self) -> Result<()> {
+        let Some(envelope) = self.locked_archive() else {
             return Ok(());
         };
         let is_unread = |file: &&Frame| file.count == 0 || !self.is_readable();
         let mut unread = envelope.files().iter().filter(is_unread);
-        let checked = unread.try_for_each(|file| envelope.check(file));
-        let checked = checked.and_then(|()| envelope.check_all_added());
+        let checked = unread.try_for_each(|file| envelope.verify_file_checksum(file));
+        let checked = checked.and_then(|()| envelope.verify_all_added_key_files());
         checked.map_err(|error| error.within(format_args!("`{}`", self.path().display())))
     }
 
     /// The verdict without a key, after the archive's own files were checked.
     fn verify_without_key(&self) -> Result<Verdict> {
-        if let Some(base) = self.base()? {
-            base.check_files()?;
+        if let Some(base) = self.open_base_archive()? {
+            base.check_files_outside_units()?;
         }
         let mut verdict = self.verdict(Tallies::default(), self.object_count());
         let digest = self.trailer().and_then(|it| it.integrity.digest);
@@ -214,8 +217,11 @@ impl Archive {
 
     /// Like [`Archive::check_stored`], for one unit. Returns the number of its objects, selected or not.
     pub(crate) fn check_unit(&self, index: u64, selection: &Selection) -> Result<u64> {
-        if self.1.touches(index, self.0.frame(index), selection) {
-            self.0.check(index)?;
+        if self
+            .1
+            .unit_may_contain_selected(index, self.0.frame(index), selection)
+        {
+            self.0.verify_unit_checksum(index)?;
         }
         Ok(self.0.units.objects(index).unwrap_or(0))
     }
@@ -247,19 +253,19 @@ impl Archive {
     }
 
     /// Reads a whole unit; returns the number of objects that belong to other collections.
-    fn read_unit(&self, index: u64, digester: &mut Digester) -> Result<u64> {
-        let mut unit = Unit::open(&*self.0.units, index, 0)?;
+    fn digest_unit(&self, index: u64, digester: &mut Digester) -> Result<u64> {
+        let mut unit = UnitReadCursor::open(&*self.0.units, index, 0)?;
         let mut passed = 0;
         loop {
             let taken = unit.take(PAGE_BUDGET)?;
             taken.objects.walk(digester)?;
             passed += taken.unreadable.len() as u64;
-            if unit.is_over() {
+            if unit.is_fully_read() {
                 break;
             }
         }
         let frame = self.0.frame(index);
-        frame.map_or(Ok(()), |frame| unit.check_span(frame))?;
+        frame.map_or(Ok(()), |frame| unit.check_first_and_last_key(frame))?;
         Ok(passed)
     }
 }

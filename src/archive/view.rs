@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use super::trailer::{Frame, KeyText, TenantState, Trailer};
 use crate::error::Result;
-use crate::format::Conversion;
+use crate::format::ObjectConversion;
 use crate::model::{Key, ObjectId};
 use crate::pipe::{Convert, Page, Selection, TenantMove};
 
 /// How a restore sees an archive: with a moved tenant, with converted objects, or without objects. The default shows an
 /// archive as it is stored.
 #[derive(Clone, Default)]
-pub(super) struct View {
+pub(super) struct RestoreView {
     pub tenant: Option<Arc<MovedTenant>>,
-    pub conversion: Option<Arc<Conversion>>,
+    pub conversion: Option<Arc<ObjectConversion>>,
     /// True if the objects of another program's file are not wanted, so that their faults do not count.
     pub skips_objects: bool,
 }
@@ -86,11 +86,16 @@ fn narrow_frame_to_tenant(frame: &mut Frame, TenantMove { from, to }: &TenantMov
     }
 }
 
-impl View {
+impl RestoreView {
     /// False if the table of contents shows that nothing is selected in the unit with this `stored` entry.
-    pub fn touches(&self, index: u64, stored: Option<&Frame>, selection: &Selection) -> bool {
+    pub fn unit_may_contain_selected(
+        &self,
+        index: u64,
+        stored: Option<&Frame>,
+        selection: &Selection,
+    ) -> bool {
         let is_touched = |frame: Option<&Frame>, selection: &Selection| {
-            frame.is_none_or(|it| it.is_touched_by(selection))
+            frame.is_none_or(|it| it.may_contain_selected(selection))
         };
         let Some(tenant) = &self.tenant else {
             return is_touched(stored, selection);
@@ -101,7 +106,11 @@ impl View {
     }
 
     /// The selected part of a stored page.
-    pub fn show(&self, mut page: Page, selection: &Arc<Selection>) -> Result<Page> {
+    pub fn filter_and_convert_page(
+        &self,
+        mut page: Page,
+        selection: &Arc<Selection>,
+    ) -> Result<Page> {
         if let Some(tenant) = &self.tenant {
             page = tenant.stored.of(page)?.in_tenant(&tenant.moved.to);
         }
@@ -110,7 +119,7 @@ impl View {
             page = conversion.clone().page(page);
         }
         // A selection can only hide whole properties.
-        if let Some(dropping) = Conversion::dropping_nested(&selection.left_out_properties) {
+        if let Some(dropping) = ObjectConversion::dropping_nested(&selection.left_out_properties) {
             page = Arc::new(dropping).page(page);
         }
         Ok(page)

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::features::Changes;
-use super::index::{self, Entries, Index, IndexFile, IndexWriter, Indexed};
+use super::index::{self, Index, IndexFile, IndexWriter, ObjectIndexEntry, SortedIndexEntries};
 use super::trailer::{KeyText, MAX_TRAILER_BYTES, Trailer};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{LaneId, Receipt};
@@ -18,7 +18,7 @@ use crate::storage::{Local, Storage as _, Written};
 
 /// The lists that a differential makes before it reads objects.
 #[derive(Clone, Copy)]
-pub(crate) enum List {
+pub(crate) enum DifferentialListKind {
     /// The index entries of the base whose objects have not changed.
     Unchanged,
     /// The index entries of the base that are no longer valid.
@@ -27,12 +27,12 @@ pub(crate) enum List {
     Wanted,
 }
 
-impl List {
+impl DifferentialListKind {
     fn name(self) -> &'static str {
         match self {
-            List::Unchanged => "unchanged",
-            List::Outdated => "outdated",
-            List::Wanted => "wanted",
+            DifferentialListKind::Unchanged => "unchanged",
+            DifferentialListKind::Outdated => "outdated",
+            DifferentialListKind::Wanted => "wanted",
         }
     }
 }
@@ -54,8 +54,11 @@ impl Workspace {
     }
 
     /// The name prefixes of the files that a job reads only at its end.
-    pub fn lists_for_the_end() -> [&'static str; 2] {
-        [List::Unchanged.name(), List::Outdated.name()]
+    pub fn file_prefixes_read_at_end() -> [&'static str; 2] {
+        [
+            DifferentialListKind::Unchanged.name(),
+            DifferentialListKind::Outdated.name(),
+        ]
     }
 
     /// Writes a file durably.
@@ -67,21 +70,22 @@ impl Workspace {
     pub fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
         let bytes = read_bytes(&self.0, name, MAX_TRAILER_BYTES as u64)?;
         let value = bytes.map(|bytes| serde_json::from_slice(&bytes));
-        value.transpose().map_err(|_| self.damaged(name))
+        value.transpose().map_err(|_| self.damaged_file_error(name))
     }
 
     /// Like [`Workspace::load`], for a file that the job has written.
-    pub fn require<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
-        self.load(name)?.ok_or_else(|| self.damaged(name))
+    pub fn load_required<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
+        self.load(name)?
+            .ok_or_else(|| self.damaged_file_error(name))
     }
 
-    fn damaged(&self, name: &str) -> Error {
+    fn damaged_file_error(&self, name: &str) -> Error {
         let message = format!("`{}` is missing or damaged", self.0.path(name).display());
         Error::new(Kind::JournalDamaged, message).with_restart_hint(Restart::pass_to("start over"))
     }
 
-    /// A writer for a list. The list exists after [`Workspace::keep`].
-    pub fn writer(&self, list: List) -> Result<IndexWriter<'_>> {
+    /// A writer for a list. The list exists after [`Workspace::finish_and_save_list`].
+    pub fn writer(&self, list: DifferentialListKind) -> Result<IndexWriter<'_>> {
         self.0.make_folder("")?;
         Ok(IndexWriter::new(move |number, bytes| {
             let name = format!("{}-{number}", list.name());
@@ -89,19 +93,23 @@ impl Workspace {
         }))
     }
 
-    pub fn keep(&self, list: List, writer: IndexWriter<'_>) -> Result<()> {
+    pub fn finish_and_save_list(
+        &self,
+        list: DifferentialListKind,
+        writer: IndexWriter<'_>,
+    ) -> Result<()> {
         self.save(list.name(), &writer.finish()?)
     }
 
-    pub fn list(&self, list: List) -> Result<Index> {
-        Ok(self.index(self.require(list.name())?))
+    pub fn load_list(&self, list: DifferentialListKind) -> Result<Index> {
+        Ok(self.index(self.load_required(list.name())?))
     }
 
     fn index(&self, files: Vec<IndexFile>) -> Index {
         let workspace = self.clone();
         Index::new(files, move |name| {
             let bytes = read_bytes(&workspace.0, name, MAX_TRAILER_BYTES as u64)?;
-            bytes.ok_or_else(|| workspace.damaged(name))
+            bytes.ok_or_else(|| workspace.damaged_file_error(name))
         })
     }
 
@@ -110,7 +118,7 @@ impl Workspace {
         &self,
         lane: LaneId,
         seq: u64,
-        entries: &[Indexed],
+        entries: &[ObjectIndexEntry],
     ) -> Result<Box<dyn Written>> {
         self.0
             .write(&batch_file_name(lane, seq), &index::encode(entries)?)
@@ -121,7 +129,7 @@ impl Workspace {
     }
 
     /// The entries of the batches with these receipts. The lanes of a backup do not overlap.
-    pub(super) fn stored(&self, receipts: &[&Receipt]) -> Entries {
+    pub(super) fn stored_index_entries(&self, receipts: &[&Receipt]) -> SortedIndexEntries {
         let file = |receipt: &&Receipt| {
             let (_, last) = receipt.span.clone()?;
             Some(IndexFile {
@@ -135,32 +143,40 @@ impl Workspace {
     }
 
     /// The entries of all objects that the archive restores.
-    pub fn state(&self, receipts: &[&Receipt], is_differential: bool) -> Result<Entries> {
-        let stored = self.stored(receipts);
+    pub fn all_index_entries(
+        &self,
+        receipts: &[&Receipt],
+        is_differential: bool,
+    ) -> Result<SortedIndexEntries> {
+        let stored = self.stored_index_entries(receipts);
         if !is_differential {
             return Ok(stored);
         }
-        let unchanged = self.list(List::Unchanged)?.after(None);
+        let unchanged = self.load_list(DifferentialListKind::Unchanged)?.after(None);
         Ok(index::merged(stored, unchanged))
     }
 
-    pub(super) fn save_end(&self, state: &Trailer, changes: Option<Changes>) -> Result<()> {
+    pub(super) fn save_trailer_and_changes(
+        &self,
+        state: &Trailer,
+        changes: Option<Changes>,
+    ) -> Result<()> {
         changes.map_or(Ok(()), |changes| self.save(SEALED_CHANGES_FILE, &changes))?;
         self.save(SEALED_STATE_FILE, state)
     }
 
     /// The numbers of stored, deleted and unchanged objects of the sealed differential.
     pub fn sealed_changes(&self) -> Result<Changes> {
-        self.require(SEALED_CHANGES_FILE)
+        self.load_required(SEALED_CHANGES_FILE)
     }
 
     /// The table of contents of the sealed archive.
-    pub fn sealed_state(&self) -> Result<Trailer> {
-        self.require(SEALED_STATE_FILE)
+    pub fn load_sealed_trailer(&self) -> Result<Trailer> {
+        self.load_required(SEALED_STATE_FILE)
     }
 
-    /// The readable copy of the index of an encrypted base. It is there once the archive is sealed.
-    pub fn index_copy(&self) -> PathBuf {
+    /// The path of the unencrypted copy of the index of an encrypted base. It is there once the archive is sealed.
+    pub fn index_copy_path(&self) -> PathBuf {
         self.0.path(INDEX_COPY_FOLDER)
     }
 }

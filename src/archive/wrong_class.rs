@@ -63,7 +63,7 @@ impl ClassCounts {
     }
 
     /// The objects that belong to another collection than `own`.
-    pub fn wrong_class(mut self, own: &CollectionName) -> WrongClass {
+    pub fn summarize_other_classes(mut self, own: &CollectionName) -> WrongClassSummary {
         self.by_name.remove(own);
         let count = self.others + self.by_name.values().sum::<u64>();
         let named = self.by_name.iter().take(MAX_NAMES_IN_MESSAGE);
@@ -79,7 +79,7 @@ impl ClassCounts {
         if rest > 0 {
             words.push(format!("others ({rest})"));
         }
-        WrongClass {
+        WrongClassSummary {
             count,
             own: own.clone(),
             words: words.join(", "),
@@ -88,15 +88,15 @@ impl ClassCounts {
 }
 
 /// The number of objects that belong to another collection than the document's, with the names of their collections.
-pub(super) struct WrongClass {
+pub(super) struct WrongClassSummary {
     pub count: u64,
     own: CollectionName,
     words: String,
 }
 
-impl WrongClass {
+impl WrongClassSummary {
     /// A warning about objects of other collections, if there are any.
-    pub fn doubt(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<String> {
         let count = self.count;
         let own = &self.own;
         let words = &self.words;
@@ -106,24 +106,24 @@ impl WrongClass {
     }
 
     /// Refuses a document with `objects` objects if none belongs to the collection that it defines.
-    pub fn refuse_all_of(&self, objects: u64) -> Result<()> {
+    pub fn refuse_if_all_wrong(&self, objects: u64) -> Result<()> {
         if self.count == 0 || self.count < objects {
             return Ok(());
         }
         let own = &self.own;
         let words = &self.words;
-        Err(self.refusal(format!(
+        Err(self.wrong_class_error(format!(
             "no object belongs to collection `{own}`; they belong to {words}"
         )))
     }
 
     /// Refuses a document with any object of another collection.
     pub fn refuse_any(&self) -> Result<()> {
-        self.doubt()
-            .map_or(Ok(()), |doubt| Err(self.refusal(doubt)))
+        self.warning()
+            .map_or(Ok(()), |doubt| Err(self.wrong_class_error(doubt)))
     }
 
-    fn refusal(&self, what: String) -> Error {
+    fn wrong_class_error(&self, what: String) -> Error {
         Error::new(Kind::Incompatible, what).with_hint(format!(
             "if they belong to `{}`, correct or remove the `class` of the objects",
             self.own

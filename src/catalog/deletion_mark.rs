@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
 use crate::error::Result;
-use crate::storage::small_file::{SMALL_FILE_BYTES, rfc3339};
+use crate::storage::small_file::{MAX_SMALL_FILE_BYTES, rfc3339};
 use crate::storage::{MANIFEST, Storage};
 
 /// The time within which a prune deletes an archive after it has announced the deletion. An older announcement, or an
@@ -18,7 +18,7 @@ pub(super) const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(10
 /// The mark of an archive whose deletion has begun.
 pub(super) const DELETED: HiddenRecord<DeletionMark> = HiddenRecord {
     file: HiddenFile { suffix: "deleted" },
-    max_bytes: SMALL_FILE_BYTES,
+    max_bytes: MAX_SMALL_FILE_BYTES,
     is_known_version: |it| it.version == 1,
     if_damaged: IfDamaged::Ignore,
 };

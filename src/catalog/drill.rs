@@ -11,14 +11,14 @@ use super::entry::split_collection_from_archive_name;
 use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged, hidden_prefix};
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::small_file::{SMALL_FILE_BYTES, rfc3339};
+use crate::storage::small_file::{MAX_SMALL_FILE_BYTES, rfc3339};
 
 /// The result of the last drill of an archive.
 const DRILLED: HiddenRecord<DrillMark> = HiddenRecord {
     file: HiddenFile {
         suffix: "drilled.json",
     },
-    max_bytes: SMALL_FILE_BYTES,
+    max_bytes: MAX_SMALL_FILE_BYTES,
     is_known_version: |it| it.version == DrillMark::VERSION,
     if_damaged: IfDamaged::Ignore,
 };

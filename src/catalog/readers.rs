@@ -17,7 +17,7 @@ use super::deletion_mark::{DELETION_TIMEOUT, archive_exists};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::printed;
 use crate::storage::Storage;
-use crate::storage::small_file::{read, rfc3339, to_bytes};
+use crate::storage::small_file::{read_json_if_valid, rfc3339, to_bytes};
 use crate::sync::Heartbeat;
 
 /// How often the reader of an archive rewrites the file that protects the archive from a prune. The interval is much
@@ -200,7 +200,8 @@ pub fn reader_of(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result
             continue;
         }
         // `None` if the file is not completely written yet, or is gone by now.
-        let note: Option<ReaderOrPruneFile> = read(storage, &format!("{folder}/{name}"))?;
+        let note: Option<ReaderOrPruneFile> =
+            read_json_if_valid(storage, &format!("{folder}/{name}"))?;
         match note {
             Some(note) if note.until < now => {}
             Some(note) => return Ok(Some(note.reader)),
@@ -266,7 +267,8 @@ pub(super) fn is_deletion_announced(
         if !name.starts_with(PRUNE_PREFIX) || names.contains(&format!("{name}{WITHDRAWN_SUFFIX}")) {
             continue;
         }
-        let note: Option<ReaderOrPruneFile> = read(storage, &format!("{folder}/{name}"))?;
+        let note: Option<ReaderOrPruneFile> =
+            read_json_if_valid(storage, &format!("{folder}/{name}"))?;
         let left = note.map(|note| note.until.duration_since(now));
         if left.is_some_and(|left| left.is_positive() && left < MAX_ANNOUNCEMENT_VALIDITY) {
             return Ok(true);

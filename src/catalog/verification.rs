@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::small_file::{SMALL_FILE_BYTES, rfc3339};
+use crate::storage::small_file::{MAX_SMALL_FILE_BYTES, rfc3339};
 
 /// The result of the last verification of an archive.
 pub(crate) const VERIFIED: HiddenRecord<Verification> = HiddenRecord {
     file: HiddenFile {
         suffix: "verified.json",
     },
-    max_bytes: SMALL_FILE_BYTES,
+    max_bytes: MAX_SMALL_FILE_BYTES,
     is_known_version: |it| it.version == 1,
     if_damaged: IfDamaged::Ignore,
 };

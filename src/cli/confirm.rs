@@ -15,7 +15,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 
 /// The maximum length of an answer; no name is longer.
-const LONGEST_ANSWER: u64 = 4096;
+const MAX_ANSWER_BYTES: u64 = 4096;
 
 /// How questions are answered in this run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,12 +51,12 @@ impl Input {
     }
 
     // `None` at the end of input or after a failed read.
-    pub(crate) fn line(&self) -> Option<String> {
+    pub(crate) fn read_answer_line(&self) -> Option<String> {
         let mut reader = self.reader.lock().ok()?;
         let mut line = String::new();
         let read = reader
             .by_ref()
-            .take(LONGEST_ANSWER)
+            .take(MAX_ANSWER_BYTES)
             .read_line(&mut line)
             .ok()?;
         (read > 0).then(|| line.trim_end_matches(['\n', '\r']).to_owned())
@@ -83,8 +83,8 @@ impl Confirmer {
             return Ok(());
         }
         let question = format!("To continue, type the name of the collection ({collection})");
-        self.ask(plan, &question, "--force")?;
-        match self.input.line() {
+        self.show_plan_and_question(plan, &question, "--force")?;
+        match self.input.read_answer_line() {
             Some(answer) if answer == collection => Ok(()),
             Some(_) => Err(
                 declined_error(&format!("the answer was not `{collection}`"))
@@ -97,23 +97,24 @@ impl Confirmer {
 
     /// Shows the plan and waits for `yes`; `flag` is the one that confirms in advance.
     pub fn agree(&self, plan: &Plan, question: &str, flag: &str) -> Result<()> {
-        self.ask(plan, &format!("{question} To continue, type yes"), flag)?;
-        match self.input.line() {
+        self.show_plan_and_question(plan, &format!("{question} To continue, type yes"), flag)?;
+        match self.input.read_answer_line() {
             Some(answer) if answer.eq_ignore_ascii_case("yes") => Ok(()),
             _ => Err(declined_error("the answer was not yes")
                 .with_hint(format!("pass {flag} to confirm in advance"))),
         }
     }
 
-    /// Shows the plan and the question, also if nobody can answer it.
-    fn ask(&self, plan: &Plan, question: &str, flag: &str) -> Result<()> {
+    /// Shows the plan and the question, then fails if nobody can answer. Does not read the answer.
+    fn show_plan_and_question(&self, plan: &Plan, question: &str, flag: &str) -> Result<()> {
         self.out.line(&render_plan(plan, self.out.paint()));
         let why = if self.policy.no_input {
             "--no-input is set"
         } else if !self.input.is_terminal {
             "standard input is not a terminal"
         } else {
-            self.out.text(&self.out.fitted(&format!("{question}: ")));
+            self.out
+                .text(&self.out.wrap_to_terminal_width(&format!("{question}: ")));
             return Ok(());
         };
         self.out.line(&format!("no terminal to ask: {question}"));

@@ -33,7 +33,7 @@ pub fn duration(time: Duration) -> String {
 }
 
 /// A time in a sentence: `2026-02-01 10:30:05 UTC`.
-pub(super) fn time(time: Timestamp) -> String {
+pub(super) fn format_utc_time(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 

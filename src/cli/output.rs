@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use crate::cli::spool::{Spool, Spooled};
+use crate::cli::spool::{BackgroundOutputQueue, QueuedOutputWriter};
 use crate::cli::wrap::wrapped;
 use crate::error::{IoContext, Result};
 use crate::sync::Mutex;
@@ -50,35 +50,35 @@ impl Paint {
 
     /// Errors: red.
     pub fn bad(self, text: &str) -> String {
-        self.with("1;31", text)
+        self.with_ansi_code("1;31", text)
     }
 
     /// Warnings: yellow.
     pub fn doubtful(self, text: &str) -> String {
-        self.with("1;33", text)
+        self.with_ansi_code("1;33", text)
     }
 
     /// Success: green.
     pub fn good(self, text: &str) -> String {
-        self.with("1;32", text)
+        self.with_ansi_code("1;32", text)
     }
 
     /// Hints: cyan.
     pub fn helpful(self, text: &str) -> String {
-        self.with("1;36", text)
+        self.with_ansi_code("1;36", text)
     }
 
     /// The text in front of a progress bar: bold blue.
     pub fn description(self, text: &str) -> String {
-        self.with("1;34", text)
+        self.with_ansi_code("1;34", text)
     }
 
     /// Names and headings: bold.
     pub fn strong(self, text: &str) -> String {
-        self.with("1", text)
+        self.with_ansi_code("1", text)
     }
 
-    fn with(self, code: &str, text: &str) -> String {
+    fn with_ansi_code(self, code: &str, text: &str) -> String {
         if self.is_on {
             format!("\u{1b}[{code}m{text}\u{1b}[0m")
         } else {
@@ -94,7 +94,7 @@ pub struct Out {
     paint: Paint,
     /// The width of the terminal, if the stream is one.
     width: Option<usize>,
-    spool: Option<&'static Spool>,
+    spool: Option<&'static BackgroundOutputQueue>,
 }
 
 impl Out {
@@ -109,7 +109,7 @@ impl Out {
     }
 
     /// Creates a stream for a writer that adds the time to each line itself, and has no limit for the length of a line.
-    pub(super) fn undated(writer: Arc<Mutex<dyn Write + Send>>) -> Self {
+    pub(super) fn without_timestamps_or_wrapping(writer: Arc<Mutex<dyn Write + Send>>) -> Self {
         Out {
             width: Some(usize::MAX),
             ..Out::new(writer, Paint::OFF)
@@ -118,20 +118,24 @@ impl Out {
 
     /// The process's standard output.
     pub fn stdout(paint: Paint) -> Self {
-        Out::of_process(std::io::stdout(), paint, true)
+        Out::from_standard_stream(std::io::stdout(), paint, true)
     }
 
     /// The process's standard error.
     pub fn stderr(paint: Paint) -> Self {
-        Out::of_process(std::io::stderr(), paint, false)
+        Out::from_standard_stream(std::io::stderr(), paint, false)
     }
 
-    fn of_process(stream: impl Write + AsFd + Send + 'static, paint: Paint, is_data: bool) -> Self {
+    fn from_standard_stream(
+        stream: impl Write + AsFd + Send + 'static,
+        paint: Paint,
+        is_data: bool,
+    ) -> Self {
         let size = rustix::termios::tcgetwinsize(&stream);
-        let spool = Spool::of(&stream);
+        let spool = BackgroundOutputQueue::of(&stream);
         Out {
             writer: match spool {
-                Some(spool) => Arc::new(Mutex::new(Spooled { spool, is_data })),
+                Some(spool) => Arc::new(Mutex::new(QueuedOutputWriter { spool, is_data })),
                 None => Arc::new(Mutex::new(stream)),
             },
             paint,
@@ -141,12 +145,12 @@ impl Out {
     }
 
     /// True if the reader is so far behind that lines of progress should be skipped.
-    pub(super) fn is_behind(&self) -> bool {
+    pub(super) fn has_large_backlog(&self) -> bool {
         self.spool.is_some_and(|it| it.backlog() > 64 << 10)
     }
 
     /// Human text as [`Out::line`] writes it: on a terminal, long lines are broken between words.
-    pub(super) fn fitted(&self, text: &str) -> String {
+    pub(super) fn wrap_to_terminal_width(&self, text: &str) -> String {
         self.width
             .map_or_else(|| text.to_owned(), |it| wrapped(text, it))
     }
@@ -171,7 +175,7 @@ impl Out {
 
     /// Writes a line of human text. Failures are ignored.
     pub fn line(&self, text: &str) {
-        let _ = self.write(&(self.fitted(text) + "\n"));
+        let _ = self.write(&(self.wrap_to_terminal_width(text) + "\n"));
     }
 
     /// Writes human text without a line end, such as a question.

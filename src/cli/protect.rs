@@ -3,7 +3,7 @@
 //! Only the name counts, both as typed and behind an alias: check again after an alias is resolved. `--force` answers
 //! questions, but does not disable the protection.
 
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::Result;
 pub use crate::model::matches_glob;
 use crate::model::{is_meant, without_namespace};
@@ -30,7 +30,10 @@ pub fn refuse_protected(name: &str, profile: &[String]) -> Result<()> {
     } else {
         "to allow it, remove the pattern from the `protect` list of the profile"
     };
-    Err(refused(format!("collection `{name}` is protected by `{pattern}`")).with_hint(hint))
+    Err(
+        usage_error_nothing_changed(format!("collection `{name}` is protected by `{pattern}`"))
+            .with_hint(hint),
+    )
 }
 
 #[cfg(test)]

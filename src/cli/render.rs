@@ -123,11 +123,11 @@ pub fn render_differences(asked: &Identity, unfinished: &Identity) -> String {
     let rows = asked
         .differences(unfinished)
         .into_iter()
-        .map(|(name, ours, theirs)| vec![name, shown(&ours), shown(&theirs)]);
+        .map(|(name, ours, theirs)| vec![name, cleaned_or_dash(&ours), cleaned_or_dash(&theirs)]);
     render_table(&["", "this command", "unfinished job"], rows, &[])
 }
 
-fn shown(value: &str) -> String {
+fn cleaned_or_dash(value: &str) -> String {
     if value.is_empty() {
         "-".to_owned()
     } else {
@@ -172,11 +172,11 @@ pub fn render_summary(
     took: Duration,
     paint: Paint,
 ) -> String {
-    let objects = objects_of_result(summary.tally.accepted, kept);
+    let objects = result_object_count_text(summary.tally.accepted, kept);
     render_result(
         &kind.to_string(),
         &format!("`{subject}`"),
-        &figures_of_result(kind, objects, &summary.tally, took),
+        &summary_line_parts(kind, objects, &summary.tally, took),
         summary,
         paint,
     )
@@ -184,12 +184,12 @@ pub fn render_summary(
 
 /// The size that the result of a job shows. Only a backup has one: other jobs count the bytes that they have sent, which
 /// would read as the size of the data.
-pub(crate) fn size_of_result(kind: JobKind, bytes: u64) -> Option<String> {
+pub(crate) fn size_text_if_backup(kind: JobKind, bytes: u64) -> Option<String> {
     (kind == JobKind::Backup && bytes > 0).then(|| numbers::bytes(bytes))
 }
 
 /// The text with the number of objects of a finished job, of which earlier attempts have `kept` some.
-pub(crate) fn objects_of_result(objects: u64, kept: &Tally) -> String {
+pub(crate) fn result_object_count_text(objects: u64, kept: &Tally) -> String {
     let all = counted(objects, "object");
     match kept.accepted {
         0 => all,
@@ -198,7 +198,7 @@ pub(crate) fn objects_of_result(objects: u64, kept: &Tally) -> String {
 }
 
 /// The figures in the summary line of a finished job: its `objects`, any rejects, the size of a backup, and the time.
-pub(crate) fn figures_of_result(
+pub(crate) fn summary_line_parts(
     kind: JobKind,
     objects: String,
     tally: &Tally,
@@ -208,7 +208,7 @@ pub(crate) fn figures_of_result(
     if tally.rejected > 0 {
         figures.push(format!("{} rejected", grouped(tally.rejected)));
     }
-    figures.extend(size_of_result(kind, tally.bytes));
+    figures.extend(size_text_if_backup(kind, tally.bytes));
     figures.push(numbers::duration(took));
     figures
 }

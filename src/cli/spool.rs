@@ -22,10 +22,10 @@ const READER_WAIT_BUDGET: Duration = Duration::from_millis(250);
 const MAX_QUEUED_BYTES: usize = 16 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-static SPOOLS: OnceLock<Vec<Arc<Spool>>> = OnceLock::new();
+static SPOOLS: OnceLock<Vec<Arc<BackgroundOutputQueue>>> = OnceLock::new();
 
 /// The text that waits for one terminal or pipe.
-pub(super) struct Spool {
+pub(super) struct BackgroundOutputQueue {
     file: Stat,
     queue: Mutex<Queue>,
     changed: Condvar,
@@ -44,9 +44,12 @@ struct Queue {
 /// Starts the threads. The process must call [`flush`] before it exits.
 pub(super) fn start() {
     SPOOLS.get_or_init(|| {
-        let mut all = Vec::from_iter(Spool::start(std::io::stderr()));
-        if !all.iter().any(|it| it.serves(std::io::stdout())) {
-            all.extend(Spool::start(std::io::stdout()));
+        let mut all = Vec::from_iter(BackgroundOutputQueue::start(std::io::stderr()));
+        if !all
+            .iter()
+            .any(|it| it.writes_to_same_file(std::io::stdout()))
+        {
+            all.extend(BackgroundOutputQueue::start(std::io::stdout()));
         }
         all
     });
@@ -63,17 +66,17 @@ pub(super) fn flush(is_late: impl Fn() -> bool) -> bool {
     all().all(|it| it.queue.lock().data_bytes == 0)
 }
 
-impl Spool {
+impl BackgroundOutputQueue {
     /// The spool of the terminal or pipe that `stream` leads to; `None` if the stream is written directly.
-    pub fn of(stream: impl AsFd) -> Option<&'static Spool> {
+    pub fn of(stream: impl AsFd) -> Option<&'static BackgroundOutputQueue> {
         SPOOLS
             .get()?
             .iter()
-            .find(|it| it.serves(&stream))
+            .find(|it| it.writes_to_same_file(&stream))
             .map(|it| &**it)
     }
 
-    fn start(stream: impl AsFd + Send + 'static) -> Option<Arc<Spool>> {
+    fn start(stream: impl AsFd + Send + 'static) -> Option<Arc<BackgroundOutputQueue>> {
         let file = fstat(&stream).ok()?;
         let is_pipe = matches!(
             FileType::from_raw_mode(file.st_mode),
@@ -87,7 +90,7 @@ impl Spool {
         if !is_pipe && !is_terminal {
             return None;
         }
-        let spool = Arc::new(Spool {
+        let spool = Arc::new(BackgroundOutputQueue {
             file,
             queue: Mutex::default(),
             changed: Condvar::new(),
@@ -98,7 +101,7 @@ impl Spool {
         Some(spool)
     }
 
-    fn serves(&self, stream: impl AsFd) -> bool {
+    fn writes_to_same_file(&self, stream: impl AsFd) -> bool {
         fstat(stream).is_ok_and(|it| (it.st_dev, it.st_ino) == (self.file.st_dev, self.file.st_ino))
     }
 
@@ -151,13 +154,13 @@ impl Spool {
 }
 
 /// A stream that writes through a spool, and never fails.
-pub(super) struct Spooled {
-    pub spool: &'static Spool,
+pub(super) struct QueuedOutputWriter {
+    pub spool: &'static BackgroundOutputQueue,
     /// True for standard output.
     pub is_data: bool,
 }
 
-impl Write for Spooled {
+impl Write for QueuedOutputWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.spool.push(bytes.to_vec(), self.is_data);
         Ok(bytes.len())

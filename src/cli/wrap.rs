@@ -79,7 +79,11 @@ fn wrap_line(line: &str, width: usize) -> String {
     let mut rest = line.to_owned();
     while let Some(found) = commands::first_command(&rest) {
         lines.push(wrap_words(found.before.trim_end(), indent, width));
-        lines.push(commands::lay_out(found.command, indent + 2, width));
+        lines.push(commands::wrap_shell_command(
+            found.command,
+            indent + 2,
+            width,
+        ));
         // The end of the line takes the place of the punctuation.
         let after = found.after.trim_start_matches([',', ';', ':', '.', '?']);
         rest = format!("{:indent$}{}", "", after.trim_start());

@@ -15,7 +15,7 @@ use crate::journal::StateDir;
 use crate::model::{CollectionName, Tenant};
 use crate::sandbox::{Fault, RequestInfo, Rule, Sandbox, Settings, When};
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Embedding, Index, Query, Role};
+use crate::weaviate::{Client, Embedding, Index, IndexQuery, Role};
 
 const COLLECTION: &str = "Article";
 const COPY: &str = "ArticleRestored";
@@ -429,7 +429,7 @@ async fn search_every_object(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> 
     };
     let mut found = 0;
     for among in ids.chunks(BATCH) {
-        let query = Query {
+        let query = IndexQuery {
             collection: &CollectionName::parse(COPY)?,
             tenant: &Tenant::NONE,
             index: &Index::Vector(String::new()),
@@ -438,7 +438,7 @@ async fn search_every_object(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> 
             limit: BATCH as u32,
             with_distances: false,
         };
-        found += client.hits(query).await?.len();
+        found += client.search_index(query).await?.len();
     }
     let result = format!(
         "vector searches find {} of {} objects in `{COPY}`",

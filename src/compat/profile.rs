@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::cli::config::named_profile;
-use crate::cli::config::profile::{Access, HookSettings, find};
+use crate::cli::config::find_named_or_default_profile;
+use crate::cli::config::profile::{Access, HookSettings, load_profile_and_names};
 use crate::cli::flags::Environment;
 use crate::error::Result;
 
@@ -43,7 +43,7 @@ pub fn read(
     name: &str,
     environment: &Environment,
 ) -> Result<(Option<Profile>, Vec<String>)> {
-    let (found, names) = find(path, name, environment)?;
+    let (found, names) = load_profile_and_names(path, name, environment)?;
     let profile = found.map(|stored| Profile {
         url: stored.url,
         grpc_url: stored.grpc_url,
@@ -64,5 +64,9 @@ pub fn read(
 /// The hooks of the named profile, or of the default one. A profile that cannot be read has none: the command reports
 /// the mistake when it connects.
 pub fn hooks(profile: Option<&str>, environment: &Environment) -> Option<HookSettings> {
-    Some(named_profile(profile, environment).ok()??.hooks)
+    Some(
+        find_named_or_default_profile(profile, environment)
+            .ok()??
+            .hooks,
+    )
 }

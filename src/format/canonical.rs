@@ -42,7 +42,9 @@ impl ComparisonHint {
             DataType::GeoCoordinates => ComparisonHint::Geo,
             DataType::PhoneNumber => ComparisonHint::Phone,
             DataType::BlobHash => ComparisonHint::Ignored,
-            DataType::Object => ComparisonHint::Object(ComparisonHint::all(&property.nested)),
+            DataType::Object => {
+                ComparisonHint::Object(ComparisonHint::by_property_name(&property.nested))
+            }
             DataType::Reference(targets) => {
                 let only = match &targets[..] {
                     [only] => Some(only.as_str().to_owned()),
@@ -54,7 +56,7 @@ impl ComparisonHint {
         }
     }
 
-    pub(crate) fn all(properties: &[PropertyType]) -> HashMap<String, ComparisonHint> {
+    pub(crate) fn by_property_name(properties: &[PropertyType]) -> HashMap<String, ComparisonHint> {
         properties
             .iter()
             .map(|property| (property.name.clone(), ComparisonHint::of(property)))
@@ -63,7 +65,7 @@ impl ComparisonHint {
 
     /// Adjusts the hints in `all` for a comparison with a collection whose hints are `others`. An `int` that has
     /// another type there is compared like a `number`, because the same value would otherwise have two forms.
-    pub(crate) fn align(
+    pub(crate) fn reconcile_int_hints(
         all: &mut HashMap<String, ComparisonHint>,
         others: &HashMap<String, ComparisonHint>,
     ) {
@@ -71,7 +73,7 @@ impl ComparisonHint {
             match (&mut *hint, others.get(name)) {
                 (ComparisonHint::Int, Some(ComparisonHint::Plain)) => *hint = ComparisonHint::Plain,
                 (ComparisonHint::Object(members), Some(ComparisonHint::Object(others))) => {
-                    ComparisonHint::align(members, others)
+                    ComparisonHint::reconcile_int_hints(members, others)
                 }
                 _ => {}
             }
@@ -103,7 +105,7 @@ pub(crate) struct CollectionNames {
 
 impl CollectionNames {
     /// The beacon in canonical form. NUL stands for the collection itself.
-    fn canonical(&self, beacon: &str, only: Option<&str>) -> String {
+    fn canonical_beacon(&self, beacon: &str, only: Option<&str>) -> String {
         let Some(parsed) = Beacon::parse(beacon) else {
             return beacon.to_owned();
         };
@@ -128,7 +130,7 @@ pub(crate) fn write_canonical(
     names: &CollectionNames,
 ) {
     if let Some(text) = plain_json_string(json) {
-        return CanonicalWriter { out, hint, names }.text(text);
+        return CanonicalWriter { out, hint, names }.write_text(text);
     }
     let before = out.len();
     let mut deserializer = serde_json::Deserializer::from_str(json);
@@ -152,7 +154,7 @@ struct CanonicalWriter<'a> {
 }
 
 impl CanonicalWriter<'_> {
-    fn inner<'b>(&'b mut self, hint: &'b ComparisonHint) -> CanonicalWriter<'b> {
+    fn with_hint<'b>(&'b mut self, hint: &'b ComparisonHint) -> CanonicalWriter<'b> {
         CanonicalWriter {
             out: self.out,
             hint,
@@ -160,7 +162,7 @@ impl CanonicalWriter<'_> {
         }
     }
 
-    fn number(self, number: f64) {
+    fn write_number(self, number: f64) {
         match self.hint {
             // The conversion saturates, like the server's.
             ComparisonHint::Int => self.write_tagged(b'i', &(number as i64).to_le_bytes()),
@@ -176,7 +178,7 @@ impl CanonicalWriter<'_> {
         self.out.extend_from_slice(bytes);
     }
 
-    fn text(self, text: &str) {
+    fn write_text(self, text: &str) {
         self.out.push(b's');
         match self.hint {
             ComparisonHint::Date => match text.strip_suffix("+00:00") {
@@ -184,7 +186,7 @@ impl CanonicalWriter<'_> {
                 None => write_length_prefixed(self.out, text.as_bytes()),
             },
             ComparisonHint::Beacon(only) => {
-                let beacon = self.names.canonical(text, only.as_deref());
+                let beacon = self.names.canonical_beacon(text, only.as_deref());
                 write_length_prefixed(self.out, beacon.as_bytes());
             }
             _ => write_length_prefixed(self.out, text.as_bytes()),
@@ -218,29 +220,29 @@ impl<'de> Visitor<'de> for CanonicalWriter<'_> {
     }
 
     fn visit_i64<E>(self, value: i64) -> Result<(), E> {
-        self.number(value as f64);
+        self.write_number(value as f64);
         Ok(())
     }
 
     fn visit_u64<E>(self, value: u64) -> Result<(), E> {
-        self.number(value as f64);
+        self.write_number(value as f64);
         Ok(())
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<(), E> {
-        self.number(value);
+        self.write_number(value);
         Ok(())
     }
 
     fn visit_str<E>(self, value: &str) -> Result<(), E> {
-        self.text(value);
+        self.write_text(value);
         Ok(())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut seq: A) -> Result<(), A::Error> {
         self.out.push(b'[');
         let hint = self.hint;
-        while seq.next_element_seed(self.inner(hint))?.is_some() {}
+        while seq.next_element_seed(self.with_hint(hint))?.is_some() {}
         self.out.push(b']');
         Ok(())
     }

@@ -90,9 +90,9 @@ impl Codec {
     pub fn stored_length(self, length: usize) -> usize {
         match self {
             Codec::None => length,
-            Codec::Gzip => length + 18 + 5 * length.div_ceil(GZIP_BLOCK).max(1),
-            Codec::Zstd => length + 6 + 3 * length.div_ceil(ZSTD_BLOCK).max(1),
-            Codec::Lz4 => length + 11 + 4 * length.div_ceil(LZ4_BLOCK),
+            Codec::Gzip => length + 18 + 5 * length.div_ceil(MAX_GZIP_BLOCK_BYTES).max(1),
+            Codec::Zstd => length + 6 + 3 * length.div_ceil(MAX_ZSTD_BLOCK_BYTES).max(1),
+            Codec::Lz4 => length + 11 + 4 * length.div_ceil(MAX_LZ4_BLOCK_BYTES),
         }
     }
 
@@ -107,11 +107,11 @@ impl Codec {
 }
 
 // The maximum size of an uncompressed block in each format.
-const GZIP_BLOCK: usize = 0xffff;
-const ZSTD_BLOCK: usize = 128 << 10;
-const LZ4_BLOCK: usize = 4 << 20;
+const MAX_GZIP_BLOCK_BYTES: usize = 0xffff;
+const MAX_ZSTD_BLOCK_BYTES: usize = 128 << 10;
+const MAX_LZ4_BLOCK_BYTES: usize = 4 << 20;
 
-fn blocks(text: &[u8], size: usize) -> impl Iterator<Item = (bool, &[u8])> {
+fn blocks_with_last_flag(text: &[u8], size: usize) -> impl Iterator<Item = (bool, &[u8])> {
     // An empty text still has one block.
     let count = text.len().div_ceil(size).max(1);
     (0..count).map(move |index| {
@@ -123,7 +123,7 @@ fn blocks(text: &[u8], size: usize) -> impl Iterator<Item = (bool, &[u8])> {
 /// The gzip format (RFC 1952) with uncompressed blocks (RFC 1951).
 fn uncompressed_gzip_frame(text: &[u8]) -> Vec<u8> {
     let mut out = vec![0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
-    for (is_last, block) in blocks(text, GZIP_BLOCK) {
+    for (is_last, block) in blocks_with_last_flag(text, MAX_GZIP_BLOCK_BYTES) {
         let length = block.len() as u16;
         out.push(u8::from(is_last));
         out.extend_from_slice(&length.to_le_bytes());
@@ -139,7 +139,7 @@ fn uncompressed_gzip_frame(text: &[u8]) -> Vec<u8> {
 fn uncompressed_zstd_frame(text: &[u8]) -> Vec<u8> {
     let mut out = ZSTD_MAGIC.to_vec();
     out.extend_from_slice(&[0x00, 0x38]);
-    for (is_last, block) in blocks(text, ZSTD_BLOCK) {
+    for (is_last, block) in blocks_with_last_flag(text, MAX_ZSTD_BLOCK_BYTES) {
         let header = (block.len() as u32) << 3 | u32::from(is_last);
         out.extend_from_slice(&header.to_le_bytes()[..3]);
         out.extend_from_slice(block);
@@ -152,7 +152,7 @@ fn uncompressed_zstd_frame(text: &[u8]) -> Vec<u8> {
 fn uncompressed_lz4_frame(text: &[u8]) -> Vec<u8> {
     let mut out = LZ4_MAGIC.to_vec();
     out.extend_from_slice(&[0x60, 0x70, 0x73]);
-    for block in text.chunks(LZ4_BLOCK) {
+    for block in text.chunks(MAX_LZ4_BLOCK_BYTES) {
         out.extend_from_slice(&(block.len() as u32 | 1 << 31).to_le_bytes());
         out.extend_from_slice(block);
     }
@@ -197,10 +197,10 @@ impl Encoder {
         if text.is_empty() {
             return Ok(());
         }
-        self.add(text, out).map_err(cannot_compress)
+        self.compress_piece(text, out).map_err(cannot_compress)
     }
 
-    fn add(&mut self, text: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+    fn compress_piece(&mut self, text: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
         self.has_begun = true;
         match &mut self.inner {
             EncoderState::None => out.extend_from_slice(text),
@@ -226,13 +226,13 @@ impl Encoder {
 
     /// Completes the current frame and appends the rest of it to `out`. Without any text it appends an empty frame.
     pub fn finish(&mut self, out: &mut Vec<u8>) -> Result<()> {
-        self.end(out).map_err(cannot_compress)
+        self.finish_frame(out).map_err(cannot_compress)
     }
 
-    fn end(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
+    fn finish_frame(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
         if !mem::take(&mut self.has_begun) {
             // Without a write, lz4 would not start a frame.
-            self.add(b"", out)?;
+            self.compress_piece(b"", out)?;
             self.has_begun = false;
         }
         match &mut self.inner {

@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::values::cells::{Origin, ValueConversion};
+use super::values::cells::{ValueConversion, ValueOrigin};
 use super::values::json::{JsonObjectWriter, elements_of, members_of};
 use crate::error::Result;
 use crate::model::{Key, PropertyType, Times};
@@ -39,7 +39,7 @@ pub(crate) enum PropertyChange {
 /// The changes that are applied to each object of a source. Properties and vectors that are not listed stay as they
 /// are.
 #[derive(Debug, Default)]
-pub(crate) struct Conversion {
+pub(crate) struct ObjectConversion {
     pub properties: PropertyChanges,
     /// The new names of vectors; `None` for one that is dropped. The unnamed vector has an empty name.
     pub vectors: BTreeMap<String, Option<String>>,
@@ -47,7 +47,7 @@ pub(crate) struct Conversion {
     pub coerce_dates: bool,
 }
 
-impl Conversion {
+impl ObjectConversion {
     /// The conversion that drops the nested members among these paths, such as `meta.source`; `None` if there are none.
     pub fn dropping_nested(paths: &BTreeSet<String>) -> Option<Self> {
         fn drop_in(changes: &mut PropertyChanges, path: &str) {
@@ -65,7 +65,7 @@ impl Conversion {
                 drop_in(members, rest);
             }
         }
-        let mut conversion = Conversion::default();
+        let mut conversion = ObjectConversion::default();
         for path in paths.iter().filter(|it| it.contains('.')) {
             drop_in(&mut conversion.properties, path);
         }
@@ -73,7 +73,7 @@ impl Conversion {
     }
 
     /// Maps the name of a vector after the conversion back to its name in the source.
-    pub fn vector_in_source<'a>(&'a self, name: &'a str) -> &'a str {
+    pub fn vector_name_in_source<'a>(&'a self, name: &'a str) -> &'a str {
         let mut all = self.vectors.iter();
         let found = all.find(|(_, new)| new.as_deref() == Some(name));
         found.map_or(name, |(old, _)| old)
@@ -98,7 +98,7 @@ impl Conversion {
     }
 
     /// The new name and value of a property; `None` if it has no value any more.
-    fn property<'a>(
+    fn convert_property<'a>(
         &self,
         change: &'a PropertyChange,
         old: &str,
@@ -119,29 +119,35 @@ impl Conversion {
         };
         let mut value = Cow::Borrowed(json);
         if !members.is_empty() {
-            value = Cow::Owned(self.members(members, json)?);
+            value = Cow::Owned(self.convert_nested_members(members, json)?);
         }
         if let Some(new_type) = new_type {
             let conversion = ValueConversion {
-                origin: Origin::Property,
+                origin: ValueOrigin::Property,
                 coerce_dates: self.coerce_dates,
                 vector_type: None,
                 is_of_server: true,
                 depth: 0,
             };
-            let converted = conversion.property(&value, Some(new_type)).map_err(|why| {
-                format!(
-                    "property `{old}`{CANNOT_BECOME}{}: {why}",
-                    new_type.type_name()
-                )
-            });
+            let converted = conversion
+                .convert_to_property(&value, Some(new_type))
+                .map_err(|why| {
+                    format!(
+                        "property `{old}`{CANNOT_BECOME}{}: {why}",
+                        new_type.type_name()
+                    )
+                });
             value = Cow::Owned(converted?);
         }
         Ok((value != "null" || json == "null").then_some((name, value)))
     }
 
     /// Converts the members of an object, or of each object in a list.
-    fn members(&self, changes: &PropertyChanges, json: &str) -> Result<String, String> {
+    fn convert_nested_members(
+        &self,
+        changes: &PropertyChanges,
+        json: &str,
+    ) -> Result<String, String> {
         let one = |json: &str| {
             // The server judges a value that is not an object.
             let Ok(members) = members_of(json) else {
@@ -150,11 +156,11 @@ impl Conversion {
             let mut object = JsonObjectWriter::default();
             for (name, value) in members {
                 let Some(change) = changes.get(&*name) else {
-                    object.raw(&name, Some(value));
+                    object.add_raw_member(&name, Some(value));
                     continue;
                 };
-                if let Some((name, value)) = self.property(change, &name, value)? {
-                    object.raw(name, Some(&value));
+                if let Some((name, value)) = self.convert_property(change, &name, value)? {
+                    object.add_raw_member(name, Some(&value));
                 }
             }
             Ok(object.close())
@@ -168,14 +174,14 @@ impl Conversion {
     }
 }
 
-impl Convert for Conversion {
+impl Convert for ObjectConversion {
     fn page(self: Arc<Self>, page: Page) -> Page {
         let objects = Arc::new(ConvertedObjects(page.objects, self));
         Page { objects, ..page }
     }
 }
 
-struct ConvertedObjects(Arc<dyn Walk>, Arc<Conversion>);
+struct ConvertedObjects(Arc<dyn Walk>, Arc<ObjectConversion>);
 
 impl Walk for ConvertedObjects {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
@@ -185,7 +191,7 @@ impl Walk for ConvertedObjects {
 }
 
 struct ConvertingVisitor<'a> {
-    conversion: &'a Conversion,
+    conversion: &'a ObjectConversion,
     visit: &'a mut dyn Visit,
 }
 
@@ -201,7 +207,7 @@ impl Visit for ConvertingVisitor<'_> {
         if !self.needs_property(name) {
             return Ok(());
         }
-        match (self.conversion.property(change, name, json), change) {
+        match (self.conversion.convert_property(change, name, json), change) {
             (Ok(Some((name, value))), _) => self.visit.property(name, &value),
             (Ok(None), _) => Ok(()),
             (Err(why), PropertyChange::Kept { name, .. }) => self.visit.misfit(name, json, &why),
@@ -245,7 +251,7 @@ mod tests {
             new_type: Some(PropertyType::new("p", new_type)),
             members: PropertyChanges::new(),
         };
-        let found = Conversion::default().property(&change, "p", json)?;
+        let found = ObjectConversion::default().convert_property(&change, "p", json)?;
         Ok(found.map_or_else(String::new, |(_, value)| value.into_owned()))
     }
 

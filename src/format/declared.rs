@@ -13,16 +13,16 @@ use crate::model::{DataType, Definition, PropertyType, stored_name};
 
 /// The properties and vectors of a definition, by name.
 #[derive(Debug)]
-pub(crate) struct Declared {
+pub(crate) struct DeclaredPropertiesAndVectors {
     properties: BTreeMap<String, PropertyType>,
     named_vectors: BTreeSet<String>,
     has_unnamed_vector: bool,
 }
 
-impl Declared {
+impl DeclaredPropertiesAndVectors {
     pub fn of(definition: &Definition) -> Result<Self> {
         let vectors = definition.vectors()?;
-        let declared = Declared {
+        let declared = DeclaredPropertiesAndVectors {
             properties: BTreeMap::new(),
             // A class without named vectors always has an unnamed one, even if its definition does not say so.
             has_unnamed_vector: vectors.has_legacy || vectors.named.is_empty(),
@@ -49,7 +49,7 @@ impl Declared {
     pub fn has_path(&self, path: &str) -> bool {
         let mut names = path.split('.');
         let outermost = names.next().and_then(|name| self.property(name));
-        let innermost = outermost.and_then(|it| names.try_fold(it, member_of));
+        let innermost = outermost.and_then(|it| names.try_fold(it, nested_property));
         innermost.is_some()
     }
 
@@ -64,13 +64,13 @@ impl Declared {
     }
 }
 
-fn member_of<'a>(property: &'a PropertyType, name: &str) -> Option<&'a PropertyType> {
+fn nested_property<'a>(property: &'a PropertyType, name: &str) -> Option<&'a PropertyType> {
     property.nested.iter().find(|it| it.name == name)
 }
 
 /// The paths of the members of a value that its property does not declare, also in lists of objects. Members that are null
 /// count, because auto-schema declares them, too (seen with 1.40).
-pub(crate) fn undeclared_members(property: &PropertyType, json: &str) -> BTreeSet<String> {
+pub(crate) fn undeclared_member_paths(property: &PropertyType, json: &str) -> BTreeSet<String> {
     if property.data_type != DataType::Object {
         return BTreeSet::new();
     }
@@ -85,10 +85,10 @@ pub(crate) fn undeclared_members(property: &PropertyType, json: &str) -> BTreeSe
     let objects = elements.unwrap_or_else(|| vec![json]).into_iter();
     for (name, value) in objects.flat_map(members_of).flatten() {
         let within = |path: &str| format!("{}.{path}", property.name);
-        match member_of(property, &name) {
+        match nested_property(property, &name) {
             Some(member) => {
                 paths.extend(
-                    undeclared_members(member, value)
+                    undeclared_member_paths(member, value)
                         .iter()
                         .map(|it| within(it)),
                 );
@@ -103,10 +103,10 @@ pub(crate) fn undeclared_members(property: &PropertyType, json: &str) -> BTreeSe
 mod tests {
     use super::*;
 
-    fn declared() -> Declared {
+    fn declared() -> DeclaredPropertiesAndVectors {
         let text = r#"{"class":"A","properties":[{"name":"t","dataType":["text"]},{"name":"o","dataType":["object[]"],
             "nestedProperties":[{"name":"in","dataType":["object"],"nestedProperties":[{"name":"p","dataType":["text"]}]}]}]}"#;
-        Declared::of(&Definition::parse(text.to_owned()).unwrap()).unwrap()
+        DeclaredPropertiesAndVectors::of(&Definition::parse(text.to_owned()).unwrap()).unwrap()
     }
 
     #[test]
@@ -124,7 +124,7 @@ mod tests {
             ("o", r#""no object""#, ""),
             ("t", r#"{"a":1}"#, ""),
         ] {
-            let found = undeclared_members(declared.property(name).unwrap(), value);
+            let found = undeclared_member_paths(declared.property(name).unwrap(), value);
             assert!(found.iter().all(|path| !declared.has_path(path)), "{value}");
             assert_eq!(Vec::from_iter(found).join(" "), expected, "{value}");
         }

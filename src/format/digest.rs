@@ -37,7 +37,7 @@ impl Shape {
     /// this definition to those of the other collection. The collection's own name never matters.
     pub fn renamed(definition: &Definition, others: Renames) -> Result<Arc<Self>> {
         let own = definition.name()?.as_str().to_owned();
-        let hints = ComparisonHint::all(&definition.properties()?);
+        let hints = ComparisonHint::by_property_name(&definition.properties()?);
         Ok(Arc::new(Shape {
             names: CollectionNames { own, others },
             hints,
@@ -47,7 +47,10 @@ impl Shape {
     }
 
     /// Like [`Shape::renamed`], for objects that are compared as a collection with this definition would store them.
-    pub(crate) fn stored(definition: &Definition, others: Renames) -> Result<Arc<Self>> {
+    pub(crate) fn as_stored_by_server(
+        definition: &Definition,
+        others: Renames,
+    ) -> Result<Arc<Self>> {
         let vectors = definition.vectors()?;
         let is_sole = !vectors.has_legacy && vectors.named.len() == 1;
         let mut shape = Shape::renamed(definition, others)?;
@@ -58,9 +61,9 @@ impl Shape {
     }
 
     /// Copies this shape and adjusts it for a comparison with `other`, where a property may have another numeric type.
-    pub(crate) fn aligned_with(&self, other: &Shape) -> Arc<Self> {
+    pub(crate) fn with_numeric_types_aligned(&self, other: &Shape) -> Arc<Self> {
         let mut hints = self.hints.clone();
-        ComparisonHint::align(&mut hints, &other.hints);
+        ComparisonHint::reconcile_int_hints(&mut hints, &other.hints);
         Arc::new(Shape {
             names: self.names.clone(),
             hints,
@@ -70,11 +73,11 @@ impl Shape {
     }
 
     /// The name under which the server stores a vector; empty for the unnamed one.
-    pub(crate) fn vector_name<'a>(&'a self, name: Option<&'a str>) -> &'a str {
+    pub(crate) fn stored_vector_name<'a>(&'a self, name: Option<&'a str>) -> &'a str {
         name.or(self.sole_vector.as_deref()).unwrap_or_default()
     }
 
-    pub(super) fn hint(&self, property: &str) -> &ComparisonHint {
+    pub(super) fn comparison_hint(&self, property: &str) -> &ComparisonHint {
         self.hints.get(property).unwrap_or(&ComparisonHint::Plain)
     }
 
@@ -157,7 +160,7 @@ impl Digester {
         vector_tally_mut(&mut self.vectors, name, dimensions).count += 1;
     }
 
-    fn sort(&mut self) {
+    fn sort_members_by_name(&mut self) {
         let body = &self.body;
         let name = |member: &(Range<usize>, Range<usize>)| &body[member.0.clone()];
         // Names usually differ in their first bytes, so a loop is faster than a call of memcmp.
@@ -202,7 +205,7 @@ impl Visit for Digester {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        let hint = self.shape.hint(name);
+        let hint = self.shape.comparison_hint(name);
         if matches!(hint, ComparisonHint::Ignored) || json.trim_ascii() == "null" {
             return Ok(());
         }
@@ -238,7 +241,7 @@ impl Visit for Digester {
             .key
             .take()
             .ok_or_else(|| Error::new(Kind::Failed, "an object ended without a start"))?;
-        self.sort();
+        self.sort_members_by_name();
         self.last = *blake3::hash(&self.body).as_bytes();
         let digest = Digest(self.last);
         self.tallies

@@ -91,7 +91,7 @@ impl LineWriter {
         self.is_first = true;
     }
 
-    fn begin_vectors(&mut self, name: Option<&str>) {
+    fn write_vector_key(&mut self, name: Option<&str>) {
         match name {
             None => {
                 self.unnamed.clear();
@@ -161,7 +161,7 @@ impl Visit for LineWriter {
         if is_absent {
             return Ok(());
         }
-        self.begin_vectors(name);
+        self.write_vector_key(name);
         let out = if name.is_none() {
             &mut self.unnamed
         } else {

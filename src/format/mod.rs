@@ -24,14 +24,14 @@ pub(crate) mod values;
 mod vector;
 
 pub use codec::{Codec, Encoder, SEPARATOR};
-pub(crate) use conversion::{Conversion, PropertyChange, PropertyChanges};
-pub(crate) use declared::{Declared, undeclared_members};
+pub(crate) use conversion::{ObjectConversion, PropertyChange, PropertyChanges};
+pub(crate) use declared::{DeclaredPropertiesAndVectors, undeclared_member_paths};
 pub use decode::{Decoder, decode_damaged, decode_exact};
 pub use digest::{Both, Digester, Shape};
 pub use line::{Framing, LineWriter, Vectors};
 pub use object_diff::{ContentCollector, ObjectContent, Part};
-pub(crate) use packed_keys::PackedKeys;
-pub(crate) use read::PlainLines;
+pub(crate) use packed_keys::KeySequenceCodec;
+pub(crate) use read::InMemoryLineReader;
 pub use read::{LineSplitter, Lines, MAX_LINE, Record};
 pub use scan::Scanner;
 pub(crate) use scan::unreadable_text;

@@ -1,8 +1,8 @@
 //! Finds the parts in which two objects differ.
 //!
-//! A digest tells that two objects differ; a [`ObjectContent`] tells where. Both use the same canonical forms, so objects
-//! with equal digests have no differing parts. Objects with different digests have at least one, unless a name occurs
-//! twice.
+//! A digest tells that two objects differ; an [`ObjectContent`] tells where. Both use the same canonical forms, so
+//! objects with equal digests have no differing parts. Objects with different digests have at least one, unless a name
+//! occurs twice.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,12 +23,12 @@ const CONTEXT_CHARS: usize = 16;
 /// The properties and vectors of one object.
 #[derive(Debug, Default)]
 pub struct ObjectContent {
-    properties: BTreeMap<String, Value>,
+    properties: BTreeMap<String, ComparablePropertyValue>,
     vectors: BTreeMap<Option<String>, VectorContent>,
 }
 
 #[derive(Debug)]
-struct Value {
+struct ComparablePropertyValue {
     json: String,
     canonical: Vec<u8>,
 }
@@ -102,8 +102,8 @@ impl fmt::Display for Part {
                 write!(
                     f,
                     "[{index}] {} in A, {} in B",
-                    format_with_bits(*one),
-                    format_with_bits(*two)
+                    format_f32_with_hex_bits(*one),
+                    format_f32_with_hex_bits(*two)
                 )
             }
         }
@@ -118,7 +118,7 @@ fn write_vector_label(f: &mut fmt::Formatter<'_>, name: &Option<String>) -> fmt:
 }
 
 /// Formats an f32 with its bits in hexadecimal, because two different NaN values look the same as text.
-fn format_with_bits(bits: u32) -> String {
+fn format_f32_with_hex_bits(bits: u32) -> String {
     format!("{:?} (0x{bits:08x})", f32::from_bits(bits))
 }
 
@@ -149,10 +149,17 @@ fn join_by_name<'a, K: Ord, V>(
         .map(|name| (name, one.get(name), two.get(name)))
 }
 
-fn property_difference(name: &str, one: Option<&Value>, two: Option<&Value>) -> Part {
-    let text = |value: Option<&Value>| value.map_or("", |value| value.json.as_str()).to_owned();
+fn property_difference(
+    name: &str,
+    one: Option<&ComparablePropertyValue>,
+    two: Option<&ComparablePropertyValue>,
+) -> Part {
+    let text = |value: Option<&ComparablePropertyValue>| {
+        value.map_or("", |value| value.json.as_str()).to_owned()
+    };
     let from = first_difference(&text(one), &text(two));
-    let shown = |value: Option<&Value>| value.map(|value| excerpt(&value.json, from));
+    let shown =
+        |value: Option<&ComparablePropertyValue>| value.map(|value| excerpt(&value.json, from));
     Part::Property {
         name: name.to_owned(),
         one: shown(one),
@@ -275,7 +282,7 @@ impl<W: Fn(&Key) -> bool> Visit for ContentCollector<W> {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        let hint = self.shape.hint(name);
+        let hint = self.shape.comparison_hint(name);
         if self.key.is_none()
             || matches!(hint, ComparisonHint::Ignored)
             || json.trim_ascii() == "null"
@@ -287,7 +294,7 @@ impl<W: Fn(&Key) -> bool> Visit for ContentCollector<W> {
         let json = json.to_owned();
         self.current
             .properties
-            .insert(name.to_owned(), Value { json, canonical });
+            .insert(name.to_owned(), ComparablePropertyValue { json, canonical });
         Ok(())
     }
 

@@ -9,15 +9,15 @@ use crate::model::{Key, ObjectId, Tenant};
 const SAME_TENANT: u8 = u8::MAX;
 
 /// Writes or reads the keys of one sequence, from its start.
-pub(crate) struct PackedKeys {
+pub(crate) struct KeySequenceCodec {
     /// The tenant of the last key.
     tenant: Tenant,
 }
 
-impl PackedKeys {
+impl KeySequenceCodec {
     pub fn new() -> Self {
         let tenant = Tenant::NONE;
-        PackedKeys { tenant }
+        KeySequenceCodec { tenant }
     }
 
     /// Appends the next key to `bytes`.

@@ -61,7 +61,7 @@ impl Record {
         };
         Ok(Record {
             key: Key {
-                tenant: tenant(members.tenant.as_deref(), last_tenant),
+                tenant: tenant_reusing_last(members.tenant.as_deref(), last_tenant),
                 id: ObjectId::parse(&id).map_err(|error| error.with_kind(Kind::Difference))?,
             },
             times: Times {
@@ -80,7 +80,7 @@ fn not_an_object(cause: &serde_json::Error) -> Error {
 }
 
 /// The tenant with this name. Reuses `last` if it matches, so that consecutive objects share one copy of the name.
-fn tenant(name: Option<&str>, last: &Tenant) -> Tenant {
+fn tenant_reusing_last(name: Option<&str>, last: &Tenant) -> Tenant {
     match name {
         Some(name) if name == last.as_str() => last.clone(),
         Some(name) => Tenant::named(name),
@@ -113,7 +113,7 @@ impl Drop for Lines {
 
 impl Lines {
     /// Reserves about `bytes` bytes of text. A buffer that grows by doubling could take up to twice as much.
-    pub(crate) fn with_room(bytes: usize, buffers: &Buffers) -> Self {
+    pub(crate) fn with_capacity(bytes: usize, buffers: &Buffers) -> Self {
         const LARGEST: usize = 7 << 20;
         Lines {
             text: buffers.take_text(bytes.min(LARGEST)),
@@ -125,12 +125,12 @@ impl Lines {
 
     /// Adds an object, given as JSON text.
     pub fn push(&mut self, object: &str) -> Result<()> {
-        self.record(object, self.text.len())?;
+        self.parse_and_push_record(object, self.text.len())?;
         self.text.push_str(object);
         Ok(())
     }
 
-    fn record(&mut self, object: &str, at: usize) -> Result<()> {
+    fn parse_and_push_record(&mut self, object: &str, at: usize) -> Result<()> {
         let last = self
             .records
             .last()
@@ -195,21 +195,21 @@ impl Lines {
 }
 
 /// Uncompressed lines that are in memory as a whole. Their pages share the text.
-pub(crate) struct PlainLines {
+pub(crate) struct InMemoryLineReader {
     owner: Arc<Lines>,
     /// Where the next line starts.
     at: usize,
 }
 
-impl PlainLines {
+impl InMemoryLineReader {
     /// Reads `text` from the byte `start`. Its memory goes to `buffers` after the last page.
     pub fn new(text: Vec<u8>, start: usize, buffers: &Buffers) -> Result<Self> {
         let text = String::from_utf8(text)
             .ok()
             .filter(|it| it.is_char_boundary(start));
-        let mut owner = Lines::with_room(0, buffers);
+        let mut owner = Lines::with_capacity(0, buffers);
         owner.text = text.ok_or_else(|| damaged("a line is not UTF-8"))?;
-        Ok(PlainLines {
+        Ok(InMemoryLineReader {
             owner: Arc::new(owner),
             at: start,
         })
@@ -226,7 +226,7 @@ impl PlainLines {
             let object = trim_commas(&rest[..length]);
             if !object.is_empty() {
                 let object = range_within(rest, object, self.at);
-                page.record(&text[object.clone()], object.start - start)?;
+                page.parse_and_push_record(&text[object.clone()], object.start - start)?;
             }
             self.at += length;
             page.borrowed = Some((self.owner.clone(), start..self.at));

@@ -10,7 +10,7 @@ use super::read::MAX_LINE;
 use crate::error::{Error, Kind, Result};
 
 /// The maximum number of blanks between two values.
-const MAX_BLANKS: u64 = 16 << 20;
+const MAX_WHITESPACE_BYTES: u64 = 16 << 20;
 
 /// Reads a JSON document value by value.
 pub struct Scanner<R> {
@@ -78,10 +78,10 @@ impl<R: Read> Scanner<R> {
     pub fn peek_token(&mut self) -> Result<Option<u8>> {
         let start = self.position();
         while let Some(byte) = self.peek()? {
-            if self.at == 0 && self.before - start > MAX_BLANKS {
+            if self.at == 0 && self.before - start > MAX_WHITESPACE_BYTES {
                 let message = format!(
                     "more than {} MiB of blanks follow byte {start}",
-                    MAX_BLANKS >> 20
+                    MAX_WHITESPACE_BYTES >> 20
                 );
                 return Err(Error::new(Kind::Incompatible, message));
             }
@@ -179,7 +179,7 @@ impl<R: Read> Scanner<R> {
     }
 
     /// Consumes the next byte and appends it to `out`; the end of the input is an error.
-    fn take(&mut self, out: &mut Vec<u8>) -> Result<u8> {
+    fn copy_next_byte(&mut self, out: &mut Vec<u8>) -> Result<u8> {
         let byte = self.peek()?.ok_or_else(|| self.unexpected(None))?;
         self.at += 1;
         out.push(byte);
@@ -187,13 +187,13 @@ impl<R: Read> Scanner<R> {
     }
 
     fn copy_string(&mut self, out: &mut Vec<u8>) -> Result<()> {
-        self.take(out)?;
+        self.copy_next_byte(out)?;
         loop {
             self.copy_until(out, |byte| matches!(byte, b'"' | b'\\'))?;
-            if self.take(out)? == b'"' {
+            if self.copy_next_byte(out)? == b'"' {
                 return Ok(());
             }
-            self.take(out)?;
+            self.copy_next_byte(out)?;
         }
     }
 
@@ -205,10 +205,10 @@ impl<R: Read> Scanner<R> {
                 Some(b'"') => self.copy_string(out)?,
                 Some(b'{' | b'[') => {
                     depth += 1;
-                    self.take(out)?;
+                    self.copy_next_byte(out)?;
                 }
                 _ => {
-                    self.take(out)?;
+                    self.copy_next_byte(out)?;
                     depth -= 1;
                     if depth == 0 {
                         return Ok(());

@@ -47,7 +47,7 @@ impl fmt::Debug for Digest {
 }
 
 /// The maximum number of different vector lengths that are counted for a tenant. With more, none are reported.
-const MAX_VECTOR_LENGTHS: usize = 1_000;
+const MAX_DISTINCT_VECTOR_LENGTHS: usize = 1_000;
 
 /// Counts and digests for each tenant, in order of first appearance.
 #[derive(Clone, Default, Debug)]
@@ -71,7 +71,7 @@ impl Tallies {
     ) {
         let at = match self.list.last() {
             Some(last) if last.tenant == *tenant => self.list.len() - 1,
-            _ => self.tenant_index(tenant),
+            _ => self.find_or_add_tenant(tenant),
         };
         let tally = &mut self.list[at];
         tally.count += count;
@@ -82,11 +82,11 @@ impl Tallies {
             for more in vectors.iter().filter(|more| more.count > 0) {
                 vector_tally_mut(&mut known, &more.name, more.dimensions).count += more.count;
             }
-            (known.len() <= MAX_VECTOR_LENGTHS).then_some(known)
+            (known.len() <= MAX_DISTINCT_VECTOR_LENGTHS).then_some(known)
         });
     }
 
-    fn tenant_index(&mut self, tenant: &Tenant) -> usize {
+    fn find_or_add_tenant(&mut self, tenant: &Tenant) -> usize {
         let next = self.list.len();
         let is_in_order = self.list.last().is_none_or(|last| last.tenant < *tenant);
         if self.index.is_empty() && !is_in_order {
@@ -133,12 +133,12 @@ impl Tallies {
 
     /// The tallies sorted by tenant, with their vectors sorted by name and dimensions.
     pub fn sorted(&self) -> Vec<TenantTally> {
-        in_order(self.list.clone())
+        sort_tallies(self.list.clone())
     }
 
     /// Like [`Tallies::sorted`], without a copy.
     pub(crate) fn into_sorted(self) -> Vec<TenantTally> {
-        in_order(self.list)
+        sort_tallies(self.list)
     }
 
     /// The number of objects in all tenants.
@@ -155,7 +155,7 @@ impl Tallies {
 }
 
 /// Sorts tallies by tenant, and their vectors by name and dimensions.
-fn in_order(mut list: Vec<TenantTally>) -> Vec<TenantTally> {
+fn sort_tallies(mut list: Vec<TenantTally>) -> Vec<TenantTally> {
     list.sort_unstable_by(|one, two| one.tenant.cmp(&two.tenant));
     list.iter_mut()
         .filter_map(|tally| tally.vectors.as_mut())
@@ -218,7 +218,7 @@ mod tests {
         others.add(&b, 1, digest, Some(&[vector("x", 3, 1)]));
         assert_eq!(vectors(&others), [None]);
 
-        let all: Vec<_> = (0..=MAX_VECTOR_LENGTHS as u32)
+        let all: Vec<_> = (0..=MAX_DISTINCT_VECTOR_LENGTHS as u32)
             .map(|at| vector("", at, 1))
             .collect();
         let mut many = Tallies::default();

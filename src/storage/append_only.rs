@@ -1,7 +1,7 @@
 //! Destinations where objects are created once, and neither replaced nor deleted.
 //!
 //! The first backup with `--append-only` marks its destination. From then on every run, with or without the flag, keeps the
-//! hidden files beside the archives as [`Revisions`]. Leases, readers and marks therefore work as anywhere else, except that a
+//! hidden files beside the archives as [`FileRevisions`]. Leases, readers and marks therefore work as anywhere else, except that a
 //! listing still shows a removed file. The files of archives are protected only in a run with the flag, because a prune must
 //! delete them.
 
@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use super::revisions::Revisions;
-use super::staging::{APPEND_ONLY_MARK as MARK, is_staged};
+use super::revisions::FileRevisions;
+use super::staging::{APPEND_ONLY_MARKER_FILE as MARK, is_key_of_unfinished_archive};
 use super::{AlreadyDurable, AppendFile, Handle, Storage, Swapped, Written};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::sync::Mutex;
@@ -38,15 +38,15 @@ impl AppendOnlyGuard {
     }
 
     /// The revisions of the hidden file `key`; `None` if `key` is stored as a plain object.
-    fn revisions<'a>(&'a self, key: &'a str) -> Result<Option<Revisions<'a>>> {
-        if !key.starts_with('.') || is_staged(key) {
+    fn revisions<'a>(&'a self, key: &'a str) -> Result<Option<FileRevisions<'a>>> {
+        if !key.starts_with('.') || is_key_of_unfinished_archive(key) {
             return Ok(None);
         }
         let storage = &*self.inner;
         let known = *self.is_marked.lock();
         let is_marked = known.map_or_else(|| storage.has_file(MARK), Ok)?;
         *self.is_marked.lock() = Some(is_marked);
-        Ok(is_marked.then_some(Revisions { storage, key }))
+        Ok(is_marked.then_some(FileRevisions { storage, key }))
     }
 
     fn read_current_revision<T>(&self, key: &str, read: impl Fn(&str) -> Result<T>) -> Result<T> {
@@ -60,7 +60,7 @@ impl AppendOnlyGuard {
     }
 
     /// Returns the inner storage in order to replace or delete `key`. Fails in a run with `--append-only`.
-    fn storage_for_change(&self, key: &str) -> Result<&dyn Storage> {
+    fn storage_unless_append_only(&self, key: &str) -> Result<&dyn Storage> {
         if self.is_append_only {
             return Err(self.append_only_error(key));
         }
@@ -87,7 +87,9 @@ impl Storage for AppendOnlyGuard {
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         if let Some(revisions) = self.revisions(key)? {
-            return revisions.change(Some(bytes), |_| true).map(drop);
+            return revisions
+                .write_or_remove_if(Some(bytes), |_| true)
+                .map(drop);
         }
         if !self.is_append_only {
             return self.inner.put(key, bytes);
@@ -112,8 +114,8 @@ impl Storage for AppendOnlyGuard {
 
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
         match self.revisions(key)? {
-            Some(revisions) => revisions.change(Some(to), |present| present == from),
-            None => self.storage_for_change(key)?.swap(key, from, to),
+            Some(revisions) => revisions.write_or_remove_if(Some(to), |present| present == from),
+            None => self.storage_unless_append_only(key)?.swap(key, from, to),
         }
     }
 
@@ -133,7 +135,7 @@ impl Storage for AppendOnlyGuard {
     }
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
-        self.storage_for_change(key)?.append_file(key)
+        self.storage_unless_append_only(key)?.append_file(key)
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
@@ -179,23 +181,23 @@ impl Storage for AppendOnlyGuard {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        self.storage_for_change(from)?.rename(from, to)
+        self.storage_unless_append_only(from)?.rename(from, to)
     }
 
     fn replace(&self, from: &str, to: &str) -> Result<()> {
-        self.storage_for_change(to)?.replace(from, to)
+        self.storage_unless_append_only(to)?.replace(from, to)
     }
 
     fn remove(&self, key: &str) -> Result<()> {
         let Some(revisions) = self.revisions(key)? else {
-            return self.storage_for_change(key)?.remove(key);
+            return self.storage_unless_append_only(key)?.remove(key);
         };
         if self.inner.is_folder(key)? {
             for (name, _) in self.inner.list(key)? {
                 self.remove(&format!("{key}/{name}"))?;
             }
         } else if revisions.exists()? {
-            revisions.change(None, |_| true)?;
+            revisions.write_or_remove_if(None, |_| true)?;
         }
         Ok(())
     }
@@ -203,7 +205,7 @@ impl Storage for AppendOnlyGuard {
     fn remove_file(&self, key: &str) -> Result<()> {
         match self.revisions(key)? {
             Some(_) => self.remove(key),
-            None => self.storage_for_change(key)?.remove_file(key),
+            None => self.storage_unless_append_only(key)?.remove_file(key),
         }
     }
 

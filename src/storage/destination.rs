@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::append_only::AppendOnlyGuard;
-use super::remote::Remote;
-use super::remote::address::Address;
-use super::remote::service::Service;
+use super::remote::RemoteStorage;
+use super::remote::address::BucketAddress;
+use super::remote::service::ObjectStoreProvider;
 use super::revisions::OldRevisions;
 use super::{Local, Storage};
 use crate::error::{Error, Kind, Result};
@@ -39,7 +39,7 @@ impl Destination {
     /// Parses what the user typed. Does not access the disk.
     pub fn parse(typed: &str) -> Result<Self> {
         let path = match typed.strip_prefix("file:") {
-            Some(rest) => after_authority(rest).ok_or_else(|| {
+            Some(rest) => strip_local_host(rest).ok_or_else(|| {
                 invalid_location_error(typed, "names another host", "write `file:` and a path")
             })?,
             None => typed,
@@ -128,12 +128,12 @@ pub fn is_remote(place: &Path) -> bool {
 /// Opens the storage at a location that [`Destination::parse`] returned. Requests to an object store are retried as
 /// `policy` says.
 pub fn open(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
-    open_for_backup(place, policy, Writing::default())
+    open_for_backup(place, policy, StorageWriteOptions::default())
 }
 
 /// As [`open`]; the group of new files and folders in a local place may read them.
 pub fn open_for_group(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
-    let writing = Writing {
+    let writing = StorageWriteOptions {
         is_group_readable: true,
         is_append_only: false,
     };
@@ -142,7 +142,7 @@ pub fn open_for_group(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>>
 
 /// How a backup writes to its destination.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Writing {
+pub(crate) struct StorageWriteOptions {
     pub is_group_readable: bool,
     pub is_append_only: bool,
 }
@@ -151,31 +151,31 @@ pub(crate) struct Writing {
 pub(crate) fn open_for_backup(
     place: &Path,
     policy: &Policy,
-    writing: Writing,
+    writing: StorageWriteOptions,
 ) -> Result<Arc<dyn Storage>> {
-    Places::default().open(place, policy, writing)
+    OpenStorageCache::default().open(place, policy, writing)
 }
 
 /// The locations that one command has opened. Its jobs share the connections, and what is known about each location.
 #[derive(Default)]
-pub(crate) struct Places {
+pub(crate) struct OpenStorageCache {
     folders: Mutex<BTreeMap<PathBuf, Local>>,
-    buckets: Mutex<BTreeMap<PathBuf, Remote>>,
+    buckets: Mutex<BTreeMap<PathBuf, RemoteStorage>>,
 }
 
-impl Places {
+impl OpenStorageCache {
     /// Opens the storage at `place` like [`open_for_backup`], and reuses the connections of earlier jobs.
     pub fn open(
         &self,
         place: &Path,
         policy: &Policy,
-        writing: Writing,
+        writing: StorageWriteOptions,
     ) -> Result<Arc<dyn Storage>> {
-        let bare = self.open_bare(place, policy, writing.is_group_readable)?;
+        let bare = self.open_without_append_only_guard(place, policy, writing.is_group_readable)?;
         Ok(Arc::new(AppendOnlyGuard::new(bare, writing.is_append_only)))
     }
 
-    fn open_bare(
+    fn open_without_append_only_guard(
         &self,
         place: &Path,
         policy: &Policy,
@@ -194,9 +194,12 @@ impl Places {
             }));
         };
         let mut buckets = self.buckets.lock();
-        let remote = match buckets.get(place).and_then(|it| it.for_next_job(policy)) {
+        let remote = match buckets
+            .get(place)
+            .and_then(|it| it.reuse_connections_if_recent(policy))
+        {
             Some(remote) => remote,
-            None => Remote::open(&address?, policy)?,
+            None => RemoteStorage::open(&address?, policy)?,
         };
         buckets.insert(place.to_owned(), remote.clone());
         Ok(Arc::new(remote))
@@ -205,16 +208,16 @@ impl Places {
 
 /// Opens the superseded revisions of the hidden files at a location, so that a prune can delete them.
 pub(crate) fn old_revisions(place: &Path, policy: &Policy) -> Result<OldRevisions> {
-    open_bare(place, policy, false).map(OldRevisions)
+    open_without_append_only_guard(place, policy, false).map(OldRevisions)
 }
 
 /// Opens the storage at a location without the append-only wrapper, so that revisions appear as plain objects.
-pub(crate) fn open_bare(
+pub(crate) fn open_without_append_only_guard(
     place: &Path,
     policy: &Policy,
     is_group_readable: bool,
 ) -> Result<Arc<dyn Storage>> {
-    Places::default().open_bare(place, policy, is_group_readable)
+    OpenStorageCache::default().open_without_append_only_guard(place, policy, is_group_readable)
 }
 
 /// A policy with a short time limit, for requests that no job depends on. It reports no outage, and ignores signals.
@@ -226,9 +229,9 @@ pub fn hurried() -> Policy {
 }
 
 /// Parses the URL of a supported object store; `None` if the text is not one.
-fn parse_store_url(text: &str) -> Option<Result<Address>> {
+fn parse_store_url(text: &str) -> Option<Result<BucketAddress>> {
     let (scheme, rest) = text.split_once("://")?;
-    let service = Service::of_scheme(&scheme.to_ascii_lowercase())?;
+    let service = ObjectStoreProvider::of_scheme(&scheme.to_ascii_lowercase())?;
     let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     let prefix = prefix.trim_end_matches('/');
@@ -237,7 +240,7 @@ fn parse_store_url(text: &str) -> Option<Result<Address>> {
         && bucket.chars().all(is_plain)
         && (prefix.is_empty() || prefix.split('/').all(is_key));
     Some(if is_sound {
-        Ok(Address {
+        Ok(BucketAddress {
             service,
             bucket: bucket.to_owned(),
             prefix: prefix.to_owned(),
@@ -249,13 +252,13 @@ fn parse_store_url(text: &str) -> Option<Result<Address>> {
         ))
         .with_hint(format!(
             "name the bucket and a folder in it; credentials come from the environment, such as {}",
-            service.credentials()
+            service.credential_variable_names()
         )))
     })
 }
 
 /// Removes an empty host or `localhost`: `//localhost/path` and `///path` become `/path`.
-fn after_authority(rest: &str) -> Option<&str> {
+fn strip_local_host(rest: &str) -> Option<&str> {
     match rest.strip_prefix("//") {
         None => Some(rest),
         Some(rest) if rest.starts_with('/') => Some(rest),

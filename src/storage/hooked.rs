@@ -76,7 +76,7 @@ impl Hooked {
         Ok(&*self.inner)
     }
 
-    fn hook<T>(&self, key: &str, inner: T) -> HookedFile<T> {
+    fn wrap_file<T>(&self, key: &str, inner: T) -> HookedFile<T> {
         HookedFile {
             inner,
             key: key.to_owned(),
@@ -113,12 +113,12 @@ impl Storage for Hooked {
             length: bytes.len(),
         };
         let written = self.notify(call)?.write(key, bytes)?;
-        Ok(Box::new(self.hook(key, written)))
+        Ok(Box::new(self.wrap_file(key, written)))
     }
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
         let inner = self.notify(Call::Open(key.into()))?.append_file(key)?;
-        Ok(Box::new(self.hook(key, inner)))
+        Ok(Box::new(self.wrap_file(key, inner)))
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {

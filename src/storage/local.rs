@@ -16,7 +16,7 @@ use crate::disk;
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::sync::Mutex;
-use names::{FolderNameCache, unless_missing};
+use names::{FolderNameCache, none_if_missing};
 
 /// A local folder.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ impl Local {
     /// Creates the storage for the folder `root`, which may not exist yet.
     pub fn at(root: impl Into<PathBuf>) -> Self {
         let root = root.into();
-        disk::owner::respect(&root, Local::is_sign_of_backups);
+        disk::owner::respect(&root, Local::name_indicates_backup_folder);
         Local {
             root,
             is_group_readable: false,
@@ -41,7 +41,7 @@ impl Local {
     /// True if an entry with this name shows that its folder holds backups: an archive, or the folder with the records
     /// of runs. Other files prove nothing: a mount point may hold a placeholder, and a listing writes its cache into
     /// any folder.
-    pub(crate) fn is_sign_of_backups(name: &str) -> bool {
+    pub(crate) fn name_indicates_backup_folder(name: &str) -> bool {
         let is_archive = ["_full_", "_diff_", "_schema_"]
             .iter()
             .any(|it| name.contains(it));
@@ -159,7 +159,7 @@ impl Storage for Local {
     fn exists(&self, key: &str) -> Result<bool> {
         let path = self.path(key);
         // A dangling symbolic link also occupies the name.
-        let about = unless_missing(fs::symlink_metadata(&path));
+        let about = none_if_missing(fs::symlink_metadata(&path));
         Ok(about.doing(failure_message("access", &path))?.is_some())
     }
 
@@ -170,7 +170,7 @@ impl Storage for Local {
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
         let path = self.path(folder);
         let doing = failure_message("list", &path);
-        let entries = unless_missing(fs::read_dir(&path)).doing(doing)?;
+        let entries = none_if_missing(fs::read_dir(&path)).doing(doing)?;
         let mut found = Vec::new();
         for entry in entries.into_iter().flatten() {
             let entry = entry.doing(doing)?;
@@ -190,7 +190,7 @@ impl Storage for Local {
 
     fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
         let root = self.path("");
-        let found = self.names.lock().starting(&root, start);
+        let found = self.names.lock().list_with_prefix(&root, start);
         found.doing(failure_message("list", &root))
     }
 

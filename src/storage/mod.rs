@@ -4,7 +4,7 @@
 //! Keys are relative paths with `/`. Each method documents what is durable on return. Nothing is locked.
 //! [`Destination::parse`] parses the location that a user typed, and [`open`] returns its storage: a local folder
 //! ([`Local`]) or a bucket of an object store. [`Staging`] manages an archive until it is published. [`Hooked`] wraps
-//! any storage, reports every call before it happens, and can make it fail.
+//! any storage, reports every change before it happens, and can make it fail.
 //!
 //! At a destination that a backup with `--append-only` has marked, [`open`] keeps hidden files as revisions that are
 //! created once.
@@ -23,10 +23,13 @@ pub(crate) mod small_file;
 mod staging;
 
 pub use destination::{Destination, hurried, is_remote, open, open_for_group};
-pub(crate) use destination::{Places, Writing, old_revisions, open_bare, open_for_backup};
+pub(crate) use destination::{
+    OpenStorageCache, StorageWriteOptions, old_revisions, open_for_backup,
+    open_without_append_only_guard,
+};
 pub use hooked::{Call, Hooked};
 pub use local::Local;
-pub(crate) use remote::meaning::{is_cold, is_locked};
+pub(crate) use remote::meaning::{is_cold_storage_error, is_locked};
 pub(crate) use staging::MANIFEST;
 pub use staging::{Staging, maybe_unfinished};
 

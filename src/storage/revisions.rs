@@ -19,7 +19,7 @@ const MAX_FILE_BYTES: u64 = 256 << 20;
 const MAX_ATTEMPTS: u32 = 20;
 
 /// All contents that the file `key` has had.
-pub(super) struct Revisions<'a> {
+pub(super) struct FileRevisions<'a> {
     pub storage: &'a dyn Storage,
     pub key: &'a str,
 }
@@ -30,7 +30,7 @@ struct Revision {
     is_removal: bool,
 }
 
-impl Revisions<'_> {
+impl FileRevisions<'_> {
     fn key_of(&self, number: u64) -> String {
         match number {
             0 => self.key.to_owned(),
@@ -81,7 +81,7 @@ impl Revisions<'_> {
 
     /// Writes `to` as the file's next revision, or removes the file for `None`, if `is_wanted` accepts its present
     /// content. If the file already matches `to`, succeeds without asking `is_wanted`.
-    pub fn change(
+    pub fn write_or_remove_if(
         &self,
         to: Option<&[u8]>,
         is_wanted: impl Fn(Option<&[u8]>) -> bool,
@@ -122,7 +122,7 @@ impl Revisions<'_> {
 
     /// Deletes superseded revisions, and all objects of a removed file. The revision that records the removal is
     /// deleted last.
-    fn compact(&self) -> Result<()> {
+    fn delete_superseded(&self) -> Result<()> {
         let later = self.list_after_first()?;
         let Some((last, earlier)) = later.split_last() else {
             return Ok(());
@@ -143,7 +143,7 @@ pub(crate) struct OldRevisions(pub(super) Arc<dyn Storage>);
 
 impl OldRevisions {
     /// The files and folders at the destination that have revisions.
-    pub fn names(&self) -> Result<Vec<String>> {
+    pub fn names_with_revisions(&self) -> Result<Vec<String>> {
         let entries = self.0.list(FOLDER)?.into_iter();
         Ok(entries.map(|(name, _)| name).collect())
     }
@@ -153,7 +153,7 @@ impl OldRevisions {
     pub fn remove(&self, key: &str) -> Result<()> {
         let storage = &*self.0;
         let folder = format!("{FOLDER}/{key}");
-        match (Revisions { storage, key }).compact() {
+        match (FileRevisions { storage, key }).delete_superseded() {
             Err(error) if is_locked(&error) => return Ok(()),
             compacted => compacted?,
         }

@@ -7,7 +7,7 @@ use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 
 /// The largest size, in bytes, that is read of a file with a fixed number of members.
-pub(crate) const SMALL_FILE_BYTES: u64 = 64 << 10;
+pub(crate) const MAX_SMALL_FILE_BYTES: u64 = 64 << 10;
 
 /// Reads a file. Returns `None` if it does not exist, and an empty vector if it is longer than `limit`.
 pub(crate) fn read_bytes(storage: &dyn Storage, key: &str, limit: u64) -> Result<Option<Vec<u8>>> {
@@ -21,8 +21,11 @@ pub(crate) fn read_bytes(storage: &dyn Storage, key: &str, limit: u64) -> Result
 }
 
 /// Reads and parses a JSON file; `None` if it does not exist or this version cannot parse it.
-pub(crate) fn read<T: DeserializeOwned>(storage: &dyn Storage, key: &str) -> Result<Option<T>> {
-    let bytes = read_bytes(storage, key, SMALL_FILE_BYTES)?;
+pub(crate) fn read_json_if_valid<T: DeserializeOwned>(
+    storage: &dyn Storage,
+    key: &str,
+) -> Result<Option<T>> {
+    let bytes = read_bytes(storage, key, MAX_SMALL_FILE_BYTES)?;
     Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
 }
 

@@ -10,10 +10,10 @@ use crate::disk::hidden_name;
 use crate::error::{Kind, Result};
 
 /// The file that the first backup with `--append-only` leaves at its destination.
-pub(super) const APPEND_ONLY_MARK: &str = ".append-only";
+pub(super) const APPEND_ONLY_MARKER_FILE: &str = ".append-only";
 
 /// The marker file of an unfinished archive, for stores that cannot rename.
-pub const UNFINISHED: &str = "_UNFINISHED";
+pub const UNFINISHED_MARKER_FILE: &str = "_UNFINISHED";
 
 /// The file name of the manifest, which makes a folder an archive.
 pub(crate) const MANIFEST: &str = "manifest.json";
@@ -44,7 +44,7 @@ impl<'a> Staging<'a> {
     }
 
     fn marker_key(&self) -> String {
-        format!("{}/{UNFINISHED}", self.name)
+        format!("{}/{UNFINISHED_MARKER_FILE}", self.name)
     }
 
     /// Prepares the destination for the archive, and writes the marker file if the storage needs one. Must be called
@@ -75,12 +75,12 @@ impl<'a> Staging<'a> {
 
     /// True if a backup with `--append-only` has begun the archive, and has not written its manifest. A run without that
     /// flag cannot learn this from [`Staging::is_unfinished`].
-    pub(crate) fn is_being_appended(&self) -> Result<bool> {
-        Ok(self.storage.has_file(APPEND_ONLY_MARK)? && self.lacks_manifest()?)
+    pub(crate) fn is_unfinished_append_only_backup(&self) -> Result<bool> {
+        Ok(self.storage.has_file(APPEND_ONLY_MARKER_FILE)? && self.lacks_manifest()?)
     }
 
-    /// True if the archive has the marker file [`UNFINISHED`], even if a report shows that its backup has finished.
-    pub(crate) fn is_marked(&self) -> Result<bool> {
+    /// True if the archive has the marker file [`UNFINISHED_MARKER_FILE`], even if a report shows that its backup has finished.
+    pub(crate) fn has_unfinished_marker(&self) -> Result<bool> {
         self.storage.has_file(&self.marker_key())
     }
 
@@ -91,13 +91,13 @@ impl<'a> Staging<'a> {
     }
 
     /// The keys of the report, plain and encrypted. A backup writes one of them after it has published the archive.
-    pub(crate) fn reports(&self) -> [String; 2] {
+    pub(crate) fn report_file_keys(&self) -> [String; 2] {
         ["", ".age"].map(|ending| format!(".{}.report.json{ending}", self.name))
     }
 
     /// True if the backup of this archive has finished, which its report file shows.
     pub(crate) fn was_finished(&self) -> Result<bool> {
-        let [plain, encrypted] = self.reports();
+        let [plain, encrypted] = self.report_file_keys();
         Ok(self.storage.has_file(&plain)? || self.storage.has_file(&encrypted)?)
     }
 
@@ -109,7 +109,10 @@ impl<'a> Staging<'a> {
 
     /// True if a folder with these entries is published for certain. If not, [`Staging::is_unfinished`] decides.
     pub fn is_published_with(&self, entries: &[(String, u64)]) -> bool {
-        self.storage.can_rename() || entries.iter().all(|(name, _)| name != UNFINISHED)
+        self.storage.can_rename()
+            || entries
+                .iter()
+                .all(|(name, _)| name != UNFINISHED_MARKER_FILE)
     }
 
     /// Publishes the archive under its name; durable on return. Never replaces an existing archive.
@@ -131,7 +134,7 @@ impl<'a> Staging<'a> {
         }
         // The marker file is removed last, so that a crash leaves an archive that is still recognised as unfinished.
         for (file, _) in self.storage.list(self.name)? {
-            if file != UNFINISHED {
+            if file != UNFINISHED_MARKER_FILE {
                 self.storage.remove(&format!("{}/{file}", self.name))?;
             }
         }
@@ -140,7 +143,7 @@ impl<'a> Staging<'a> {
 }
 
 /// True for the hidden name of an unfinished archive, and for its files.
-pub(super) fn is_staged(key: &str) -> bool {
+pub(super) fn is_key_of_unfinished_archive(key: &str) -> bool {
     let name = key.split('/').next();
     name.is_some_and(|name| name.ends_with(".partial"))
 }

@@ -16,13 +16,13 @@ use crate::weaviate::api::schema::{
 use crate::weaviate::api::schema_comparison::{definition_holds, definitions_match};
 use crate::weaviate::api::tenant_states;
 use crate::weaviate::http::reply::{Reply, parse_retry_after};
-use crate::weaviate::read::list_page::ListedPage;
+use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::search_page::{Scratch, SearchPage};
 use crate::weaviate::references::with_name;
-use crate::weaviate::wire::protobuf::AddFields;
+use crate::weaviate::wire::protobuf::WriteProtobufFields;
 use crate::weaviate::write::outcomes::{outcomes_from_grpc_reply, outcomes_from_rest_reply};
 use crate::weaviate::write::reasons::reason_of;
-use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
+use crate::weaviate::write::request::{EncodedBatchRequest, Protocol, RequestWriter, Requirements};
 
 const LIST: &str = concat!(
     r#"{"objects":[{"class":"A","creationTimeUnix":1,"#,
@@ -48,9 +48,9 @@ fn write(objects: impl Fn(&mut dyn Visit) -> crate::error::Result<()>) -> bool {
     let requirements = Requirements::default();
     let name = CollectionName::parse("A").unwrap();
     let written = [Protocol::Rest, Protocol::Grpc].map(|protocol| {
-        let mut request = Request::new(protocol, &Buffers::default());
+        let mut request = EncodedBatchRequest::new(protocol, &Buffers::default());
         let mut writer = RequestWriter::new(&mut request, &name, (&rules, &requirements));
-        objects(&mut writer).is_ok() && !request.whole().is_empty()
+        objects(&mut writer).is_ok() && !request.finish_body().is_empty()
     });
     written == [true; 2]
 }
@@ -67,13 +67,13 @@ fn lists() -> Vec<Vec<u8>> {
 
 fn read_list(input: &[u8]) -> bool {
     let body = Bytes::copy_from_slice(input);
-    let alone = ListedPage::parse_single_object(body.clone(), &Tenant::NONE);
+    let alone = RestPage::parse_single_object(body.clone(), &Tenant::NONE);
     let keys = [Key {
         tenant: Tenant::NONE,
         id: ObjectId::from_u128(7),
     }];
     let _ = outcomes_from_rest_reply(input, keys.iter());
-    let Ok(page) = ListedPage::parse(body, &Tenant::named("t")).or(alone) else {
+    let Ok(page) = RestPage::parse(body, &Tenant::named("t")).or(alone) else {
         return false;
     };
     (0..page.len()).for_each(|index| {
@@ -151,7 +151,7 @@ fn messages() -> Vec<Vec<u8>> {
 fn read_message(input: &[u8]) -> bool {
     let other = read_count(input).is_ok()
         | outcomes_from_grpc_reply(input, 1).is_ok()
-        | tenant_states::read(input).is_ok();
+        | tenant_states::decode_tenants_reply(input).is_ok();
     let _ = SearchPage::extent_of(input);
     let Ok(page) = SearchPage::parse(Bytes::copy_from_slice(input), &Tenant::NONE) else {
         return other;

@@ -13,7 +13,7 @@ use crate::error::{Error, Kind, Result};
 use crate::pipe::Buffers;
 use crate::proxy::Proxy;
 use crate::weaviate::http::abandoned::AbandonedRequests;
-use crate::weaviate::http::connection::{Connection, Patience};
+use crate::weaviate::http::connection::{Connection, TimeoutKind};
 use crate::weaviate::http::throttle::Throttle;
 
 mod calls;
@@ -26,13 +26,13 @@ mod refusal;
 mod status;
 mod tunnel;
 
-use compression::Link;
-use connection::SharedConnection;
-use exchange::Call;
+use compression::AdaptiveCompression;
+use connection::ConnectionPool;
+use exchange::GrpcCallSettings;
 #[cfg(test)]
 pub(super) use exchange::status_from_proxy_reply;
-use network::Network;
-pub(super) use pending::{NextRequestBuilder, Pending};
+use network::NetworkThread;
+pub(super) use pending::{NextRequestBuilder, PendingCall};
 use tunnel::Tunnel;
 
 /// The server's default limit on the size of a message, for servers that do not report theirs.
@@ -50,16 +50,16 @@ fn max_reply_size(limit: Option<u64>) -> usize {
 }
 
 /// A connection to the server's gRPC port, created after its health was checked.
-pub(super) struct Grpc {
+pub(super) struct GrpcClient {
     address: String,
-    reads: SharedConnection,
-    writes: SharedConnection,
+    reads: ConnectionPool,
+    writes: ConnectionPool,
     limit: usize,
     buffers: Buffers,
-    link: Link,
+    link: AdaptiveCompression,
     throttle: Arc<Throttle>,
     abandoned: Arc<AbandonedRequests>,
-    network: Network,
+    network: NetworkThread,
     /// The proxy that is used, for display.
     proxy: Option<String>,
     /// The tunnel through the proxy, for cases that reqwest does not support.
@@ -98,17 +98,17 @@ impl Method {
         }
     }
 
-    const fn patience(self) -> Patience {
+    const fn timeout_kind(self) -> TimeoutKind {
         match self {
             Method::Health | Method::Search | Method::Aggregate | Method::TenantsGet => {
-                Patience::Read
+                TimeoutKind::Read
             }
-            Method::BatchObjects | Method::BatchDelete => Patience::Write,
+            Method::BatchObjects | Method::BatchDelete => TimeoutKind::Write,
         }
     }
 }
 
-impl Grpc {
+impl GrpcClient {
     /// Creates the client without sending anything. `limit` is the maximum message size of the server, in bytes.
     pub fn new(connection: &Connection, address: &str, limit: Option<u64>) -> Result<Self> {
         let unusable = |cause: String| {
@@ -129,7 +129,7 @@ impl Grpc {
                 "it needs http:// or https:// and a host".to_owned(),
             ));
         }
-        let network = Network::start()?;
+        let network = NetworkThread::start()?;
         let proxy = Proxy::on_the_way_to(address)?;
         let tunnel =
             match (&proxy, origin.authority()) {
@@ -139,13 +139,13 @@ impl Grpc {
                 _ => None,
             };
         let socket = tunnel.as_ref().map(Tunnel::socket);
-        Ok(Grpc {
+        Ok(GrpcClient {
             address: address.trim_end_matches('/').to_owned(),
-            reads: SharedConnection::new(connection, address, connection.read_timeout, socket)?,
-            writes: SharedConnection::new(connection, address, connection.write_timeout, socket)?,
+            reads: ConnectionPool::new(connection, address, connection.read_timeout, socket)?,
+            writes: ConnectionPool::new(connection, address, connection.write_timeout, socket)?,
             limit: max_reply_size(limit),
             buffers: Buffers::default(),
-            link: Link::default(),
+            link: AdaptiveCompression::default(),
             throttle: Arc::default(),
             abandoned: Arc::default(),
             network,
@@ -160,7 +160,7 @@ impl Grpc {
         let Some(proxy) = &self.proxy else {
             return String::new();
         };
-        match self.tunnel.as_ref().and_then(Tunnel::trouble) {
+        match self.tunnel.as_ref().and_then(Tunnel::last_connect_error) {
             Some(trouble) => format!(" through {proxy}: {trouble}"),
             None => format!(" through {proxy}"),
         }
@@ -173,13 +173,14 @@ impl Grpc {
 
     /// Makes later reads use a new connection.
     pub fn reconnect(&self) {
-        self.reads.replace(self.reads.take().1);
+        self.reads
+            .reconnect_unless_already_replaced(self.reads.least_busy_connection().1);
     }
 
-    fn begin(&self, method: Method, message: Bytes, key: Option<String>) -> Pending {
+    fn start_call(&self, method: Method, message: Bytes, key: Option<String>) -> PendingCall {
         let over = self.connection_for(method);
-        let (http, line) = over.take();
-        let call = Call {
+        let (http, line) = over.least_busy_connection();
+        let call = GrpcCallSettings {
             http,
             line,
             patience: over.patience,
@@ -191,28 +192,29 @@ impl Grpc {
             throttle: self.throttle.clone(),
             abandoned: self.abandoned.clone(),
         };
-        Pending::start(self.network.thread(), call, message)
+        PendingCall::start(self.network.thread(), call, message)
     }
 
-    async fn finish(
+    async fn await_reply(
         &self,
         method: Method,
-        pending: Pending,
+        pending: PendingCall,
         next: Option<NextRequestBuilder>,
-    ) -> Result<(Bytes, Option<Pending>), Status> {
+    ) -> Result<(Bytes, Option<PendingCall>), Status> {
         let line = pending.call().line;
         let answer = pending.reply(self.network.thread(), next).await;
         answer.inspect_err(|status| {
             if status.code() == Code::DeadlineExceeded {
-                self.connection_for(method).replace(line);
+                self.connection_for(method)
+                    .reconnect_unless_already_replaced(line);
             }
         })
     }
 
-    fn connection_for(&self, method: Method) -> &SharedConnection {
-        match method.patience() {
-            Patience::Read | Patience::Probe => &self.reads,
-            Patience::Write => &self.writes,
+    fn connection_for(&self, method: Method) -> &ConnectionPool {
+        match method.timeout_kind() {
+            TimeoutKind::Read | TimeoutKind::Probe => &self.reads,
+            TimeoutKind::Write => &self.writes,
         }
     }
 }
@@ -261,7 +263,7 @@ mod tests {
             ..sandbox.connection()
         };
         let client = Client::new(&connection, Role::Source).unwrap();
-        let grpc = Grpc::new(&connection, &sandbox.grpc_url(), None).unwrap();
+        let grpc = GrpcClient::new(&connection, &sandbox.grpc_url(), None).unwrap();
         let calls = join_all((0..8).map(|_| client.check_grpc(&grpc))).await;
         assert!(calls.iter().all(Result::is_ok), "{calls:?}");
         let client = Client::new(&connection, Role::Source).unwrap();
@@ -293,9 +295,13 @@ mod tests {
             };
             std::fs::write(folder.path().join("key"), in_file).unwrap();
             let client = Client::new(&connection, Role::Source).unwrap();
-            let grpc = Grpc::new(&connection, &sandbox.grpc_url(), None).unwrap();
+            let grpc = GrpcClient::new(&connection, &sandbox.grpc_url(), None).unwrap();
             let mut message = Vec::new();
-            crate::weaviate::wire::protobuf::AddFields::add_bytes(&mut message, 1, b"Article");
+            crate::weaviate::wire::protobuf::WriteProtobufFields::add_bytes(
+                &mut message,
+                1,
+                b"Article",
+            );
             let before = sandbox.count_calls("Search");
             let found = client.call(&grpc, Method::Search, message.into()).await;
             assert_eq!(sandbox.count_calls("Search") - before, calls, "{in_file}");
@@ -314,7 +320,7 @@ mod tests {
             (Some(1_000), MIN_MESSAGE_LIMIT),
             (Some(u64::MAX), MAX_MESSAGE_BYTES),
         ] {
-            let grpc = Grpc::new(&connection, "http://localhost:1", told).unwrap();
+            let grpc = GrpcClient::new(&connection, "http://localhost:1", told).unwrap();
             assert_eq!(grpc.limit as u64, limit, "{told:?}");
         }
     }

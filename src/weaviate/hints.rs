@@ -10,4 +10,4 @@ pub(crate) const PASS_GRPC_URL_HINT: &str = "with --grpc-url";
 /// The hint for a gRPC address that does not work.
 pub(crate) const CHECK_GRPC_URL_HINT: &str = "check --grpc-url";
 /// The flag for a token in a hint.
-pub(crate) const TOKEN_FLAG: &str = "a token with --token-file";
+pub(crate) const TOKEN_FILE_HINT: &str = "a token with --token-file";

@@ -33,7 +33,7 @@ pub use api::incarnation::{Incarnation, Recognise};
 pub use api::properties::PropertyRules;
 pub use api::quantization::declining_quantization;
 pub(crate) use api::restrictions::reserved_suffix;
-pub(crate) use api::schema::{Creatable, creatable_as_it_is};
+pub(crate) use api::schema::{Creatable, creation_requests_with_final_settings};
 pub use api::schema::{
     automation, creatable, dropped_vectors, unindexed_vectors, with_automation,
     without_default_vectorizer,
@@ -45,31 +45,31 @@ pub(crate) use checks::mode::is_read_only_mode_error;
 pub use delete::eraser::{CollectionEraser, is_closed};
 pub use delete::ids::IdSource;
 pub use grpc::Method as GrpcMethod;
-pub(crate) use hints::{CHECK_GRPC_URL_HINT, KEY_HINT, PASS_GRPC_URL_HINT, TOKEN_FLAG};
-pub(crate) use http::client::Gate;
-pub(crate) use http::client::server_facts::SharedFacts;
+pub(crate) use hints::{CHECK_GRPC_URL_HINT, KEY_HINT, PASS_GRPC_URL_HINT, TOKEN_FILE_HINT};
+pub(crate) use http::client::PreWriteCheck;
+pub(crate) use http::client::server_facts::SharedServerState;
 pub use http::client::{Client, Role};
 pub use http::connection::{Connection, Transport};
 pub use http::secret::{usable_header_value, usable_key};
 pub(crate) use index::doubts::Doubts;
-pub(crate) use index::kinds::{Index, Indexes, VectorIndex};
-pub(crate) use index::mender::Mender;
+pub(crate) use index::kinds::{Index, VectorAndGeoIndexes, VectorIndex};
 pub(crate) use index::outages::Uptime;
-pub(crate) use index::points::{Embedding, Points};
-pub(crate) use index::quantizers::Quantizers;
-pub(crate) use index::search::{Hit, Query};
+pub(crate) use index::points::{Embedding, ObjectEmbeddings};
+pub(crate) use index::quantizers::TrainableQuantizers;
+pub(crate) use index::reindexer::Reindexer;
+pub(crate) use index::search::{Hit, IndexQuery};
 pub(crate) use index::state::ShardIndexes;
 pub use read::page::{ReadPlan, Wanted};
 pub use read::source::CollectionSource;
-pub(crate) use read::times::{MAX_CLOCK_SKEW_MS, WatchedTenant};
-pub(crate) use references::with_tenants;
+pub(crate) use read::times::{MAX_CLOCK_SKEW_MS, TenantWriteCheck};
+pub(crate) use references::with_multi_tenancy_enabled;
+pub(crate) use references::{ReferenceRenamer, is_inactive_tenant_message};
 pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,
     without_references,
 };
-pub(crate) use references::{Renaming, is_inactive_tenant};
 pub(crate) use replicas::options::{Consistency, Replicas};
-pub(crate) use replicas::spread::Effect;
+pub(crate) use replicas::spread::ObjectChangeKind;
 pub(crate) use replicas::state::Evidence;
 pub(crate) use write::lookout::Lookout;
 pub use write::reasons::{Reason, reason_of};

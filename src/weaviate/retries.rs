@@ -1,17 +1,19 @@
 //! Checks that the table in `retries.md` matches the code.
 
-use super::grpc::{Grpc, status_from_proxy_reply};
+use super::grpc::{GrpcClient, status_from_proxy_reply};
 use crate::error::{Error, Reaction};
 use crate::weaviate::Role;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Connection;
-use crate::weaviate::wire::protobuf::AddFields;
-use crate::weaviate::write::outcomes::{Outcome, error_if_postponed, outcomes_from_grpc_reply};
+use crate::weaviate::wire::protobuf::WriteProtobufFields;
+use crate::weaviate::write::outcomes::{
+    ObjectWriteOutcome, error_if_postponed, outcomes_from_grpc_reply,
+};
 
 const RETRY_TABLE: &str = include_str!("retries.md");
 
 /// The rows of the table in `retries.md`. The columns are: where, answer, reaction.
-fn rows() -> Vec<[&'static str; 3]> {
+fn retry_table_rows() -> Vec<[&'static str; 3]> {
     let cells = |line: &'static str| -> Option<[&'static str; 3]> {
         let line = line.strip_prefix("| ")?.strip_suffix(" |")?;
         let cells: Vec<&str> = line.split(" | ").collect();
@@ -33,7 +35,7 @@ fn reaction_label(error: &Error) -> &'static str {
     }
 }
 
-fn code(name: &str) -> tonic::Code {
+fn grpc_code_from_name(name: &str) -> tonic::Code {
     match name {
         "CANCELLED" => tonic::Code::Cancelled,
         "UNKNOWN" => tonic::Code::Unknown,
@@ -55,12 +57,12 @@ fn reaction_to_object_error(reason: &str) -> &'static str {
     match outcomes_from_grpc_reply(&reply, 2) {
         Err(error) => reaction_label(&error),
         Ok(outcomes) => match &outcomes[0] {
-            Outcome::Rejected(_) => "rejected",
-            Outcome::Postponed(_) => {
+            ObjectWriteOutcome::Rejected(_) => "rejected",
+            ObjectWriteOutcome::Postponed(_) => {
                 assert!(error_if_postponed(&outcomes).is_some_and(|error| error.is_transient()));
                 "later"
             }
-            Outcome::Accepted | Outcome::Skipped => "accepted",
+            ObjectWriteOutcome::Accepted | ObjectWriteOutcome::Skipped => "accepted",
         },
     }
 }
@@ -68,8 +70,8 @@ fn reaction_to_object_error(reason: &str) -> &'static str {
 #[test]
 fn the_table_of_retries_says_what_the_code_does() {
     let connection = Connection::to("http://localhost:1");
-    let grpc = Grpc::new(&connection, "http://localhost:2", None).unwrap();
-    let rows = rows();
+    let grpc = GrpcClient::new(&connection, "http://localhost:2", None).unwrap();
+    let rows = retry_table_rows();
     for [place, answer, expected] in &rows {
         // In each row, the server is contacted for the first time.
         let client = Client::new(&connection, Role::Target).unwrap();
@@ -77,12 +79,12 @@ fn the_table_of_retries_says_what_the_code_does() {
         let found = match *place {
             "REST" => reaction_label(&client.error_for_reply_text(first.parse().unwrap(), rest)),
             "gRPC" => {
-                let status = tonic::Status::new(code(first), rest);
-                reaction_label(&client.refusal(&grpc, &status))
+                let status = tonic::Status::new(grpc_code_from_name(first), rest);
+                reaction_label(&client.grpc_status_to_error(&grpc, &status))
             }
             "gRPC proxy" => {
                 let status = status_from_proxy_reply(first.parse().unwrap());
-                reaction_label(&client.refusal(&grpc, &status))
+                reaction_label(&client.grpc_status_to_error(&grpc, &status))
             }
             "object" => reaction_to_object_error(answer),
             other => panic!("no such place: {other}"),
@@ -103,7 +105,7 @@ fn the_table_of_retries_says_what_the_code_does() {
 #[test]
 fn every_status_that_is_retried_is_in_the_table() {
     let connection = Connection::to("http://localhost:1");
-    let rows = rows();
+    let rows = retry_table_rows();
     for status in 300..=599u16 {
         let client = Client::new(&connection, Role::Target).unwrap();
         let found = reaction_label(&client.error_for_reply_text(status, ""));

@@ -44,11 +44,11 @@ fn hot() -> TenantStatus {
 
 /// What a client remembers about the lists of tenants, by the names of their collections.
 #[derive(Default)]
-pub(in crate::weaviate) struct TenantLists(Mutex<BTreeMap<CollectionName, RememberedList>>);
+pub(in crate::weaviate) struct TenantListCache(Mutex<BTreeMap<CollectionName, CachedTenantList>>);
 
 /// What a client remembers about the tenants of one collection.
 #[derive(Default)]
-struct RememberedList {
+struct CachedTenantList {
     /// The number of tenants in the last list that the server has sent; `None` if it has sent none.
     length: Option<usize>,
     /// The tenants that were active in the last list that the server has sent.
@@ -57,28 +57,28 @@ struct RememberedList {
     shards: usize,
     /// True if a node has shown all shards although it was asked for one.
     ignores_shard_names: bool,
-    focus: Option<TenantFocus>,
+    focus: Option<TrackedTenants>,
 }
 
 /// The tenants of a collection that a job works on, and the last known states of all its tenants.
 #[derive(Default)]
-struct TenantFocus {
+struct TrackedTenants {
     tenants: BTreeSet<String>,
     /// The states of all tenants, sorted by name; empty until the server has sent the list.
     states: Vec<TenantState>,
 }
 
-impl TenantLists {
-    /// Adds these tenants to those that the job works on (the [`TenantFocus`]), and creates the focus if the collection
+impl TenantListCache {
+    /// Adds these tenants to those that the job works on (the [`TrackedTenants`]), and creates the focus if the collection
     /// has none.
-    pub fn set_focus(&self, name: &CollectionName, tenants: impl Iterator<Item = String>) {
+    pub fn track_tenants(&self, name: &CollectionName, tenants: impl Iterator<Item = String>) {
         let mut lists = self.0.lock();
         let list = lists.entry(name.clone()).or_default();
         list.focus.get_or_insert_default().tenants.extend(tenants);
     }
 
     /// Adds tenants that the client creates, deletes or changes to the focus, if the collection has one.
-    pub fn widen_focus<'t>(
+    pub fn extend_tracked_tenants<'t>(
         &self,
         name: &CollectionName,
         tenants: impl Iterator<Item = &'t String>,
@@ -89,7 +89,7 @@ impl TenantLists {
     }
 
     /// The tenants in the focus of a collection and those last seen active; `None` if it has no focus.
-    pub fn focused_and_active_tenants(&self, name: &CollectionName) -> Option<BTreeSet<String>> {
+    pub fn tracked_and_active_tenants(&self, name: &CollectionName) -> Option<BTreeSet<String>> {
         let lists = self.0.lock();
         let focus = lists.get(name)?.focus.as_ref()?;
         let active = (focus.states.iter()).filter(|it| it.status == TenantStatus::Hot);
@@ -125,7 +125,7 @@ impl TenantLists {
         }
     }
 
-    pub fn length(&self, name: &CollectionName) -> usize {
+    pub fn tenant_count(&self, name: &CollectionName) -> usize {
         self.0
             .lock()
             .get(name)

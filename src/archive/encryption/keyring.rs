@@ -89,14 +89,14 @@ pub(in crate::archive) fn passphrase() -> Result<SecretString> {
 }
 
 /// The index key or archive key with this public half.
-pub(crate) fn known(public: &str) -> Option<PrivateKey> {
+pub(crate) fn find_by_public_key(public: &str) -> Option<PrivateKey> {
     let keyring = KEYRING.lock();
     let mut others = keyring.others.iter();
     others.find(|key| key.public() == public).cloned()
 }
 
 /// Decrypts an age file with the user's secrets, the index keys or the keys of opened archives; `None` if none fits.
-pub(crate) fn open(stored: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn decrypt_with_any_key(stored: &[u8]) -> Option<Vec<u8>> {
     let others = KEYRING.lock().others.clone();
     decrypt_with_extra_keys(stored, &others)
 }
@@ -124,11 +124,11 @@ fn decrypt_with_extra_keys(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u
 }
 
 /// The private key of an archive, from the first of its key files that can be opened.
-pub(in crate::archive) fn unlock(
+pub(in crate::archive) fn unlock_archive_key(
     encryption: &Encryption,
     key_files: impl FnOnce() -> Result<Vec<(String, Vec<u8>)>>,
 ) -> Result<PrivateKey> {
-    if let Some(key) = known(&encryption.key) {
+    if let Some(key) = find_by_public_key(&encryption.key) {
         return Ok(key);
     }
     for (_, file) in key_files()? {
@@ -142,15 +142,17 @@ pub(in crate::archive) fn unlock(
         }
     }
     let recipients = &encryption.recipients;
-    Err(locked().with_hint(if recipients.is_passphrase() {
-        "pass its passphrase with --passphrase-file FILE".to_owned()
-    } else {
-        format!("pass --decrypt-with FILE, with the private key of {recipients}")
-    }))
+    Err(
+        no_matching_key_error().with_hint(if recipients.is_passphrase() {
+            "pass its passphrase with --passphrase-file FILE".to_owned()
+        } else {
+            format!("pass --decrypt-with FILE, with the private key of {recipients}")
+        }),
+    )
 }
 
 /// The error for something that cannot be decrypted with this keyring.
-pub(crate) fn locked() -> Error {
+pub(crate) fn no_matching_key_error() -> Error {
     let message = if has_secrets() {
         "it is encrypted, and the key or passphrase that was passed does not open it"
     } else {
@@ -222,7 +224,7 @@ mod tests {
 
     fn files() -> [String; 3] {
         let key = PrivateKey::new();
-        let file = secrecy::ExposeSecret::expose_secret(&key.file()).to_owned();
+        let file = secrecy::ExposeSecret::expose_secret(&key.to_key_file_text()).to_owned();
         [file, key.public(), "\nfour words or so\n".to_owned()]
     }
 

@@ -71,7 +71,7 @@ impl Recipients {
     }
 
     /// The name of a key file that is added to an archive for these recipients.
-    pub fn key_file(&self) -> String {
+    pub fn key_file_name(&self) -> String {
         let hash = tenants_hash(self.0.iter().map(String::as_str));
         format!("key-{}{ENCRYPTED_EXTENSION}", &hash[..16])
     }
@@ -151,7 +151,7 @@ impl PrivateKey {
     }
 
     /// The text of a file with this key, as `age-keygen` writes it.
-    pub fn file(&self) -> secrecy::SecretString {
+    pub fn to_key_file_text(&self) -> secrecy::SecretString {
         let public = self.public();
         let private = self.0.to_string();
         format!("# public key: {public}\n{}\n", private.expose_secret()).into()
@@ -159,7 +159,7 @@ impl PrivateKey {
 
     /// Encrypts this key for `recipients`, and returns the content of the key file.
     pub fn wrapped_for(&self, recipients: &Recipients) -> Result<Vec<u8>> {
-        recipients.encrypt(self.file().expose_secret().as_bytes())
+        recipients.encrypt(self.to_key_file_text().expose_secret().as_bytes())
     }
 
     /// Appends the content of an age file to `plain`. After an error, `plain` has the part before the damage.

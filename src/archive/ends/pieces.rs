@@ -36,7 +36,7 @@ impl UploadSizeLimit {
         }
     }
 
-    pub fn most(&self) -> usize {
+    pub fn max_bytes(&self) -> usize {
         let timely = if self.is_chosen {
             usize::MAX
         } else {
@@ -48,7 +48,7 @@ impl UploadSizeLimit {
     /// True if `bytes` is clearly too much for one upload. It allows a margin, because the size of a piece is an
     /// estimate.
     pub fn is_exceeded_by(&self, bytes: usize) -> bool {
-        bytes > MAX_UNDIVIDED_PART_BYTES && bytes / 3 * 2 > self.most()
+        bytes > MAX_UNDIVIDED_PART_BYTES && bytes / 3 * 2 > self.max_bytes()
     }
 
     pub fn note_upload(&mut self, bytes: usize, took: Duration) {

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use crate::archive::ends::pieces::{MAX_UNDIVIDED_PART_BYTES, PartSplitter, UploadSizeLimit};
-use crate::archive::index::{Hashing, Indexed};
+use crate::archive::index::{DigestAndIndexVisitor, ObjectIndexEntry};
 use crate::archive::layout::document::stream::StreamedDocument;
 use crate::archive::layout::{Encoder, UnitPlacement, UnitWriter};
 use crate::error::{Error, Kind, Result};
@@ -65,7 +65,7 @@ pub struct Batch {
     span: Option<(Key, Key)>,
     tallies: Tallies,
     /// The index entries of the batch's objects; empty if the archive has no index.
-    index: Vec<Indexed>,
+    index: Vec<ObjectIndexEntry>,
     unreadable: Vec<Reject>,
     receipt: Option<Receipt>,
     /// True if the caller asks for smaller pieces of the batch before each attempt.
@@ -187,7 +187,7 @@ impl ArchiveSink {
         };
         match &mut batch.digester {
             Some(digester) if self.writer.wants_index() => {
-                let mut hashing = Hashing(digester, &mut batch.index);
+                let mut hashing = DigestAndIndexVisitor(digester, &mut batch.index);
                 page.objects.walk(&mut Both(&mut counted, &mut hashing))?;
             }
             Some(digester) => page.objects.walk(&mut Both(&mut counted, digester))?,
@@ -207,7 +207,7 @@ impl ArchiveSink {
 
     /// Completes the unit of a batch and writes it; a batch without objects has an empty unit. The encoder is released
     /// only after success, so that a repetition writes the same bytes.
-    fn place(&self, batch: &mut Batch) -> Result<UnitPlacement> {
+    fn finish_and_write_unit(&self, batch: &mut Batch) -> Result<UnitPlacement> {
         let stored = match &mut batch.encoder {
             Some(encoder) => encoder.finish()?,
             None => &[],
@@ -245,7 +245,7 @@ impl ArchiveSink {
         Ok(placed)
     }
 
-    fn check(&self, batch: &Batch) -> Result<()> {
+    fn check_no_earlier_failure(&self, batch: &Batch) -> Result<()> {
         if self.is_poisoned.load(Ordering::Acquire) {
             return Err(Error::new(
                 Kind::Failed,
@@ -288,7 +288,7 @@ impl Sink for ArchiveSink {
     }
 
     fn append(&self, batch: &mut Batch, page: &Page) -> Result<Appetite> {
-        self.check(batch)?;
+        self.check_no_earlier_failure(batch)?;
         batch.is_broken = true;
         if !page.keys.is_empty() {
             self.encode(batch, page)?;
@@ -304,11 +304,11 @@ impl Sink for ArchiveSink {
     }
 
     async fn apply(&self, batch: &mut Batch) -> Result<Applied> {
-        self.check(batch)?;
+        self.check_no_earlier_failure(batch)?;
         let receipt = match &batch.receipt {
             Some(receipt) => receipt.clone(),
             None => {
-                let placed = self.place(batch)?;
+                let placed = self.finish_and_write_unit(batch)?;
                 batch.receipt.insert(batch.receipt(&placed)).clone()
             }
         };
@@ -326,7 +326,7 @@ impl Sink for ArchiveSink {
         let Some(uploads) = self.writer.uploads() else {
             return Ok(None);
         };
-        self.check(batch)?;
+        self.check_no_earlier_failure(batch)?;
         batch.is_divisible = true;
         let bytes = match &mut batch.encoder {
             Some(encoder) => encoder.finish()?.len(),
@@ -343,7 +343,7 @@ impl Sink for ArchiveSink {
             });
         }
         let pieces = batch.pieces.as_mut().filter(|it| it.objects > 0);
-        pieces.map(|it| it.take(size.most())).transpose()
+        pieces.map(|it| it.take(size.max_bytes())).transpose()
     }
 
     fn origin(&self) -> Option<u64> {

@@ -6,11 +6,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::archive::ends::unit::Unit;
+use crate::archive::ends::unit::UnitReadCursor;
 use crate::archive::layout::UnitPage;
-use crate::archive::open::{Archive, Opened};
+use crate::archive::open::{Archive, SharedArchiveState};
 use crate::archive::trailer::Frame;
-use crate::archive::view::View;
+use crate::archive::view::RestoreView;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
@@ -23,10 +23,10 @@ const INITIAL_LANES: u64 = 4;
 
 /// The objects of an archive as a source.
 pub struct ArchiveSource {
-    archive: Arc<Opened>,
-    view: View,
+    archive: Arc<SharedArchiveState>,
+    view: RestoreView,
     stamps: StrayStamps,
-    open: Mutex<HashMap<LaneId, Unit>>,
+    open: Mutex<HashMap<LaneId, UnitReadCursor>>,
     has_objects: bool,
     selection: Arc<Selection>,
 }
@@ -38,7 +38,7 @@ impl Archive {
         /// another program has no table of contents.
         const ASSUMED_UNIT_BYTES: u64 = 6 << 20;
         const PAGE: u64 = 4 << 20;
-        if self.outline().features.base.is_some() {
+        if self.summary_readable_without_key().features.base.is_some() {
             return ASSUMED_UNIT_BYTES + PAGE;
         }
         let trailer = self.trailer();
@@ -57,7 +57,7 @@ impl Archive {
     }
 
     /// True for a document of this program that holds vectors.
-    pub(crate) fn has_decimal_vectors(&self) -> bool {
+    pub(crate) fn is_own_document_with_vectors(&self) -> bool {
         let first = self.0.frame(0);
         self.header().options.vectors && first.is_some_and(|it| it.path.is_empty())
     }
@@ -100,7 +100,7 @@ impl ArchiveSource {
 
 impl ArchiveSource {
     /// At most `lanes` ranges of whole units, with about the same number of wanted objects.
-    pub(crate) fn even_lanes(&self, lanes: u32) -> Vec<Bounds> {
+    pub(crate) fn split_into_even_ranges(&self, lanes: u32) -> Vec<Bounds> {
         if !self.has_objects {
             return Vec::new();
         }
@@ -128,11 +128,11 @@ impl ArchiveSource {
         starts.iter().zip(ends).map(range).collect()
     }
 
-    fn unit(&self, lane: LaneId, index: u64, ordinal: u64) -> Result<Unit> {
+    fn reuse_or_open_unit(&self, lane: LaneId, index: u64, ordinal: u64) -> Result<UnitReadCursor> {
         let kept = self.open.lock().remove(&lane);
         match kept.filter(|kept| kept.position() == (index, ordinal)) {
             Some(kept) => Ok(kept),
-            None => Unit::open(&*self.archive.units, index, ordinal),
+            None => UnitReadCursor::open(&*self.archive.units, index, ordinal),
         }
     }
 
@@ -153,17 +153,17 @@ impl ArchiveSource {
         if ordinal == 0 && !self.is_unit_selected(index) {
             return Ok(empty_page(index + 1, index + 1 >= to));
         }
-        let mut unit = self.unit(lane.id, index, ordinal)?;
+        let mut unit = self.reuse_or_open_unit(lane.id, index, ordinal)?;
         let taken = unit.take(budget)?;
-        let (next_index, next_ordinal) = if unit.is_over() {
+        let (next_index, next_ordinal) = if unit.is_fully_read() {
             (index + 1, 0)
         } else {
             unit.position()
         };
-        if !unit.is_over() {
+        if !unit.is_fully_read() {
             self.open.lock().insert(lane.id, unit);
         } else if let Some(frame) = self.archive.frame(index)
-            && unit.check_span(frame).is_ok()
+            && unit.check_first_and_last_key(frame).is_ok()
         {
             self.archive.read_whole.lock().insert(index);
         }
@@ -176,13 +176,15 @@ impl ArchiveSource {
             page = shown.of(page)?;
             page.unselected.clear();
         }
-        self.view.show(self.stamps.hide_in(page), &self.selection)
+        self.view
+            .filter_and_convert_page(self.stamps.hide_in(page), &self.selection)
     }
 
     /// False if the table of contents shows that nothing in the unit is selected; then the unit is not read.
     fn is_unit_selected(&self, index: u64) -> bool {
         let frame = self.archive.frame(index);
-        self.view.touches(index, frame, &self.selection)
+        self.view
+            .unit_may_contain_selected(index, frame, &self.selection)
     }
 
     fn read_naming_damaged_unit(
@@ -193,9 +195,11 @@ impl ArchiveSource {
     ) -> Result<Page> {
         self.read(lane, cursor, budget)
             .map_err(|error| match cursor {
-                Cursor::At { frame, .. } => self.archive.blame(error, *frame),
+                Cursor::At { frame, .. } => self.archive.record_and_explain_damage(error, *frame),
                 _ => match lane.bounds {
-                    Bounds::Frames { from, .. } => self.archive.blame(error, from),
+                    Bounds::Frames { from, .. } => {
+                        self.archive.record_and_explain_damage(error, from)
+                    }
                     _ => error,
                 },
             })

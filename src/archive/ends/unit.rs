@@ -1,6 +1,6 @@
 //! Reads a unit, and checks that it has as many objects as the archive says.
 
-use crate::archive::layout::{UnitPage, UnitReader, Units};
+use crate::archive::layout::{ArchiveUnits, UnitPage, UnitReader};
 use crate::archive::trailer::Frame;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -8,7 +8,7 @@ use crate::format::damaged;
 use crate::model::Key;
 use crate::pipe::Budget;
 
-pub(in crate::archive) struct Unit {
+pub(in crate::archive) struct UnitReadCursor {
     index: u64,
     ordinal: u64,
     count: u64,
@@ -17,9 +17,9 @@ pub(in crate::archive) struct Unit {
     span: Option<(Key, Key)>,
 }
 
-impl Unit {
+impl UnitReadCursor {
     /// Reads unit `index` and skips to its object `ordinal`.
-    pub fn open(units: &dyn Units, index: u64, ordinal: u64) -> Result<Self> {
+    pub fn open(units: &dyn ArchiveUnits, index: u64, ordinal: u64) -> Result<Self> {
         let count = units.objects(index).ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
@@ -31,7 +31,7 @@ impl Unit {
         if ordinal > 0 {
             reader.skip(ordinal)?;
         }
-        Ok(Unit {
+        Ok(UnitReadCursor {
             index,
             ordinal,
             count,
@@ -56,7 +56,7 @@ impl Unit {
                 "it does not have the {count} that the table of contents lists"
             )));
         }
-        if self.is_over() {
+        if self.is_fully_read() {
             self.reader.take(Budget::of(1, 1)).and_then(require_empty)?;
         }
         if let Some((first, last)) = taken.keys.first().zip(taken.keys.last()) {
@@ -71,7 +71,7 @@ impl Unit {
 
     /// Checks the unit's first and last key against its entry in the table of contents. Call it after the whole unit
     /// was read.
-    pub fn check_span(&self, frame: &Frame) -> Result<()> {
+    pub fn check_first_and_last_key(&self, frame: &Frame) -> Result<()> {
         let found = self.span.as_ref().map(|(first, last)| (first, last));
         let said = [&frame.first, &frame.last].map(|key| key.as_ref().map(|key| &key.0));
         if found.unzip() == said.into() {
@@ -81,7 +81,7 @@ impl Unit {
         }
     }
 
-    pub fn is_over(&self) -> bool {
+    pub fn is_fully_read(&self) -> bool {
         self.ordinal >= self.count
     }
 

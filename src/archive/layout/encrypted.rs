@@ -11,14 +11,14 @@ use crate::format::Codec;
 use crate::model::{Key, Times};
 use crate::pipe::{Buffer, Buffers, Vector, Visit};
 
-pub(crate) struct Encrypted {
+pub(crate) struct EncryptedPartFormat {
     pub plain: Arc<dyn PartFormat>,
     pub encryption: Encryption,
     /// The private key of the archive, which only reading needs.
     pub key: Option<PrivateKey>,
 }
 
-impl PartFormat for Encrypted {
+impl PartFormat for EncryptedPartFormat {
     fn name(&self) -> &'static str {
         self.plain.name()
     }
@@ -53,7 +53,10 @@ impl PartFormat for Encrypted {
         stored: Buffer,
         buffers: &Buffers,
     ) -> Result<Box<dyn UnitReader>> {
-        let key = self.key.as_ref().ok_or_else(keyring::locked)?;
+        let key = self
+            .key
+            .as_ref()
+            .ok_or_else(keyring::no_matching_key_error)?;
         let mut plain = buffers.take(stored.len());
         key.decrypt(&stored, &mut plain)?;
         drop(stored);

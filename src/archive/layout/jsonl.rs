@@ -11,9 +11,9 @@ use crate::format::Codec;
 use crate::pipe::{Buffer, Buffers};
 
 /// Lines compressed with this codec.
-pub(crate) struct JsonLines(pub Codec);
+pub(crate) struct JsonLinesPartFormat(pub Codec);
 
-impl PartFormat for JsonLines {
+impl PartFormat for JsonLinesPartFormat {
     fn name(&self) -> &'static str {
         "jsonl"
     }
@@ -31,7 +31,7 @@ impl PartFormat for JsonLines {
     }
 
     fn encoder(&self, header: &Header, part_bytes: u64) -> Result<Box<dyn Encoder>> {
-        let writer = LineEncoder::of_lines(header.collection.as_str());
+        let writer = LineEncoder::json_lines_writer(header.collection.as_str());
         let limit = UnitSizeLimit::Stored(part_bytes);
         let encoder = LineEncoder::new(writer, self.0, Vec::new(), limit)?;
         Ok(Box::new(encoder))
@@ -48,6 +48,6 @@ impl PartFormat for JsonLines {
         buffers: &Buffers,
     ) -> Result<Box<dyn UnitReader>> {
         let reader = LineReader::new(self.0, stored, 0, buffers)?;
-        Ok(Box::new(reader.checked(&header.collection)))
+        Ok(Box::new(reader.with_collection_check(&header.collection)))
     }
 }

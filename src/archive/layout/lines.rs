@@ -7,7 +7,7 @@ use super::{Encoder, UnitPage, UnitReader};
 use crate::archive::wrong_class::wrong_class_reject;
 use crate::error::Result;
 use crate::format::{
-    self, Codec, Decoder, Framing, LineSplitter, LineWriter, Lines, PlainLines, Vectors,
+    self, Codec, Decoder, Framing, InMemoryLineReader, LineSplitter, LineWriter, Lines, Vectors,
 };
 use crate::model::{CollectionName, Key, Times};
 use crate::pipe::{Budget, Buffer, Buffers, Reject, Vector, Visit};
@@ -53,12 +53,12 @@ impl LineEncoder {
     }
 
     /// The line format of a document.
-    pub fn of_array(class: &str) -> LineWriter {
+    pub fn json_array_writer(class: &str) -> LineWriter {
         LineWriter::new(class, Vectors::Decimal, Framing::Array)
     }
 
     /// The line format of a part.
-    pub fn of_lines(class: &str) -> LineWriter {
+    pub fn json_lines_writer(class: &str) -> LineWriter {
         LineWriter::new(class, Vectors::Base64, Framing::Lines)
     }
 
@@ -145,7 +145,7 @@ impl LineReader {
     }
 
     /// Also checks the collection of each object, for lines that may have been edited.
-    pub fn checked(self, own: &CollectionName) -> Self {
+    pub fn with_collection_check(self, own: &CollectionName) -> Self {
         let own = Some(own.clone());
         LineReader { own, ..self }
     }
@@ -153,7 +153,7 @@ impl LineReader {
 
 impl UnitReader for LineReader {
     fn take(&mut self, budget: Budget) -> Result<UnitPage> {
-        let mut lines = Lines::with_room(budget.bytes, &self.buffers);
+        let mut lines = Lines::with_capacity(budget.bytes, &self.buffers);
         let mut unreadable = Vec::new();
         while has_room(&lines, &unreadable, budget) {
             let Some(line) = self.lines.next_line()? else {
@@ -161,7 +161,7 @@ impl UnitReader for LineReader {
             };
             push_or_reject(line, self.own.as_ref(), &mut lines, &mut unreadable)?;
         }
-        Ok(taken(lines, unreadable))
+        Ok(page_from_lines(lines, unreadable))
     }
 
     fn skip(&mut self, count: u64) -> Result<()> {
@@ -174,10 +174,10 @@ impl UnitReader for LineReader {
     }
 }
 
-impl UnitReader for PlainLines {
+impl UnitReader for InMemoryLineReader {
     fn take(&mut self, budget: Budget) -> Result<UnitPage> {
         let lines = self.take_while(|lines| has_room(lines, &[], budget))?;
-        Ok(taken(lines, Vec::new()))
+        Ok(page_from_lines(lines, Vec::new()))
     }
 
     fn skip(&mut self, count: u64) -> Result<()> {
@@ -206,7 +206,7 @@ pub(super) fn push_or_reject(
     Ok(())
 }
 
-pub(in crate::archive) fn taken(lines: Lines, unreadable: Vec<Reject>) -> UnitPage {
+pub(in crate::archive) fn page_from_lines(lines: Lines, unreadable: Vec<Reject>) -> UnitPage {
     UnitPage {
         keys: lines.keys(),
         bytes: lines.bytes(),

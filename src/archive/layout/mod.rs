@@ -2,7 +2,7 @@
 //!
 //! A [`Layout`] writes the header, opens the archive for [`UnitWriter`]s, seals it and reads it back. Objects are
 //! stored in units: the frames of a document or the parts of a folder. An [`Encoder`] turns objects into the stored
-//! bytes of one unit, in the task of the lane. A [`UnitWriter`] writes these bytes to the archive. [`Units`] reads
+//! bytes of one unit, in the task of the lane. A [`UnitWriter`] writes these bytes to the archive. [`ArchiveUnits`] reads
 //! them: each unit is checked as a whole before a [`UnitReader`] returns any object.
 //!
 //! | layout | on storage | written | read |
@@ -22,12 +22,12 @@ pub(super) mod lines;
 pub(super) mod parquet;
 pub(super) mod sealed_units;
 
-pub(in crate::archive) use lines::taken;
+pub(in crate::archive) use lines::page_from_lines;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::archive::header::Header;
-use crate::archive::index::Indexed;
+use crate::archive::index::ObjectIndexEntry;
 use crate::archive::trailer::{Ending, Trailer};
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
@@ -55,7 +55,7 @@ impl Location {
     }
 
     /// The key of a file within the archive.
-    pub fn within(&self, path: &str) -> String {
+    pub fn key_of_file(&self, path: &str) -> String {
         format!("{}/{path}", self.key)
     }
 
@@ -124,7 +124,7 @@ pub(crate) trait Layout: Send + Sync {
 
     /// Writes the end of the archive and the final `header`. Units without a receipt are removed. The whole archive is
     /// durable on return.
-    fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed>;
+    fn seal(&self, at: &Location, header: &Header, end: &SealInputs<'_>) -> Result<Sealed>;
 
     /// Opens a complete archive of this layout and checks its header and table of contents. Units are checked when they
     /// are read.
@@ -132,7 +132,7 @@ pub(crate) trait Layout: Send + Sync {
 }
 
 /// What a layout needs to write the end of an archive.
-pub(crate) struct End<'a> {
+pub(crate) struct SealInputs<'a> {
     /// The receipts of the objects pass.
     pub receipts: &'a [&'a Receipt],
     pub ending: &'a Ending,
@@ -161,7 +161,7 @@ pub(crate) trait UnitWriter: Send + Sync {
     fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement>;
 
     /// The writer's interface for uploads; `None` unless units are uploaded.
-    fn uploads(&self) -> Option<&dyn Uploads> {
+    fn uploads(&self) -> Option<&dyn UnitUploader> {
         None
     }
 
@@ -171,7 +171,7 @@ pub(crate) trait UnitWriter: Send + Sync {
     }
 
     /// Records the objects of a unit. A repetition replaces them. Durable only after [`UnitWriter::sync`].
-    fn index(&self, _: LaneId, _seq: u64, _: &[Indexed]) -> Result<()> {
+    fn index(&self, _: LaneId, _seq: u64, _: &[ObjectIndexEntry]) -> Result<()> {
         Ok(())
     }
 
@@ -185,7 +185,7 @@ pub(crate) trait UnitWriter: Send + Sync {
 }
 
 /// Uploads units that can be replaced by smaller ones.
-pub(crate) trait Uploads {
+pub(crate) trait UnitUploader {
     /// Like [`UnitWriter::place`], but an upload that is cut or times out is not repeated.
     fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement>;
 
@@ -234,11 +234,11 @@ pub(crate) struct LayoutContents {
     pub doubt: Option<String>,
     /// What a document of another program says and lacks.
     pub foreign: Option<foreign::Foreign>,
-    pub units: Box<dyn Units>,
+    pub units: Box<dyn ArchiveUnits>,
 }
 
 /// The units of an archive that is read.
-pub(crate) trait Units: Send + Sync {
+pub(crate) trait ArchiveUnits: Send + Sync {
     /// The number of units.
     fn count(&self) -> u64;
 
@@ -250,7 +250,7 @@ pub(crate) trait Units: Send + Sync {
 
     /// Reinterprets a file of another program with the definitions and names of these options, without reading it
     /// again. `None` for our own archives.
-    fn defined_by(&self, _: &foreign::FileOptions) -> Option<Result<LayoutContents>> {
+    fn defined_by(&self, _: &foreign::ForeignFileOptions) -> Option<Result<LayoutContents>> {
         None
     }
 
@@ -280,7 +280,7 @@ pub(crate) trait Units: Send + Sync {
     }
 
     /// What an archive of version 2.0 shows without a key.
-    fn envelope(&self) -> Option<&Arc<folder::version_2::Envelope>> {
+    fn envelope(&self) -> Option<&Arc<folder::version_2::LockedArchive>> {
         None
     }
 

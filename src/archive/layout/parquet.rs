@@ -14,9 +14,9 @@ use crate::model::{Key, Times};
 use crate::pipe::{Budget, Buffer, Buffers, Vector, Visit};
 
 /// Parquet columns; text columns are compressed with this codec.
-pub(crate) struct Parquet(pub Codec);
+pub(crate) struct ParquetPartFormat(pub Codec);
 
-impl PartFormat for Parquet {
+impl PartFormat for ParquetPartFormat {
     fn name(&self) -> &'static str {
         "parquet"
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Location, UnitReader, Units};
+use super::{ArchiveUnits, Location, UnitReader};
 use crate::archive::trailer::{Frame, Trailer};
 use crate::error::{Error, Kind, Result};
 use crate::format::damaged;
@@ -16,16 +16,16 @@ const MAX_UNIT_BYTES: u64 = 1 << 30;
 pub(super) type OpenUnitReader =
     Box<dyn Fn(u64, Buffer, &Buffers) -> Result<Box<dyn UnitReader>> + Send + Sync>;
 
-pub(super) struct SealedUnits {
+pub(super) struct ChecksummedUnits {
     at: Location,
     trailer: Arc<Trailer>,
     decode: OpenUnitReader,
     buffers: Buffers,
 }
 
-impl SealedUnits {
+impl ChecksummedUnits {
     pub fn new(at: &Location, trailer: &Arc<Trailer>, decode: OpenUnitReader) -> Self {
-        SealedUnits {
+        ChecksummedUnits {
             at: at.clone(),
             trailer: trailer.clone(),
             decode,
@@ -58,7 +58,7 @@ impl SealedUnits {
     fn read_stored_bytes(&self, frame: &Frame) -> Result<Buffer> {
         let (key, offset) = match frame.path.as_str() {
             "" => (self.at.key.clone(), frame.offset),
-            path => (self.at.within(path), 0),
+            path => (self.at.key_of_file(path), 0),
         };
         let handle = self.at.storage.read(&key)?;
         if offset.saturating_add(frame.length) > handle.length()? {
@@ -85,7 +85,7 @@ fn wrong_hash_error(hash: &blake3::Hash, frame: &Frame) -> Error {
     ))
 }
 
-impl Units for SealedUnits {
+impl ArchiveUnits for ChecksummedUnits {
     fn count(&self) -> u64 {
         self.trailer.integrity.frames.len() as u64
     }

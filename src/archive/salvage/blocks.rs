@@ -5,7 +5,7 @@ use std::io::{BufReader, Read as _};
 use super::remains::MAX_BLOCK_BYTES;
 use crate::archive::header::{Contents, Header};
 use crate::archive::layout::Location;
-use crate::archive::layout::document::bytes::head;
+use crate::archive::layout::document::bytes::encode_header;
 use crate::error::{IoContext as _, Result};
 use crate::format::{Codec, SEPARATOR};
 use crate::storage::Stream;
@@ -13,7 +13,7 @@ use crate::storage::Stream;
 /// The size of a block of plain text.
 const PLAIN_TEXT_BLOCK_BYTES: usize = 2 << 20;
 
-pub(super) struct Blocks {
+pub(super) struct DocumentBlockSplitter {
     input: BufReader<Stream>,
     codec: Codec,
     separator: Vec<u8>,
@@ -21,15 +21,15 @@ pub(super) struct Blocks {
     is_at_end: bool,
 }
 
-impl Blocks {
-    /// Opens a document behind its header.
+impl DocumentBlockSplitter {
+    /// Opens a document and skips its header.
     pub fn open(at: &Location, header: &Header) -> Result<Self> {
         let codec = Codec::parse(&header.options.compression)?;
         let mut input = BufReader::with_capacity(1 << 20, Stream::new(at.storage.read(&at.key)?));
-        let start = head(codec, header, false).len() as u64;
+        let start = encode_header(codec, header, false).len() as u64;
         std::io::copy(&mut input.by_ref().take(start), &mut std::io::sink())
             .doing(read_failure_message)?;
-        Ok(Blocks {
+        Ok(DocumentBlockSplitter {
             input,
             codec,
             separator: codec.stored(SEPARATOR),

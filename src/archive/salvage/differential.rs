@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::remains::{DamagedBlockReader, read_remaining_bytes};
+use super::remains::{DamagedBlockReader, read_surviving_bytes};
 use crate::archive::formats::{envelope_of_base, read_envelope};
-use crate::archive::layout::differential::{Rescue, Sources};
-use crate::archive::layout::folder::manifest::Head;
-use crate::archive::layout::folder::version_2::Unlocked;
-use crate::archive::layout::{LayoutContents, Location, UnitPage, UnitReader, taken};
+use crate::archive::layout::differential::{BaseAndDifferentialFiles, ReadDamagedPart};
+use crate::archive::layout::folder::manifest::FolderHeader;
+use crate::archive::layout::folder::version_2::UnlockedArchive;
+use crate::archive::layout::{LayoutContents, Location, UnitPage, UnitReader, page_from_lines};
 use crate::error::{Error, Kind, Result};
 use crate::format::Lines;
 use crate::pipe::Budget;
@@ -15,7 +15,7 @@ use crate::sync::Mutex;
 
 /// What the damaged files that were read so far leave in doubt.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Doubts {
+pub(super) struct DamageCounts {
     /// The saved objects that no checksum covers.
     pub unchecked: u64,
     /// The number of changes and deletions that are lost. Their objects are saved as they are in the base.
@@ -25,8 +25,8 @@ pub(super) struct Doubts {
 /// Opens a folder of version 2.0, whatever files it lacks.
 pub(super) fn open(
     at: &Location,
-    head: Head,
-    doubts: &Arc<Mutex<Doubts>>,
+    head: FolderHeader,
+    doubts: &Arc<Mutex<DamageCounts>>,
 ) -> Result<LayoutContents> {
     let own = read_envelope(at, head)?;
     let base = own.outline.features.base.clone();
@@ -39,31 +39,33 @@ pub(super) fn open(
     let of_base = damaged_part_rescuer(at_base, &base, doubts.clone(), false);
     let of_changes = damaged_part_rescuer(at.clone(), &own, doubts.clone(), true);
     let doubts = doubts.clone();
-    Ok(own.into_contents_with(Some(base), |mut sources: Sources| {
-        sources.base.rescue = Some(of_base);
-        sources.changed.rescue = Some(of_changes);
-        let read_keys = sources.read_keys;
-        sources.read_keys = Box::new(move |file| match read_keys(file) {
-            Err(error) if error.kind() == Kind::Difference => {
-                doubts.lock().lost_changes += file.count;
-                Ok(Vec::new())
-            }
-            keys => keys,
-        });
-        sources
-    }))
+    Ok(
+        own.into_contents_with(Some(base), |mut sources: BaseAndDifferentialFiles| {
+            sources.base.rescue = Some(of_base);
+            sources.changed.rescue = Some(of_changes);
+            let read_keys = sources.read_keys;
+            sources.read_keys = Box::new(move |file| match read_keys(file) {
+                Err(error) if error.kind() == Kind::Difference => {
+                    doubts.lock().lost_changes += file.count;
+                    Ok(Vec::new())
+                }
+                keys => keys,
+            });
+            sources
+        }),
+    )
 }
 
 fn damaged_part_rescuer(
     at: Location,
-    archive: &Unlocked,
-    doubts: Arc<Mutex<Doubts>>,
+    archive: &UnlockedArchive,
+    doubts: Arc<Mutex<DamageCounts>>,
     has_changes: bool,
-) -> Rescue {
+) -> ReadDamagedPart {
     let header = archive.header().clone();
     let key = archive.key().cloned();
     Box::new(move |frame| {
-        let mut bytes = read_remaining_bytes(&at, frame)?;
+        let mut bytes = read_surviving_bytes(&at, frame)?;
         if let Some(key) = &key {
             // What follows the damage is counted as missing.
             let _ = key.decrypt(&std::mem::take(&mut bytes), &mut bytes);
@@ -86,7 +88,7 @@ impl UnitReader for RescuedPages {
         Ok(self
             .0
             .next()
-            .unwrap_or_else(|| taken(Lines::default(), Vec::new())))
+            .unwrap_or_else(|| page_from_lines(Lines::default(), Vec::new())))
     }
 
     fn skip(&mut self, _: u64) -> Result<()> {

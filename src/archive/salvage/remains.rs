@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 use crate::archive::formats::folder_layout_of;
 use crate::archive::header::Header;
-use crate::archive::layout::{Location, UnitPage, taken};
+use crate::archive::layout::{Location, UnitPage, page_from_lines};
 use crate::archive::trailer::Frame;
 use crate::error::Result;
 use crate::format::{Codec, Digester, Framing, LineWriter, Lines, Shape, Vectors, decode_damaged};
@@ -34,16 +34,16 @@ const OBJECT_MEMBER_NAMES: [&str; 8] = [
 
 /// The objects of a block.
 #[derive(Default)]
-pub(super) struct Block {
+pub(super) struct RecoveredBlock {
     pub objects: Vec<UnitPage>,
     /// The number of objects that no checksum covers.
     pub unchecked: u64,
 }
 
-impl Block {
+impl RecoveredBlock {
     /// A block with a correct checksum.
     pub fn intact(objects: Vec<UnitPage>) -> Self {
-        Block {
+        RecoveredBlock {
             objects,
             unchecked: 0,
         }
@@ -93,33 +93,33 @@ impl DamagedBlockReader {
     }
 
     /// The objects that are left in the stored bytes of a block.
-    pub fn read(&mut self, stored: &[u8]) -> Result<Block> {
-        block_of(&self.find(stored)?)
+    pub fn read(&mut self, stored: &[u8]) -> Result<RecoveredBlock> {
+        block_without_damaged_objects(&self.recover_objects(stored)?)
     }
 
     /// Like [`Self::read`], in the order of keys. A key outside of the range of the block is damaged.
-    pub fn read_sorted(&mut self, stored: &[u8], frame: &Frame) -> Result<Block> {
-        let mut found = self.find(stored)?;
+    pub fn read_sorted(&mut self, stored: &[u8], frame: &Frame) -> Result<RecoveredBlock> {
+        let mut found = self.recover_objects(stored)?;
         let range = frame.first.as_ref().zip(frame.last.as_ref());
         found.retain(|it| range.is_some_and(|(first, last)| first.0 <= it.key && it.key <= last.0));
         found.sort_by(|one, two| one.key.cmp(&two.key));
-        block_of(&found)
+        block_without_damaged_objects(&found)
     }
 
-    fn find(&mut self, stored: &[u8]) -> Result<Vec<RecoveredObject>> {
+    fn recover_objects(&mut self, stored: &[u8]) -> Result<Vec<RecoveredObject>> {
         let mut found = Vec::new();
         if self.header.options.format == "parquet" {
-            self.add_rows(stored, &mut found)?
+            self.recover_from_parquet_rows(stored, &mut found)?
         } else {
-            self.add_frames(stored, &mut found)
+            self.recover_from_frames(stored, &mut found)
         }
         Ok(found)
     }
 
     /// Decodes frame after frame. After a damaged one, the next one is found by its first bytes.
-    fn add_frames(&mut self, stored: &[u8], found: &mut Vec<RecoveredObject>) {
+    fn recover_from_frames(&mut self, stored: &[u8], found: &mut Vec<RecoveredObject>) {
         if self.codec == Codec::None {
-            return self.add_lines(stored, false, found);
+            return self.recover_from_lines(stored, false, found);
         }
         let mut at = 0;
         while at < stored.len() {
@@ -128,24 +128,29 @@ impl DamagedBlockReader {
                 continue;
             }
             let (text, length) = decode_damaged(self.codec, &stored[at..], MAX_BLOCK_BYTES);
-            self.add_lines(&text, length.is_some(), found);
+            self.recover_from_lines(&text, length.is_some(), found);
             at += length.unwrap_or(1);
         }
     }
 
     /// Adds all lines that are objects. The others are damaged, or belong to the end of a document.
-    fn add_lines(&mut self, text: &[u8], is_checked: bool, found: &mut Vec<RecoveredObject>) {
+    fn recover_from_lines(
+        &mut self,
+        text: &[u8],
+        is_checked: bool,
+        found: &mut Vec<RecoveredObject>,
+    ) {
         for line in text.split(|byte| *byte == b'\n') {
             if let Ok(line) = std::str::from_utf8(line) {
                 let line = line.trim().trim_matches(',');
-                found.extend(self.object(line, is_checked));
+                found.extend(self.parse_intact_object(line, is_checked));
             }
         }
     }
 
     /// The object in a line; `None` if the line is damaged. Damage in the name of a member would silently leave its value
     /// out.
-    fn object(&mut self, line: &str, is_checked: bool) -> Option<RecoveredObject> {
+    fn parse_intact_object(&mut self, line: &str, is_checked: bool) -> Option<RecoveredObject> {
         if !line.starts_with("{\"") {
             return None;
         }
@@ -175,7 +180,11 @@ impl DamagedBlockReader {
     }
 
     /// Adds the rows that can be decoded, one by one, because an error discards all rows of its call.
-    fn add_rows(&mut self, stored: &[u8], found: &mut Vec<RecoveredObject>) -> Result<()> {
+    fn recover_from_parquet_rows(
+        &mut self,
+        stored: &[u8],
+        found: &mut Vec<RecoveredObject>,
+    ) -> Result<()> {
         let format = folder_layout_of(&self.header)?.0;
         let buffers = Buffers::default();
         let mut part = buffers.take(stored.len());
@@ -190,7 +199,7 @@ impl DamagedBlockReader {
         {
             writer.restart();
             if row.objects.walk(&mut writer).is_ok() {
-                self.add_lines(writer.text(), false, found);
+                self.recover_from_lines(writer.text(), false, found);
             }
         }
         Ok(())
@@ -199,7 +208,7 @@ impl DamagedBlockReader {
 
 /// All objects that were found, without those whose property names are damaged. A property that was added during the
 /// backup may be missing in the definition, but it occurs more than once.
-fn block_of(found: &[RecoveredObject]) -> Result<Block> {
+fn block_without_damaged_objects(found: &[RecoveredObject]) -> Result<RecoveredBlock> {
     let mut uses: BTreeMap<&str, usize> = BTreeMap::new();
     for name in found.iter().flat_map(|object| &object.undefined) {
         *uses.entry(name).or_default() += 1;
@@ -220,23 +229,23 @@ fn block_of(found: &[RecoveredObject]) -> Result<Block> {
     let objects = if lines.is_empty() {
         Vec::new()
     } else {
-        vec![taken(lines, Vec::new())]
+        vec![page_from_lines(lines, Vec::new())]
     };
-    Ok(Block { objects, unchecked })
+    Ok(RecoveredBlock { objects, unchecked })
 }
 
 fn members_of(object: &str) -> Option<BTreeMap<String, &RawValue>> {
     serde_json::from_str(object).ok()
 }
 
-/// The stored bytes of a block, as many as there are.
-pub(super) fn read_remaining_bytes(at: &Location, frame: &Frame) -> Result<Vec<u8>> {
+/// The stored bytes of a block; fewer if its file is truncated, and none if it is missing.
+pub(super) fn read_surviving_bytes(at: &Location, frame: &Frame) -> Result<Vec<u8>> {
     match frame.path.as_str() {
         "" => {
             let end = frame.offset.saturating_add(frame.length);
             read_range(at, &at.key, frame.offset..end)
         }
-        path => read_range(at, &at.within(path), 0..u64::MAX),
+        path => read_range(at, &at.key_of_file(path), 0..u64::MAX),
     }
 }
 

@@ -30,12 +30,15 @@ fn a_comparison_replaces_the_check_only_of_the_units_that_it_has_read() {
     read_all(&compared, BUDGET).unwrap();
     // A comparison may have left objects out; then they are all read again.
     for found in [&tenants[..], &[]] {
-        compared.verify_after(found).unwrap();
+        compared.verify_after_comparison(found).unwrap();
     }
     for part in files.keys().filter(|key| key.ends_with(".zst")) {
         let mut damaged = files.clone();
         damaged.get_mut(part).unwrap()[20] ^= 1;
-        let error = open(&damaged).unwrap().verify_after(&tenants).unwrap_err();
+        let error = open(&damaged)
+            .unwrap()
+            .verify_after_comparison(&tenants)
+            .unwrap_err();
         assert_eq!(error.kind(), Kind::Difference, "{part}");
     }
 }
@@ -257,11 +260,11 @@ fn a_block_of_terabytes_is_refused_before_it_is_read() {
     let temp = tempfile::tempdir().unwrap();
     let path = make(temp.path(), Format::Json, Codec::None, 3, 5);
     let archive = Archive::open(&path).unwrap();
-    let head = document::head(Codec::None, archive.header(), true);
+    let head = document::encode_header(Codec::None, archive.header(), true);
     let mut trailer = archive.trailer().unwrap().clone();
     let end = head.len() as u64 + (1 << 42);
     trailer.integrity.frames[0].length = 1 << 42;
-    let (tail, _) = document::tail(Codec::None, &head, &trailer, end).unwrap();
+    let (tail, _) = document::encode_trailer_and_seal(Codec::None, &head, &trailer, end).unwrap();
     let file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
     file.write_all_at(&tail, end).unwrap();
     let error = Archive::open(&path).unwrap().verify().unwrap_err();

@@ -90,7 +90,7 @@ fn a_header_that_was_half_written_at_a_power_failure_is_repaired() {
         let unfinished = unfinished(Arc::new(memory.clone()), Format::Json, codec);
         let sink = unfinished.create(SinkOptions::default()).unwrap();
         let receipts = write_all(&sink, &objects(5), 4);
-        let key = unfinished.place().key;
+        let key = unfinished.staging_location().key;
         let before = memory.files()[&key].clone();
         unfinished.seal(&refs(&receipts), &ending(), true).unwrap();
         let after = memory.files()[&key].clone();

@@ -184,7 +184,7 @@ fn an_archive_is_synced_before_it_is_renamed_and_its_header_is_written_last() {
     let receipt = write_batch(&sink, &lane(0, 0), objects(3)).unwrap();
     calls.lock().unwrap().clear();
     finish(&unfinished, std::slice::from_ref(&receipt)).unwrap();
-    let key = unfinished.place().key;
+    let key = unfinished.staging_location().key;
     let end = receipt.place.unwrap().offset + receipt.bytes;
     let calls: Vec<Call> = calls.lock().unwrap().clone();
     assert_eq!(

@@ -209,7 +209,9 @@ fn an_unfinished_archive_is_refused() {
         let unfinished = unfinished(Arc::new(memory.clone()), format, codec);
         let sink = unfinished.create(SinkOptions::default()).unwrap();
         write_all(&sink, &[object(1)], 1);
-        memory.rename(&unfinished.place().key, "x").unwrap();
+        memory
+            .rename(&unfinished.staging_location().key, "x")
+            .unwrap();
         assert_eq!(
             Archive::open_in(Arc::new(memory), "x")
                 .err()

@@ -8,7 +8,7 @@ use super::*;
 use crate::archive::header::reset_final_fields;
 use crate::archive::layout::document::bytes as document;
 use crate::archive::reseal::reseal_in;
-use crate::archive::trailer::{hex, seal};
+use crate::archive::trailer::{compute_seal_hash, hex};
 use crate::fuzz::{fuzz, test_data};
 
 const FOREIGN: &str = concat!(
@@ -56,12 +56,15 @@ fn documents() -> Vec<Vec<u8>> {
 pub(in crate::archive) fn read_whole(
     storage: &Arc<dyn Storage>,
     key: &str,
-    file_options: &FileOptions,
+    file_options: &ForeignFileOptions,
 ) -> bool {
-    let Ok(archive) = Archive::find(storage.clone(), key, file_options) else {
+    let Ok(archive) = Archive::detect_layout_and_open(storage.clone(), key, file_options) else {
         return false;
     };
-    let _ = (archive.warnings(), archive.source().even_lanes(3));
+    let _ = (
+        archive.warnings(),
+        archive.source().split_into_even_ranges(3),
+    );
     let verdict = archive.verify();
     let objects = read_all(&archive, BUDGET);
     if let Ok(verdict) = &verdict {
@@ -73,7 +76,7 @@ pub(in crate::archive) fn read_whole(
 fn read_document(input: &[u8]) -> bool {
     let storage = holding("document", input);
     let _ = document::recover_header(&*storage, "document");
-    read_whole(&storage, "document", &FileOptions::default())
+    read_whole(&storage, "document", &ForeignFileOptions::default())
 }
 
 fuzz!(documents_of_anybody, documents(), read_document);
@@ -97,7 +100,7 @@ fn plain_document() -> Archive {
 
 fn contents() -> [String; 2] {
     let archive = plain_document();
-    let members = archive.trailer().unwrap().members().unwrap();
+    let members = archive.trailer().unwrap().to_json_without_braces().unwrap();
     [format!("{{{members}}}"), archive.header().metadata(true)]
 }
 
@@ -105,7 +108,7 @@ fn contents() -> [String; 2] {
 fn reader_of_contents() -> impl FnMut(&[u8]) -> bool {
     let archive = plain_document();
     let whole = our_document(Codec::None);
-    let head = document::head(Codec::None, archive.header(), true);
+    let head = document::encode_header(Codec::None, archive.header(), true);
     let last = archive.trailer().unwrap().integrity.frames.last().unwrap();
     let end = last.offset + last.length;
     move |input: &[u8]| {
@@ -115,9 +118,10 @@ fn reader_of_contents() -> impl FnMut(&[u8]) -> bool {
         let Ok(trailer) = Trailer::parse(&text) else {
             return header;
         };
-        let (tail, _) = document::tail(Codec::None, &head, &trailer, end).unwrap();
+        let (tail, _) =
+            document::encode_trailer_and_seal(Codec::None, &head, &trailer, end).unwrap();
         let storage = holding("document", &[&whole[..end as usize], &tail].concat());
-        read_whole(&storage, "document", &FileOptions::default()) | header
+        read_whole(&storage, "document", &ForeignFileOptions::default()) | header
     }
 }
 
@@ -168,9 +172,12 @@ impl Folders {
             let opening =
                 Opening::new(plain.header(), ("jsonl", Codec::None), features, Vec::new());
             workspace.save("created", &true).unwrap();
-            let archive =
-                UnfinishedArchive::of_opening(storage.clone(), opening.unwrap(), Some(workspace))
-                    .unwrap();
+            let archive = UnfinishedArchive::new_version_2(
+                storage.clone(),
+                opening.unwrap(),
+                Some(workspace),
+            )
+            .unwrap();
             let objects: Vec<Object> = numbers.iter().copied().map(object).collect();
             let receipts = write_all(
                 &archive.create(SinkOptions::default()).unwrap(),
@@ -187,17 +194,18 @@ impl Folders {
             &[0, 1, 2, 3, 4, 5],
         );
         let workspace = Workspace::at(&temp.path().join("differential"));
-        let index = base.index(&temp.path().join("no copy")).unwrap();
-        let entries: Vec<Indexed> = index.entries.after(None).map(Result::unwrap).collect();
+        let index = base.load_base_index(&temp.path().join("no copy")).unwrap();
+        let entries: Vec<ObjectIndexEntry> =
+            index.entries.after(None).map(Result::unwrap).collect();
         for (list, entries) in [
-            (List::Unchanged, &entries[..2]),
-            (List::Outdated, &entries[2..]),
+            (DifferentialListKind::Unchanged, &entries[..2]),
+            (DifferentialListKind::Outdated, &entries[2..]),
         ] {
             let mut writer = workspace.writer(list).unwrap();
             entries
                 .iter()
                 .for_each(|it| writer.add(it.clone()).unwrap());
-            workspace.keep(list, writer).unwrap();
+            workspace.finish_and_save_list(list, writer).unwrap();
         }
         let base = Base {
             name: base.place().1.to_owned(),
@@ -241,10 +249,10 @@ impl Folders {
             let manifest = file("manifest.json");
             let body = manifest.strip_suffix(b"}")?;
             let seal = if self.is_version_2 {
-                seal(&[metadata], &[], body)
+                compute_seal_hash(&[metadata], &[], body)
             } else {
                 let trailer: Trailer = serde_json::from_slice(manifest).ok()?;
-                seal(
+                compute_seal_hash(
                     &[metadata, file("schema.json")],
                     &trailer.integrity.frames,
                     body,
@@ -264,11 +272,11 @@ impl Folders {
             };
             let storage: Arc<dyn Storage> = Arc::new(Memory::of(files));
             if let Ok(Some(archive)) = Archive::find_ours(&storage, name) {
-                let _ = (archive.verify(), archive.assurance());
-                let index = archive.index(&temp.path().join("no copy"));
+                let _ = (archive.verify(), archive.replica_assurance());
+                let index = archive.load_base_index(&temp.path().join("no copy"));
                 let _ = index.map(|index| index.entries.after(None).count());
             }
-            let is_read = read_whole(&storage, name, &FileOptions::default());
+            let is_read = read_whole(&storage, name, &ForeignFileOptions::default());
             let _ = now(reseal_in(storage, name));
             is_read
         }

@@ -198,7 +198,7 @@ pub(super) fn ending() -> Ending {
 pub(super) fn head_length(unfinished: &UnfinishedArchive) -> u64 {
     let header = unfinished.header();
     let codec = Codec::parse(&header.options.compression).unwrap();
-    super::layout::document::bytes::head(codec, header, false).len() as u64
+    super::layout::document::bytes::encode_header(codec, header, false).len() as u64
 }
 
 /// The result of a future that is ready at once.

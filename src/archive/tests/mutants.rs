@@ -134,7 +134,7 @@ fn marks(text: &str) -> BTreeSet<String> {
 fn handed_out(text: &str, reading: &Reading) -> Option<BTreeSet<String>> {
     let files = Files::from([("x.json".to_owned(), text.as_bytes().to_vec())]);
     let storage: Arc<dyn Storage> = Arc::new(Memory::of(files));
-    let archive = Archive::find(storage, "x.json", &reading.into()).ok()?;
+    let archive = Archive::detect_layout_and_open(storage, "x.json", &reading.into()).ok()?;
     let foreign = archive.foreign().cloned().unwrap_or_default();
     if archive.doubt().is_some() || foreign.flat > 0 && !reading.flat {
         return None;

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::memory::Memory;
 use super::*;
-use crate::archive::layout::folder::Folder;
+use crate::archive::layout::folder::FolderLayout;
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::{Encoder, Layout, Location, UnitPage, UnitReader};
 use crate::error::{Error, Kind};
@@ -169,7 +169,7 @@ fn objects(count: u64) -> Vec<Object> {
 fn another_layout_needs_only_an_implementation_of_the_trait() {
     let memory = Memory::default();
     let storage: Arc<dyn Storage> = Arc::new(memory.clone());
-    let layout: Arc<dyn Layout> = Arc::new(Folder(Arc::new(Rows)));
+    let layout: Arc<dyn Layout> = Arc::new(FolderLayout(Arc::new(Rows)));
     let started = "2026-02-01T10:30:00Z".parse().unwrap();
     let header = Header::new(definition(), Contents::Full, started).unwrap();
     let unfinished = UnfinishedArchive::of_layout(storage.clone(), header, layout.clone());

@@ -172,7 +172,7 @@ fn an_unfinished_archive_gives_what_was_written() {
         let objects: Vec<Object> = (0..COUNT).map(object).collect();
         write_all(&sink, &objects, BATCH);
         drop(sink);
-        let (salvaged, found, _) = saved(&unfinished.place().path());
+        let (salvaged, found, _) = saved(&unfinished.staging_location().path());
         assert_eq!(
             (salvaged.lost, salvaged.objects),
             (None, COUNT),

@@ -7,7 +7,7 @@ use toml::Value;
 
 use super::Origin;
 use crate::cli::flags::backup::Format;
-use crate::cli::flags::{Environment, values, variable_of};
+use crate::cli::flags::{Environment, values, variable_name_for_flag};
 
 /// The type of value that a key of the backup table accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,12 +56,12 @@ pub(crate) const RETENTION_KEYS: &str =
 
 impl ValueType {
     /// Converts a TOML value into the values of a flag; `None` if it does not have this shape.
-    pub fn words(self, value: &Value) -> Option<Vec<String>> {
+    pub fn to_flag_values(self, value: &Value) -> Option<Vec<String>> {
         let word = match (self, value) {
             (ValueType::List, Value::Array(all)) => {
                 return all
                     .iter()
-                    .map(|it| ValueType::Text.words(it)?.pop())
+                    .map(|it| ValueType::Text.to_flag_values(it)?.pop())
                     .collect();
             }
             (ValueType::Switch, Value::Boolean(is_on)) => is_on.to_string(),
@@ -108,12 +108,12 @@ pub(crate) fn flag_of(key: &str) -> String {
 pub(crate) struct BackupTable(pub(super) BTreeMap<&'static str, Vec<String>>);
 
 impl BackupTable {
-    pub fn words(&self, key: &str) -> &[String] {
+    pub fn values_of(&self, key: &str) -> &[String] {
         self.0.get(key).map_or(&[], Vec::as_slice)
     }
 
     pub fn text(&self, key: &str) -> Option<&str> {
-        self.words(key).first().map(String::as_str)
+        self.values_of(key).first().map(String::as_str)
     }
 
     pub fn is_on(&self, key: &str) -> bool {
@@ -152,7 +152,7 @@ impl BackupTable {
     pub fn rows(&self, profile: &str, environment: &Environment) -> Vec<[String; 3]> {
         let row = |key: &str| {
             let own = self.0.get(key)?;
-            let variable = variable_of(&flag_of(key));
+            let variable = variable_name_for_flag(&flag_of(key));
             let from_variable = if key == "collections" {
                 None
             } else {

@@ -26,7 +26,7 @@ impl ProfileEdit {
             Error::new(Kind::Usage, "there is no folder for config.toml")
                 .with_hint("set HOME or XDG_CONFIG_HOME")
         })?;
-        let text = match environment.read(&path) {
+        let text = match environment.read_settings_file(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
             text => text.doing(|| format!("cannot read `{}`", path.display()))?,
         };
@@ -79,7 +79,7 @@ impl ProfileEdit {
     pub fn applied_to(&self, environment: &Environment) -> Environment {
         environment
             .clone()
-            .with_files([(self.path.clone(), self.document.to_string())])
+            .with_file_cache([(self.path.clone(), self.document.to_string())])
     }
 
     /// Replaces config.toml atomically; durable on return. A link to the file, its owner and its mode stay.

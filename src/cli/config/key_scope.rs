@@ -62,7 +62,7 @@ impl KeyScope {
     }
 
     /// The variables with usable keys, in order of precedence.
-    pub(super) fn keys(&self) -> &'static [&'static str] {
+    pub(super) fn usable_key_variables(&self) -> &'static [&'static str] {
         match (self.environment, self.cloud) {
             (true, true) => &["WEAVIATE_API_KEY", "WCD_API_KEY"],
             (true, false) => &["WEAVIATE_API_KEY"],

@@ -31,12 +31,14 @@ pub use crate::compat::profile::hooks;
 pub use key_scope::KeyScope;
 pub use request::{OfJob, Request};
 pub use resolve::resolve;
-pub(crate) use resolve::{DEFAULT_PROFILE, existing_profile, named_profile};
+pub(crate) use resolve::{
+    DEFAULT_PROFILE, find_named_or_default_profile, require_profile_if_named,
+};
 pub use show::{settings_rows, show};
 
 use crate::cli::flags::globals::Transport;
 use crate::cli::flags::values::Timeouts;
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::Result;
 use crate::journal::{HeaderFrom, KeyFrom, Reached};
 use crate::weaviate::{self, Connection};
@@ -150,7 +152,7 @@ impl Settings {
                 .profile
                 .as_ref()
                 .map_or("", |profile| profile.value.as_str());
-            return Err(refused(format!(
+            return Err(usage_error_nothing_changed(format!(
                 "profile `{name}` allows only commands that read (`access = \"read\"`)"
             ))
             .with_hint(
@@ -158,7 +160,7 @@ impl Settings {
             ));
         }
         if purpose == Purpose::Destroy && self.url.origin == Origin::WeaviateCli {
-            return Err(refused(format!("the address `{}` comes from the settings of weaviate-cli, which are not used to delete or overwrite data", self.url.value))
+            return Err(usage_error_nothing_changed(format!("the address `{}` comes from the settings of weaviate-cli, which are not used to delete or overwrite data", self.url.value))
             .with_hint("pass --url or --profile"));
         }
         Ok(())

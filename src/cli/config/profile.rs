@@ -8,7 +8,7 @@ use toml::{Table, Value};
 
 use super::backups::{self, BackupTable, ValueType};
 use super::places::home;
-use crate::cli::flags::keys::KeySettings;
+use crate::cli::flags::keys::EncryptionKeySettings;
 use crate::cli::flags::{Environment, suggestions, values};
 pub use crate::compat::profile::{Profile, read};
 use crate::error::{Error, IoContext, Kind, Result};
@@ -79,47 +79,49 @@ pub(crate) struct ProfileSettings {
     /// Patterns for the collections that no destructive command may change.
     pub protect: Vec<String>,
     pub hooks: HookSettings,
-    pub keys: KeySettings,
+    pub keys: EncryptionKeySettings,
     pub append_only: bool,
     pub backup: Option<BackupTable>,
 }
 
 /// Reads the profile `name` from the file at `path`, and the names of all profiles. `None` if the file or the profile
 /// does not exist. Every profile in the file is checked, so that mistakes are found early.
-pub(crate) fn find(
+pub(crate) fn load_profile_and_names(
     path: &Path,
     name: &str,
     environment: &Environment,
 ) -> Result<(Option<ProfileSettings>, Vec<String>)> {
-    let text = match environment.read(path) {
+    let text = match environment.read_settings_file(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return Ok((None, Vec::new()));
         }
         failed => failed.doing(|| format!("cannot read `{}`", path.display()))?,
     };
-    let file = File {
+    let file = ConfigFileParser {
         path,
         text: &text,
         home: home(environment),
     };
-    let mut profiles = file.profiles()?;
+    let mut profiles = file.parse_profiles()?;
     let names = profiles.iter().map(|(name, _)| name.clone()).collect();
     let found = profiles.iter().position(|(found, _)| found == name);
     Ok((found.map(|index| profiles.swap_remove(index).1), names))
 }
 
-struct File<'a> {
+struct ConfigFileParser<'a> {
     path: &'a Path,
     text: &'a str,
     home: Option<PathBuf>,
 }
 
-impl File<'_> {
-    fn profiles(&self) -> Result<Vec<(String, ProfileSettings)>> {
+impl ConfigFileParser<'_> {
+    fn parse_profiles(&self) -> Result<Vec<(String, ProfileSettings)>> {
         // The parser's own message quotes the line, which may contain a secret.
         let table: Table = self.text.parse().map_err(|error: toml::de::Error| {
-            let line = error.span().map_or(1, |span| self.line_at(span.start));
+            let line = error
+                .span()
+                .map_or(1, |span| self.line_number_at_byte(span.start));
             self.invalid_file_error(
                 format!("line {line} is not valid TOML"),
                 "write strings in quotes and tables in brackets",
@@ -131,60 +133,60 @@ impl File<'_> {
         };
         let profiles = profiles
             .as_table()
-            .ok_or_else(|| self.wrong_type("profile", "a table"))?;
+            .ok_or_else(|| self.wrong_type_error("profile", "a table"))?;
         profiles
             .iter()
-            .map(|(name, value)| Ok((name.clone(), self.profile(name, value)?)))
+            .map(|(name, value)| Ok((name.clone(), self.parse_profile(name, value)?)))
             .collect()
     }
 
-    fn profile(&self, name: &str, value: &Value) -> Result<ProfileSettings> {
+    fn parse_profile(&self, name: &str, value: &Value) -> Result<ProfileSettings> {
         let table = value
             .as_table()
-            .ok_or_else(|| self.wrong_type(name, "a table"))?;
+            .ok_or_else(|| self.wrong_type_error(name, "a table"))?;
         self.check_keys(table, &["profile", name], &KEYS)?;
         let append_only = table.get(APPEND_ONLY).map_or(Some(false), Value::as_bool);
-        let with_absolute_file = |text: String| self.with_absolute_file(&text);
-        let absolute = |path: String| self.absolute(&path);
-        let keys = KeySettings {
+        let with_absolute_file = |text: String| self.resolve_file_reference(&text);
+        let absolute = |path: String| self.to_absolute_path(&path);
+        let keys = EncryptionKeySettings {
             encrypt_to: self
                 .string_or_list(table, "encrypt_to")?
                 .map(with_absolute_file)
                 .collect(),
-            passphrase_file: self.file(table, "passphrase_file")?,
+            passphrase_file: self.read_path_value(table, "passphrase_file")?,
             decrypt_with: self
                 .string_or_list(table, "decrypt_with")?
                 .map(absolute)
                 .collect(),
-            index_key: self.file(table, "index_key")?,
+            index_key: self.read_path_value(table, "index_key")?,
         };
         Ok(ProfileSettings {
-            url: self.text(table, "url")?,
-            grpc_url: self.text(table, "grpc_url")?,
-            api_key_file: self.file(table, "api_key_file")?,
-            api_key_command: self.text(table, "api_key_command")?,
-            token_file: self.file(table, "token_file")?,
+            url: self.read_string_value(table, "url")?,
+            grpc_url: self.read_string_value(table, "grpc_url")?,
+            api_key_file: self.read_path_value(table, "api_key_file")?,
+            api_key_command: self.read_string_value(table, "api_key_command")?,
+            token_file: self.read_path_value(table, "token_file")?,
             headers: self.headers(table)?,
-            ca_cert: self.file(table, "ca_cert")?,
-            client_cert: self.file(table, "client_cert")?,
-            client_key: self.file(table, "client_key")?,
-            access: self.access(table)?,
+            ca_cert: self.read_path_value(table, "ca_cert")?,
+            client_cert: self.read_path_value(table, "client_cert")?,
+            client_key: self.read_path_value(table, "client_key")?,
+            access: self.read_access_mode(table)?,
             protect: self.protected_patterns(table)?,
-            hooks: self.hooks(name, table)?,
+            hooks: self.read_hook_settings(name, table)?,
             backup: table
                 .get("backup")
-                .map(|it| self.backup(name, it))
+                .map(|it| self.parse_backup_table(name, it))
                 .transpose()?,
             keys,
             append_only: append_only
-                .ok_or_else(|| self.wrong_type(APPEND_ONLY, "true or false"))?,
+                .ok_or_else(|| self.wrong_type_error(APPEND_ONLY, "true or false"))?,
         })
     }
 
-    fn backup(&self, name: &str, value: &Value) -> Result<BackupTable> {
+    fn parse_backup_table(&self, name: &str, value: &Value) -> Result<BackupTable> {
         let table = value
             .as_table()
-            .ok_or_else(|| self.wrong_type("backup", "a table"))?;
+            .ok_or_else(|| self.wrong_type_error("backup", "a table"))?;
         let path = ["profile", name, "backup"];
         self.check_keys(table, &path, &backups::KEYS.map(|(key, _)| key))?;
         let mut backup = BackupTable::default();
@@ -192,19 +194,19 @@ impl File<'_> {
             let Some(value) = table.get(key) else {
                 continue;
             };
-            let words = shape.words(value).ok_or_else(|| {
+            let words = shape.to_flag_values(value).ok_or_else(|| {
                 let what = format!(
                     "`{key}` must be {}{}",
                     shape.expected(),
-                    self.line_of(&path, key)
+                    self.line_number_suffix(&path, key)
                 );
                 self.invalid_file_error(what, "correct the value")
             })?;
             let absolute = |word: String| match shape {
                 ValueType::Place if !word.contains(":/") => {
-                    self.absolute(&word).display().to_string()
+                    self.to_absolute_path(&word).display().to_string()
                 }
-                ValueType::List => self.with_absolute_file(&word),
+                ValueType::List => self.resolve_file_reference(&word),
                 _ => word,
             };
             backup
@@ -246,13 +248,16 @@ impl File<'_> {
             [.., last] => format!(" in `{last}`"),
         };
         Err(self.invalid_file_error(
-            format!("unknown key `{key}`{place}{}", self.line_of(path, key)),
+            format!(
+                "unknown key `{key}`{place}{}",
+                self.line_number_suffix(path, key)
+            ),
             hint,
         ))
     }
 
     /// " (line 5)" for a key of the table at `path`.
-    fn line_of(&self, path: &[&str], key: &str) -> String {
+    fn line_number_suffix(&self, path: &[&str], key: &str) -> String {
         let span = toml_edit::Document::parse(self.text)
             .ok()
             .and_then(|document| {
@@ -261,12 +266,12 @@ impl File<'_> {
                     .try_fold(document.as_item(), |item, name| item.get(*name))?;
                 table.as_table_like()?.key(key)?.span()
             });
-        span.map(|it| format!(" (line {})", self.line_at(it.start)))
+        span.map(|it| format!(" (line {})", self.line_number_at_byte(it.start)))
             .unwrap_or_default()
     }
 
     /// The number of the line that contains this byte offset. Counts bytes, because a span may start inside a letter.
-    fn line_at(&self, byte: usize) -> usize {
+    fn line_number_at_byte(&self, byte: usize) -> usize {
         let before = &self.text.as_bytes()[..byte.min(self.text.len())];
         memchr::memchr_iter(b'\n', before).count() + 1
     }
@@ -280,43 +285,47 @@ impl File<'_> {
         };
         let texts = values.iter().map(|it| it.as_str().map(str::to_owned));
         let texts: Option<Vec<String>> = texts.collect();
-        let wrong = || self.wrong_type(key, "a string or a list of strings");
+        let wrong = || self.wrong_type_error(key, "a string or a list of strings");
         Ok(texts.ok_or_else(wrong)?.into_iter())
     }
 
-    fn hooks(&self, name: &str, table: &Table) -> Result<HookSettings> {
+    fn read_hook_settings(&self, name: &str, table: &Table) -> Result<HookSettings> {
         let Some(value) = table.get("hooks") else {
             return Ok(HookSettings::default());
         };
         let table = value
             .as_table()
-            .ok_or_else(|| self.wrong_type("hooks", "a table"))?;
+            .ok_or_else(|| self.wrong_type_error("hooks", "a table"))?;
         self.check_keys(table, &["profile", name, "hooks"], &HOOK_KEYS)?;
-        let timeout = self.text(table, "timeout")?;
+        let timeout = self.read_string_value(table, "timeout")?;
         let timeout = timeout.map(|text| values::positive_duration(&text));
         Ok(HookSettings {
-            on_success: self.text(table, "on_success")?,
-            on_failure: self.text(table, "on_failure")?,
+            on_success: self.read_string_value(table, "on_success")?,
+            on_failure: self.read_string_value(table, "on_failure")?,
             timeout: timeout
                 .transpose()
-                .map_err(|_| self.wrong_type("timeout", "a time such as \"60s\""))?,
-            ping_url: self.text(table, "ping_url")?.map(SecretString::from),
+                .map_err(|_| self.wrong_type_error("timeout", "a time such as \"60s\""))?,
+            ping_url: self
+                .read_string_value(table, "ping_url")?
+                .map(SecretString::from),
         })
     }
 
-    fn text(&self, table: &Table, key: &str) -> Result<Option<String>> {
+    fn read_string_value(&self, table: &Table, key: &str) -> Result<Option<String>> {
         match table.get(key) {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
-            Some(_) => Err(self.wrong_type(key, "a string")),
+            Some(_) => Err(self.wrong_type_error(key, "a string")),
         }
     }
 
-    fn file(&self, table: &Table, key: &str) -> Result<Option<PathBuf>> {
-        Ok(self.text(table, key)?.map(|path| self.absolute(&path)))
+    fn read_path_value(&self, table: &Table, key: &str) -> Result<Option<PathBuf>> {
+        Ok(self
+            .read_string_value(table, key)?
+            .map(|path| self.to_absolute_path(&path)))
     }
 
-    fn absolute(&self, path: &str) -> PathBuf {
+    fn to_absolute_path(&self, path: &str) -> PathBuf {
         match (path.strip_prefix("~/"), &self.home) {
             (Some(rest), Some(home)) => home.join(rest),
             _ => self.path.parent().unwrap_or(Path::new("")).join(path),
@@ -329,23 +338,23 @@ impl File<'_> {
         };
         let headers = value
             .as_table()
-            .ok_or_else(|| self.wrong_type("headers", "a table of strings"))?;
+            .ok_or_else(|| self.wrong_type_error("headers", "a table of strings"))?;
         let pair = |(name, value): (&String, &Value)| match value.as_str() {
-            Some(value) => Ok((name.clone(), self.with_absolute_file(value))),
-            None => Err(self.wrong_type("headers", "a table of strings")),
+            Some(value) => Ok((name.clone(), self.resolve_file_reference(value))),
+            None => Err(self.wrong_type_error("headers", "a table of strings")),
         };
         headers.iter().map(pair).collect()
     }
 
-    fn with_absolute_file(&self, value: &str) -> String {
+    fn resolve_file_reference(&self, value: &str) -> String {
         match value.strip_prefix('@') {
-            Some(path) => format!("@{}", self.absolute(path).display()),
+            Some(path) => format!("@{}", self.to_absolute_path(path).display()),
             None => value.to_owned(),
         }
     }
 
-    fn access(&self, table: &Table) -> Result<Access> {
-        match self.text(table, "access")?.as_deref() {
+    fn read_access_mode(&self, table: &Table) -> Result<Access> {
+        match self.read_string_value(table, "access")?.as_deref() {
             None | Some("write") => Ok(Access::Write),
             Some("read") => Ok(Access::Read),
             Some(other) => Err(self.invalid_file_error(
@@ -359,7 +368,7 @@ impl File<'_> {
         let Some(value) = table.get("protect") else {
             return Ok(Vec::new());
         };
-        let wrong = || self.wrong_type("protect", "a list of strings");
+        let wrong = || self.wrong_type_error("protect", "a list of strings");
         let globs = value.as_array().ok_or_else(wrong)?;
         globs
             .iter()
@@ -367,7 +376,7 @@ impl File<'_> {
             .collect()
     }
 
-    fn wrong_type(&self, key: &str, expected: &str) -> Error {
+    fn wrong_type_error(&self, key: &str, expected: &str) -> Error {
         self.invalid_file_error(
             format!("`{key}` must be {expected}"),
             "see `elysiactl config show --help`",

@@ -50,7 +50,7 @@ impl ChosenProfile {
 }
 
 impl Request<'_> {
-    pub(super) fn flag(&self, name: &'static str) -> Origin {
+    pub(super) fn origin_of_flag(&self, name: &'static str) -> Origin {
         if let Some(job) = self.job.filter(|job| job.flags.contains(name)) {
             return Origin::Job(job.id.clone());
         }
@@ -60,7 +60,7 @@ impl Request<'_> {
         }
     }
 
-    pub(super) fn variable(&self, names: &[&str]) -> Option<Sourced<&str>> {
+    pub(super) fn first_set_variable(&self, names: &[&str]) -> Option<Sourced<&str>> {
         names.iter().find_map(|name| {
             let value = self.environment.get(name)?;
             Some(Sourced {

@@ -3,11 +3,11 @@
 use super::address::Address;
 use super::profile::{self, ProfileSettings};
 use super::request::{ChosenProfile, Request};
-use super::sources::Sources;
+use super::sources::SettingSources;
 use super::weaviate_cli::{self, WeaviateCliSettings};
 use super::{Origin, Purpose, Settings, Sourced, places};
 use crate::cli::flags::{Environment, env_file};
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::{Error, Kind, Result};
 
 pub(crate) const DEFAULT_PROFILE: &str = "default";
@@ -16,7 +16,7 @@ pub(crate) const DEFAULT_PROFILE: &str = "default";
 /// if there is neither a URL nor a profile. Reads no secrets.
 pub fn resolve(request: Request<'_>) -> Result<Settings> {
     let chosen = choose_profile(&request)?;
-    let given = given_url(&request)?;
+    let given = url_from_flag_or_environment(&request)?;
     if request.purpose == Purpose::Destroy
         && let Some(url) = &given
     {
@@ -32,8 +32,8 @@ pub fn resolve(request: Request<'_>) -> Result<Settings> {
     };
     let is_named = |it: &ChosenProfile| it.name.origin != Origin::Default && it.address.is_some();
     let is_given = given.is_some() || chosen.as_ref().is_some_and(is_named);
-    let from = Sources::new(request, given, chosen, fallback)?;
-    let settings = from.settings()?;
+    let from = SettingSources::new(request, given, chosen, fallback)?;
+    let settings = from.resolve_settings()?;
     if !is_given {
         check_env_file_server(request.environment, &settings)?;
     }
@@ -68,7 +68,7 @@ fn check_env_file_server(environment: &Environment, settings: &Settings) -> Resu
         "`{path}` names its server with `{variable}`, which is not followed; the command would use {}",
         settings.address()
     );
-    Err(refused(message).with_hint(hint))
+    Err(usage_error_nothing_changed(message).with_hint(hint))
 }
 
 /// Refuses to delete or overwrite data at an address from the environment if the command names a profile or a file with
@@ -96,7 +96,7 @@ fn refuse_ambiguous_server(
         (None, Some(path)) => format!("`{path}`"),
         (None, None) => return Ok(()),
     };
-    Err(refused(format!(
+    Err(usage_error_nothing_changed(format!(
         "`{variable}` in the environment names {}, but {other} names another server",
         url.value
     ))
@@ -104,15 +104,15 @@ fn refuse_ambiguous_server(
 }
 
 /// The named profile, or the default one, if it exists.
-pub(crate) fn named_profile(
+pub(crate) fn find_named_or_default_profile(
     name: Option<&str>,
     environment: &Environment,
 ) -> Result<Option<ProfileSettings>> {
     Ok(find_profile(name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
 }
 
-/// Like [`named_profile`], but a name without a profile is an error.
-pub(crate) fn existing_profile(
+/// Like [`find_named_or_default_profile`], but a name without a profile is an error.
+pub(crate) fn require_profile_if_named(
     name: Option<&str>,
     environment: &Environment,
 ) -> Result<ProfileSettings> {
@@ -131,14 +131,14 @@ fn find_profile(
     environment: &Environment,
 ) -> Result<(Option<ProfileSettings>, Vec<String>)> {
     match places::config_file(environment) {
-        Some(path) => profile::find(&path, name, environment),
+        Some(path) => profile::load_profile_and_names(&path, name, environment),
         None => Ok((None, Vec::new())),
     }
 }
 
 fn choose_profile(request: &Request<'_>) -> Result<Option<ChosenProfile>> {
     let (name, origin) = match &request.args.profile {
-        Some(name) => (name.as_str(), request.flag("profile")),
+        Some(name) => (name.as_str(), request.origin_of_flag("profile")),
         // A job that started without a profile continues without one.
         None if request.job.is_some_and(|job| job.is_kept) => return Ok(None),
         None => (DEFAULT_PROFILE, Origin::Default),
@@ -172,13 +172,13 @@ fn unknown_profile_error(name: &str, names: &[String], environment: &Environment
     Error::new(Kind::Usage, format!("there is no profile `{name}`")).with_hint(hint)
 }
 
-fn given_url(request: &Request<'_>) -> Result<Option<Sourced<Address>>> {
+fn url_from_flag_or_environment(request: &Request<'_>) -> Result<Option<Sourced<Address>>> {
     let typed = request.args.url.as_deref().map(|value| Sourced {
         value,
-        origin: request.flag("url"),
+        origin: request.origin_of_flag("url"),
     });
     typed
-        .or_else(|| request.variable(&["WEAVIATE_URL", "WCD_URL"]))
+        .or_else(|| request.first_set_variable(&["WEAVIATE_URL", "WCD_URL"]))
         .map(|url| {
             Ok(Sourced {
                 value: Address::parse(url.value)?,

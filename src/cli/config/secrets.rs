@@ -96,7 +96,10 @@ impl Header {
     pub fn read(&self) -> Result<SecretString> {
         match self.value.expose_secret().strip_prefix('@') {
             Some(path) => {
-                let bytes = read_file(Path::new(path), &format!("header `{}`", self.name))?;
+                let bytes = read_secret_without_comments(
+                    Path::new(path),
+                    &format!("header `{}`", self.name),
+                )?;
                 let what = format!("{} in `{path}`", header_value_label(&self.name));
                 usable_header_value(&bytes, &what)
             }
@@ -112,13 +115,13 @@ fn header_value_label(name: &str) -> String {
 fn read_key(path: &Path, what: &str) -> Result<SecretString> {
     // A key is sent in a header, which has no blanks at its ends.
     usable_key(
-        read_file(path, what)?.trim_ascii(),
+        read_secret_without_comments(path, what)?.trim_ascii(),
         &format!("the {what} in `{}`", path.display()),
     )
 }
 
 /// The secret in a file, without the empty lines and comments around it.
-fn read_file(path: &Path, what: &str) -> Result<Vec<u8>> {
+fn read_secret_without_comments(path: &Path, what: &str) -> Result<Vec<u8>> {
     let without_others = |bytes: Vec<u8>| {
         let Some(text) = decode_text(&bytes) else {
             return bytes;

@@ -45,7 +45,7 @@ pub fn settings_rows(
     ));
     rows.push(row(
         "timeout",
-        &timeouts(settings),
+        &format_timeouts(settings),
         &settings.timeouts.origin,
     ));
     let transport = format!("{:?}", settings.transport.value).to_lowercase();
@@ -91,7 +91,7 @@ fn credential_row(settings: &Settings) -> [String; 3] {
     row(name, &value, &credential.origin)
 }
 
-fn timeouts(settings: &Settings) -> String {
+fn format_timeouts(settings: &Settings) -> String {
     let timeouts = settings.timeouts.value;
     format!(
         "connect {}, read {}, write {}",

@@ -16,7 +16,7 @@ use crate::error::{Error, Kind, Result};
 
 const DEFAULT_URL: &str = "http://localhost:8080";
 
-pub(super) struct Sources<'a> {
+pub(super) struct SettingSources<'a> {
     request: Request<'a>,
     url: Sourced<Address>,
     chosen: Option<ChosenProfile>,
@@ -26,7 +26,7 @@ pub(super) struct Sources<'a> {
     key_scope: KeyScope,
 }
 
-impl<'a> Sources<'a> {
+impl<'a> SettingSources<'a> {
     pub(super) fn new(
         request: Request<'a>,
         given: Option<Sourced<Address>>,
@@ -56,7 +56,7 @@ impl<'a> Sources<'a> {
         let its_own = chosen.as_ref().and_then(|chosen| chosen.address.as_ref());
         let trusts_profile = its_own.is_none_or(|address| address.is_same_server(&url.value));
         let key_scope = KeyScope::of(&request, &url)?;
-        Ok(Sources {
+        Ok(SettingSources {
             key_scope,
             request,
             url,
@@ -66,7 +66,7 @@ impl<'a> Sources<'a> {
         })
     }
 
-    pub(super) fn settings(&self) -> Result<Settings> {
+    pub(super) fn resolve_settings(&self) -> Result<Settings> {
         let args = self.request.args;
         let profile = self.chosen.as_ref();
         let settings = Settings {
@@ -77,24 +77,29 @@ impl<'a> Sources<'a> {
             grpc_url: self.grpc_url()?,
             credential: self.credential()?,
             headers: self.headers()?,
-            ca_cert: self.path("ca-cert", &args.ca_cert, |profile| &profile.ca_cert),
-            client_cert: self.path("client-cert", &args.client_cert, |profile| {
-                &profile.client_cert
-            }),
-            client_key: self.path("client-key", &args.client_key, |profile| {
+            ca_cert: self
+                .path_from_flag_or_profile("ca-cert", &args.ca_cert, |profile| &profile.ca_cert),
+            client_cert: self.path_from_flag_or_profile(
+                "client-cert",
+                &args.client_cert,
+                |profile| &profile.client_cert,
+            ),
+            client_key: self.path_from_flag_or_profile("client-key", &args.client_key, |profile| {
                 &profile.client_key
             }),
             insecure: Sourced {
                 value: args.insecure_skip_verify,
-                origin: self.origin_if(args.insecure_skip_verify, "insecure-skip-verify"),
+                origin: self
+                    .flag_origin_or_default(args.insecure_skip_verify, "insecure-skip-verify"),
             },
             timeouts: Sourced {
                 value: args.timeout.unwrap_or_default(),
-                origin: self.origin_if(args.timeout.is_some(), "timeout"),
+                origin: self.flag_origin_or_default(args.timeout.is_some(), "timeout"),
             },
             transport: Sourced {
                 value: args.transport,
-                origin: self.origin_if(args.transport != Default::default(), "transport"),
+                origin: self
+                    .flag_origin_or_default(args.transport != Default::default(), "transport"),
             },
             profile: profile.map(|chosen| chosen.name.clone()),
             access: profile
@@ -108,15 +113,15 @@ impl<'a> Sources<'a> {
         require_certificate_with_key(settings)
     }
 
-    fn origin_if(&self, is_given: bool, flag: &'static str) -> Origin {
+    fn flag_origin_or_default(&self, is_given: bool, flag: &'static str) -> Origin {
         if is_given {
-            self.request.flag(flag)
+            self.request.origin_of_flag(flag)
         } else {
             Origin::Default
         }
     }
 
-    fn trusted_profile(&self) -> Option<&ChosenProfile> {
+    fn profile_if_same_server(&self) -> Option<&ChosenProfile> {
         if self.trusts_profile {
             self.chosen.as_ref()
         } else {
@@ -124,7 +129,7 @@ impl<'a> Sources<'a> {
         }
     }
 
-    fn path(
+    fn path_from_flag_or_profile(
         &self,
         flag: &'static str,
         typed: &Option<PathBuf>,
@@ -133,10 +138,10 @@ impl<'a> Sources<'a> {
         if let Some(path) = typed {
             return Some(Sourced {
                 value: path.clone(),
-                origin: self.request.flag(flag),
+                origin: self.request.origin_of_flag(flag),
             });
         }
-        let chosen = self.trusted_profile()?;
+        let chosen = self.profile_if_same_server()?;
         let value = of_profile(&chosen.profile).clone()?;
         Some(Sourced {
             value,
@@ -152,11 +157,11 @@ impl<'a> Sources<'a> {
             }
             typed.map(|value| Sourced {
                 value,
-                origin: self.request.flag("grpc-url"),
+                origin: self.request.origin_of_flag("grpc-url"),
             })
         };
         let of_profile = || {
-            let chosen = self.trusted_profile()?;
+            let chosen = self.profile_if_same_server()?;
             Some(Sourced {
                 value: chosen.profile.grpc_url.as_deref()?,
                 origin: chosen.origin(),
@@ -174,10 +179,10 @@ impl<'a> Sources<'a> {
             return parsed(found);
         }
         if self.key_scope.environment {
-            if let Some(found) = self.request.variable(&["WEAVIATE_GRPC_URL"]) {
+            if let Some(found) = self.request.first_set_variable(&["WEAVIATE_GRPC_URL"]) {
                 return parsed(found);
             }
-            if let Some(found) = self.grpc_of_host_and_port()? {
+            if let Some(found) = self.grpc_from_host_port_variables()? {
                 return Ok(found);
             }
         }
@@ -202,9 +207,9 @@ impl<'a> Sources<'a> {
 
     // If only one of the variables is set, the other part comes from the URL. The URL's own host without a port says
     // no more than the URL does.
-    fn grpc_of_host_and_port(&self) -> Result<Option<Sourced<String>>> {
-        let host = self.request.variable(&["WEAVIATE_GRPC_HOST"]);
-        let port = self.request.variable(&["WEAVIATE_GRPC_PORT"]);
+    fn grpc_from_host_port_variables(&self) -> Result<Option<Sourced<String>>> {
+        let host = self.request.first_set_variable(&["WEAVIATE_GRPC_HOST"]);
+        let port = self.request.first_set_variable(&["WEAVIATE_GRPC_PORT"]);
         // Kubernetes sets this variable to `tcp://ADDRESS:PORT` for a Service named `weaviate-grpc`.
         let port = port.filter(|port| !port.value.starts_with("tcp://"));
         let Some(origin) = host
@@ -252,7 +257,7 @@ impl<'a> Sources<'a> {
         if let Some(path) = &args.api_key_file
             && self.flag_applies_to_server("api-key-file")
         {
-            let origin = request.flag("api-key-file");
+            let origin = request.origin_of_flag("api-key-file");
             return Ok(Some(Sourced {
                 value: Credential::KeyFile(path.clone()),
                 origin,
@@ -261,20 +266,20 @@ impl<'a> Sources<'a> {
         if let Some(path) = &args.token_file
             && self.flag_applies_to_server("token-file")
         {
-            let origin = request.flag("token-file");
+            let origin = request.origin_of_flag("token-file");
             return Ok(Some(Sourced {
                 value: Credential::TokenFile(path.clone()),
                 origin,
             }));
         }
-        if let Some(key) = request.variable(self.key_scope.keys()) {
+        if let Some(key) = request.first_set_variable(self.key_scope.usable_key_variables()) {
             let value = Credential::Key(SecretString::from(key.value));
             return Ok(Some(Sourced {
                 value,
                 origin: key.origin,
             }));
         }
-        if let Some(chosen) = self.trusted_profile() {
+        if let Some(chosen) = self.profile_if_same_server() {
             let value = credential_of(chosen)?;
             return Ok(value.map(|value| Sourced {
                 value,
@@ -303,11 +308,11 @@ impl<'a> Sources<'a> {
             headers.retain(|header| !header.value.name.eq_ignore_ascii_case(&value.name));
             headers.push(Sourced {
                 value,
-                origin: self.request.flag("header"),
+                origin: self.request.origin_of_flag("header"),
             });
         }
         let of_profile = self
-            .trusted_profile()
+            .profile_if_same_server()
             .map(|chosen| (&chosen.profile.headers, chosen.origin()));
         let of_fallback = self
             .fallback

@@ -36,9 +36,9 @@ pub(super) fn read(path: &Path) -> Result<Option<WeaviateCliSettings>> {
     let Some(url) = url(&file)? else {
         return Ok(None);
     };
-    let (api_key, warning) = api_key(&file);
+    let (api_key, warning) = api_key_or_warning(&file);
     Ok(Some(WeaviateCliSettings {
-        grpc_url: grpc(&file, &url)?,
+        grpc_url: parse_grpc_address(&file, &url)?,
         url,
         api_key,
         headers: headers(&file),
@@ -53,7 +53,7 @@ fn url(file: &Value) -> Result<Option<Address>> {
     parse_host(host, port(&file["http_port"])).map(Some)
 }
 
-fn grpc(file: &Value, url: &Address) -> Result<Option<Address>> {
+fn parse_grpc_address(file: &Value, url: &Address) -> Result<Option<Address>> {
     let port = port(&file["grpc_port"]);
     let Some(host) = file["grpc_host"].as_str() else {
         return Ok(port.map(|port| Address {
@@ -86,7 +86,7 @@ fn port(value: &Value) -> Option<u16> {
     }
 }
 
-fn api_key(file: &Value) -> (Option<SecretString>, Option<String>) {
+fn api_key_or_warning(file: &Value) -> (Option<SecretString>, Option<String>) {
     let auth = &file["auth"];
     match (auth["type"].as_str(), auth["api_key"].as_str()) {
         (Some("api_key"), Some(key)) => (Some(SecretString::from(key)), None),

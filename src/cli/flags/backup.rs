@@ -11,7 +11,7 @@ use super::keys::EncryptFlags;
 use super::machines::PartitionFlags;
 use super::subset::SelectionFlags;
 use super::values;
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Destination;
 
@@ -41,7 +41,7 @@ pub enum Compression {
 }
 
 /// The largest value of `--part-size`.
-const LARGEST_PART: u64 = 256_000_000;
+const MAX_PART_SIZE_BYTES: u64 = 256_000_000;
 
 /// Back up collections, one archive each
 ///
@@ -221,14 +221,16 @@ impl ArchiveFlags {
         }
         let output = Destination::parse(&self.output)?;
         if output.is_remote() && self.chosen_format() == Format::Json {
-            return Err(refused(
+            return Err(usage_error_nothing_changed(
                 "an archive in format json is one growing file, which object stores do not support",
             )
             .with_hint("leave --format out, or pass --format jsonl"));
         }
         if output.is_remote() && self.group_readable {
             let message = "--group-readable is for folders: who may read an object is set in the object store";
-            return Err(refused(message).with_hint("leave --group-readable out"));
+            return Err(
+                usage_error_nothing_changed(message).with_hint("leave --group-readable out")
+            );
         }
         output.into_folder()
     }
@@ -258,16 +260,16 @@ impl BackupArgs {
         self.archive.keep_tags = values::expand_some(&self.archive.keep_tags, "tags")?;
         self.selection
             .expand_lists_and_check(Some(self.names.len()))?;
-        if self.archive.part_size > LARGEST_PART {
+        if self.archive.part_size > MAX_PART_SIZE_BYTES {
             let message = "--part-size is at most 256MB, because each file is held in memory";
             return Err(Error::new(Kind::Usage, message).with_hint("pass a smaller --part-size"));
         }
-        self.check_pipe()?;
+        self.refuse_flags_conflicting_with_pipe()?;
         self.archive.folder().map(|_| ())
     }
 
     /// Refuses what makes no sense for a single archive that leaves through a pipe.
-    fn check_pipe(&self) -> Result<()> {
+    fn refuse_flags_conflicting_with_pipe(&self) -> Result<()> {
         let is_one = self.names.len() == 1 && !self.all && !self.names[0].contains(['*', '?']);
         let excluded = [
             (!is_one || self.with_references, "several collections"),
@@ -281,9 +283,9 @@ impl BackupArgs {
             (self.archive.keep_last.is_some(), "--keep-last"),
         ];
         match excluded.iter().find(|(is_set, _)| *is_set) {
-            Some((_, what)) if self.archive.is_piped() => Err(refused(format!(
-                "`-o -` writes one document to standard output, which excludes {what}"
-            ))
+            Some((_, what)) if self.archive.is_piped() => Err(usage_error_nothing_changed(
+                format!("`-o -` writes one document to standard output, which excludes {what}"),
+            )
             .with_hint("pass a folder with --output")),
             _ => Ok(()),
         }

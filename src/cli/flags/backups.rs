@@ -200,7 +200,7 @@ pub(crate) struct DrillArgs {
     #[arg(long, value_name = "COLLECTION")]
     pub exclude: Vec<String>,
     /// Exit with 13 if the recall@10 of a vector index is below this share, such as 0.9
-    #[arg(long, value_name = "SHARE", value_parser = parse_share)]
+    #[arg(long, value_name = "SHARE", value_parser = parse_fraction)]
     pub min_recall: Option<f64>,
     /// Allow a drill on the cluster that the archives come from; it needs memory for a second copy of the collections
     #[arg(long)]
@@ -237,7 +237,7 @@ impl DrillArgs {
     }
 }
 
-fn parse_share(text: &str) -> Result<f64, String> {
+fn parse_fraction(text: &str) -> Result<f64, String> {
     let share = text.parse().ok().filter(|it| (0.0..=1.0).contains(it));
     share.ok_or_else(|| "expected a number from 0 to 1".to_owned())
 }

@@ -12,7 +12,7 @@ use super::values;
 use crate::error::{Error, Kind, Result};
 
 /// The largest number of differences that a user can ask to see. More would need too much memory.
-pub(crate) const MOST_SHOWN: i64 = 10_000;
+pub(crate) const MAX_SHOWN_DIFFERENCES: i64 = 10_000;
 
 /// Compare collections or archives with each other
 ///
@@ -35,7 +35,7 @@ pub(crate) struct DiffArgs {
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
     /// Maximum number of differences to print; all are counted
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=MOST_SHOWN))]
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=MAX_SHOWN_DIFFERENCES))]
     pub limit: u32,
     /// Leave inactive tenants out of the comparison; if any are left out, the exit code is 3 instead of 0
     #[arg(long)]

@@ -97,7 +97,7 @@ pub(crate) struct CopyArgs {
     )]
     pub target_node_url: Vec<String>,
     /// Header for the target server, such as the API key of its vectorizer
-    #[arg(long = "target-header", value_name = "NAME=@FILE", value_parser = HeaderArg::typed, help_heading = "Server of B")]
+    #[arg(long = "target-header", value_name = "NAME=@FILE", value_parser = HeaderArg::from_argument, help_heading = "Server of B")]
     pub target_headers: Vec<HeaderArg>,
 }
 

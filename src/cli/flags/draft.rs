@@ -6,10 +6,12 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::Environment;
-use super::environment::{conflict, ignores_variable, innermost_subcommand, is_true, variable_of};
+use super::environment::{
+    flags_conflict, ignores_variable, innermost_subcommand, is_true, variable_name_for_flag,
+};
 
 /// A command line that a profile can still complete. Its methods name flags without their hyphens.
-pub(crate) struct Draft<'a> {
+pub(crate) struct DraftCommandLine<'a> {
     /// The command, such as `col backup`.
     pub path: String,
     clap_definition: Command,
@@ -20,7 +22,7 @@ pub(crate) struct Draft<'a> {
     rest: Vec<OsString>,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> DraftCommandLine<'a> {
     /// Parses a command line that may be incomplete; `None` if it asks for help or the version.
     pub fn of(words: &[OsString], environment: &'a Environment) -> Option<Self> {
         let mut program = super::command().ignore_errors(true);
@@ -30,7 +32,7 @@ impl<'a> Draft<'a> {
         let (command, typed) = innermost_subcommand(&program, &matches);
         let end = words.iter().position(|word| word == "--");
         let (flags, rest) = words.split_at(end.unwrap_or(words.len()));
-        Some(Draft {
+        Some(DraftCommandLine {
             path: Vec::from_iter(below.map(|(name, _)| name)).join(" "),
             clap_definition: command.clone(),
             typed: typed.clone(),
@@ -40,7 +42,7 @@ impl<'a> Draft<'a> {
         })
     }
 
-    fn arg(&self, flag: &str) -> Option<&Arg> {
+    fn find_flag_definition(&self, flag: &str) -> Option<&Arg> {
         self.clap_definition
             .get_arguments()
             .find(|it| it.get_long() == Some(flag))
@@ -56,50 +58,50 @@ impl<'a> Draft<'a> {
     }
 
     /// The positional arguments that the user typed.
-    pub fn names(&self) -> Vec<String> {
+    pub fn positional_arguments(&self) -> Vec<String> {
         self.clap_definition
             .get_positionals()
             .flat_map(|it| self.typed_values(it))
             .collect()
     }
 
-    pub fn is_typed(&self, flag: &str) -> bool {
-        self.arg(flag)
+    pub fn is_on_command_line(&self, flag: &str) -> bool {
+        self.find_flag_definition(flag)
             .is_some_and(|it| !self.typed_values(it).is_empty())
     }
 
     /// The value of `flag` on the command line, or else that of its environment variable.
-    pub fn value(&self, flag: &str) -> Option<String> {
+    pub fn typed_or_environment_value(&self, flag: &str) -> Option<String> {
         let variable = if ignores_variable(&self.path, flag) {
             None
         } else {
-            self.environment.get(&variable_of(flag))
+            self.environment.get(&variable_name_for_flag(flag))
         };
-        self.typed_values(self.arg(flag)?)
+        self.typed_values(self.find_flag_definition(flag)?)
             .pop()
             .or(variable.map(str::to_owned))
     }
 
     /// True if the flag is typed, set by its variable, or added.
-    pub fn has(&self, flag: &str) -> bool {
+    pub fn is_flag_set(&self, flag: &str) -> bool {
         let takes_values = self
-            .arg(flag)
+            .find_flag_definition(flag)
             .is_some_and(|it| it.get_action().takes_values());
         self.flags.contains(&format!("--{flag}").into())
             || self
-                .value(flag)
+                .typed_or_environment_value(flag)
                 .is_some_and(|it| takes_values || is_true(&it))
     }
 
     /// Adds a flag of this command, unless it or one that excludes it is given. A switch takes `true` or `false`.
-    pub fn add(&mut self, flag: &str, values: &[String]) {
-        let Some(arg) = self.arg(flag) else {
+    pub fn add_flag_unless_overridden(&mut self, flag: &str, values: &[String]) {
+        let Some(arg) = self.find_flag_definition(flag) else {
             return;
         };
-        if self.is_typed(flag) || self.conflicts_with_given_flag(arg) {
+        if self.is_on_command_line(flag) || self.conflicts_with_given_flag(arg) {
             return;
         }
-        let variable = self.value(flag);
+        let variable = self.typed_or_environment_value(flag);
         if arg.get_action().takes_values() {
             if variable.is_none() {
                 self.flags
@@ -116,9 +118,9 @@ impl<'a> Draft<'a> {
     }
 
     /// Adds values to those that are typed and to that of the variable, for a flag of which more values protect more.
-    pub fn extend(&mut self, flag: &str, values: &[String]) {
+    pub fn append_flag_values(&mut self, flag: &str, values: &[String]) {
         let Some(arg) = self
-            .arg(flag)
+            .find_flag_definition(flag)
             .filter(|it| !self.conflicts_with_given_flag(it))
         else {
             return;
@@ -127,7 +129,7 @@ impl<'a> Draft<'a> {
             return;
         }
         let typed = self.typed_values(arg);
-        let variable = self.environment.get(&variable_of(flag));
+        let variable = self.environment.get(&variable_name_for_flag(flag));
         let all = values.iter().map(String::as_str).chain(variable);
         let new = all.filter(|value| !typed.iter().any(|it| it == value));
         self.flags
@@ -137,12 +139,12 @@ impl<'a> Draft<'a> {
     /// True if a flag is given that conflicts with this one.
     fn conflicts_with_given_flag(&self, arg: &Arg) -> bool {
         self.clap_definition.get_arguments().any(|other| {
-            other.get_long().is_some_and(|it| self.has(it))
-                && conflict(&self.clap_definition, arg, other)
+            other.get_long().is_some_and(|it| self.is_flag_set(it))
+                && flags_conflict(&self.clap_definition, arg, other)
         })
     }
 
-    pub fn add_names(&mut self, names: &[String]) {
+    pub fn add_positional_arguments(&mut self, names: &[String]) {
         if self.rest.is_empty() {
             self.rest.push("--".into());
         }
@@ -155,7 +157,7 @@ impl<'a> Draft<'a> {
         for arg in self.clap_definition.get_arguments() {
             let Some(flag) = arg
                 .get_long()
-                .filter(|it| !left_out.contains(it) && self.is_typed(it))
+                .filter(|it| !left_out.contains(it) && self.is_on_command_line(it))
             else {
                 continue;
             };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-const URL: &str = "WCD_URL";
+const ELYSIA_URL_VARIABLE: &str = "WCD_URL";
 
 /// Translates Elysia's variables for a local server into those that this program reads. With `WEAVIATE_IS_LOCAL`,
 /// `WCD_URL` may be a bare host or empty, and the ports have variables of their own.
@@ -13,7 +13,7 @@ pub(super) fn translate_elysia_variables(variables: &mut BTreeMap<String, String
             .map(|it| it.trim())
             .filter(|it| !it.is_empty())
     };
-    let url = get(URL);
+    let url = get(ELYSIA_URL_VARIABLE);
     let port = get("LOCAL_WEAVIATE_PORT");
     if !get("WEAVIATE_IS_LOCAL").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
         return;
@@ -35,7 +35,7 @@ pub(super) fn translate_elysia_variables(variables: &mut BTreeMap<String, String
     });
     variables.extend(
         whole
-            .map(|it| (URL.to_owned(), it))
+            .map(|it| (ELYSIA_URL_VARIABLE.to_owned(), it))
             .into_iter()
             .chain(grpc_port),
     );

@@ -13,10 +13,10 @@ use crate::error::{Error, IoContext, Kind, Result};
 use crate::model::Address;
 use crate::storage::read_small_text;
 
-const FLAG: &str = "--env-file";
-const VARIABLE: &str = "ELYSIACTL_ENV_FILE";
-const ELYSIA_IS_CUSTOM: &str = "WEAVIATE_IS_CUSTOM";
-const DIFY_ADDRESS: &str = "WEAVIATE_ENDPOINT";
+const ENV_FILE_FLAG: &str = "--env-file";
+const ENV_FILE_VARIABLE: &str = "ELYSIACTL_ENV_FILE";
+const ELYSIA_CUSTOM_SERVER_VARIABLE: &str = "WEAVIATE_IS_CUSTOM";
+const DIFY_ADDRESS_VARIABLE: &str = "WEAVIATE_ENDPOINT";
 
 /// The variable that gives the restarted program the path of the env file, if the environment overrides the file's
 /// server.
@@ -43,17 +43,17 @@ const SERVER_VARIABLE_PREFIXES: [&str; 8] = [
 /// Runs the same command again with the variables of the file, if the words or the environment name one. Returns only
 /// if there is none, or with an error.
 pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
-    apply_with_variables(words, environment, None)
+    restart_with_env_file(words, environment, None)
 }
 
 /// Like [`apply`], and gives the new program one more `variable`.
-pub(crate) fn apply_with_variables(
+pub(crate) fn restart_with_env_file(
     words: &[OsString],
     environment: &Environment,
     variable: Option<(&str, &str)>,
 ) -> Result<()> {
     let (typed, words) = extract_env_file_flag(words);
-    let Some(path) = typed.or_else(|| environment.get(VARIABLE).map(PathBuf::from)) else {
+    let Some(path) = typed.or_else(|| environment.get(ENV_FILE_VARIABLE).map(PathBuf::from)) else {
         return Ok(());
     };
     let shown = path.display();
@@ -68,7 +68,7 @@ pub(crate) fn apply_with_variables(
         )
         .with_hint("write one variable a line; the value may be in quotes")
     })?;
-    if names_another_server(&variables, environment) {
+    if environment_overrides_file_server(&variables, environment) {
         // The environment wins, and the key in the file must not be sent there.
         variables.retain(|(name, _)| {
             !SERVER_VARIABLE_PREFIXES
@@ -77,7 +77,10 @@ pub(crate) fn apply_with_variables(
         });
         variables.push((OVERRIDDEN.to_owned(), shown.to_string()));
     }
-    variables.extend(ignored_server(&variables).map(|it| (IGNORED_SERVER_VARIABLE.to_owned(), it)));
+    variables.extend(
+        describe_ignored_server_variable(&variables)
+            .map(|it| (IGNORED_SERVER_VARIABLE.to_owned(), it)),
+    );
     let is_new = |name: &str| std::env::var_os(name).is_none_or(|value| value.is_empty());
     let mut words = words.into_iter();
     let doing = || "cannot start elysiactl again with the variables of --env-file".to_owned();
@@ -85,7 +88,7 @@ pub(crate) fn apply_with_variables(
     let failed = Command::new(program)
         .arg0(words.next().unwrap_or_default())
         .args(words)
-        .env_remove(VARIABLE)
+        .env_remove(ENV_FILE_VARIABLE)
         .env(USED_PATH_VARIABLE, std::path::absolute(&path).doing(doing)?)
         .envs(variables.into_iter().filter(|(name, _)| is_new(name)))
         .envs(variable)
@@ -98,7 +101,7 @@ pub(crate) fn variable_from_shell<'a>(environment: &'a Environment, name: &str) 
     let value = environment.get(name)?;
     let text = environment
         .get(USED_PATH_VARIABLE)
-        .and_then(|path| environment.read(path.as_ref()).ok());
+        .and_then(|path| environment.read_settings_file(path.as_ref()).ok());
     let in_file = text.and_then(|text| parse(&text).ok()).unwrap_or_default();
     let is_in_file = in_file
         .iter()
@@ -107,7 +110,10 @@ pub(crate) fn variable_from_shell<'a>(environment: &'a Environment, name: &str) 
 }
 
 /// True if the file has an address, and another one in the environment takes precedence.
-fn names_another_server(variables: &[(String, String)], environment: &Environment) -> bool {
+fn environment_overrides_file_server(
+    variables: &[(String, String)],
+    environment: &Environment,
+) -> bool {
     let file = Environment::of(variables.iter().map(|(name, value)| (&**name, &**value)));
     let own = ADDRESSES.iter().find_map(|name| file.get(name));
     let used = ADDRESSES
@@ -119,7 +125,7 @@ fn names_another_server(variables: &[(String, String)], environment: &Environmen
 
 /// The value of [`IGNORED_SERVER_VARIABLE`] for a file with Dify's settings, or with those of Elysia for a
 /// custom connection.
-fn ignored_server(variables: &[(String, String)]) -> Option<String> {
+fn describe_ignored_server_variable(variables: &[(String, String)]) -> Option<String> {
     let file = Environment::of(variables.iter().map(|(name, value)| (&**name, &**value)));
     let is_true = |name: &str| {
         file.get(name)
@@ -142,15 +148,15 @@ fn ignored_server(variables: &[(String, String)]) -> Option<String> {
         let scheme = if value.contains("://") { "" } else { "http://" };
         Some(format!("{scheme}{value}"))
     };
-    let (name, addresses) = if is_true(ELYSIA_IS_CUSTOM) {
+    let (name, addresses) = if is_true(ELYSIA_CUSTOM_SERVER_VARIABLE) {
         (
-            ELYSIA_IS_CUSTOM,
+            ELYSIA_CUSTOM_SERVER_VARIABLE,
             [of_elysia("HTTP", "8080"), of_elysia("GRPC", "50051")],
         )
     } else {
-        let rest = of_dify(DIFY_ADDRESS)?;
+        let rest = of_dify(DIFY_ADDRESS_VARIABLE)?;
         (
-            DIFY_ADDRESS,
+            DIFY_ADDRESS_VARIABLE,
             [Some(rest), of_dify("WEAVIATE_GRPC_ENDPOINT")],
         )
     };
@@ -167,7 +173,9 @@ fn extract_env_file_flag(words: &[OsString]) -> (Option<PathBuf>, Vec<OsString>)
     let mut rest = Vec::new();
     let mut words = words.iter();
     while let Some(word) = words.next() {
-        let value = word.to_str().and_then(|word| word.strip_prefix(FLAG));
+        let value = word
+            .to_str()
+            .and_then(|word| word.strip_prefix(ENV_FILE_FLAG));
         match value {
             Some("") => match words.next() {
                 Some(value) => path = Some(PathBuf::from(value)),
@@ -253,7 +261,7 @@ mod tests {
             ("WCD_URL=b", &[("WEAVIATE_URL", "a")], true),
             ("WEAVIATE_API_KEY=k", &[("WEAVIATE_URL", "a")], false),
         ] {
-            let found = names_another_server(
+            let found = environment_overrides_file_server(
                 &parse(file).unwrap(),
                 &Environment::of(shell.iter().copied()),
             );
@@ -282,7 +290,7 @@ mod tests {
             ),
             ("WEAVIATE_ENDPOINT=", None),
         ] {
-            let found = ignored_server(&parse(file).unwrap());
+            let found = describe_ignored_server_variable(&parse(file).unwrap());
             assert_eq!(found.as_deref(), expected, "{file}");
         }
     }
@@ -336,7 +344,7 @@ mod tests {
         for (name, value) in &variables {
             assert!(!name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0'));
         }
-        !names_another_server(&variables, &Environment::default())
+        !environment_overrides_file_server(&variables, &Environment::default())
     }
 
     crate::fuzz::fuzz!(

@@ -15,9 +15,9 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::elysia;
-use super::requirements::unmet_requirement;
-use super::{Refusal, context, refusal};
-use crate::cli::usage::refused;
+use super::requirements::missing_prerequisite_flag_error;
+use super::{Refusal, error_context_text, refusal_from_clap_error};
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::{Error, Kind};
 use crate::storage::read_small_text;
 use crate::sync::Mutex;
@@ -70,9 +70,10 @@ pub(super) fn ignores_variable(command: &str, flag: &str) -> bool {
     own.any(|(_, flags)| flags.split(' ').any(|it| it == flag))
 }
 
-/// Flags whose variables fail a command that lacks the flags which they need. Each is a part of one setting, and without
-/// that setting the command would do the work of all tasks, or use another server.
-pub(super) const PARTS_OF_A_SETTING: &[&str] = &[
+/// If a variable sets one of these flags and a flag that it requires is missing, the command fails instead of ignoring
+/// the variable. Each is a part of one setting, and without that setting the command would do the work of all tasks, or
+/// use another server.
+pub(super) const FLAGS_FAILING_WITHOUT_PREREQUISITES: &[&str] = &[
     "partition",
     "run-id",
     "target-grpc-url",
@@ -124,18 +125,18 @@ impl Environment {
     }
 
     /// Refuses variables that are not UTF-8, and variables for flags that must be typed.
-    fn check(&self) -> Result<(), Error> {
+    fn refuse_unusable_variables(&self) -> Result<(), Error> {
         if let Some(name) = self.unreadable.first() {
-            return Err(refused(format!(
+            return Err(usage_error_nothing_changed(format!(
                 "the value of `{name}` in the environment is not UTF-8"
             ))
             .with_hint("set a value in UTF-8, or unset the variable"));
         }
         for flag in COMMAND_LINE_ONLY {
-            let variable = variable_of(flag);
+            let variable = variable_name_for_flag(flag);
             // A variable may turn such a flag off, for example against a profile.
             if self.get(&variable).is_some_and(|it| !is_false(it)) {
-                return Err(refused(format!(
+                return Err(usage_error_nothing_changed(format!(
                     "`{variable}` is set, but --{flag} is accepted on the command line only"
                 ))
                 .with_hint(format!(
@@ -179,13 +180,16 @@ impl Environment {
     }
 
     /// This environment with a file cache: the `known` files have the given texts, and any other file is read once.
-    pub(crate) fn with_files(mut self, known: impl IntoIterator<Item = (PathBuf, String)>) -> Self {
+    pub(crate) fn with_file_cache(
+        mut self,
+        known: impl IntoIterator<Item = (PathBuf, String)>,
+    ) -> Self {
         self.files = Some(Arc::new(Mutex::new(known.into_iter().collect())));
         self
     }
 
     /// The text of a file with settings.
-    pub(crate) fn read(&self, path: &Path) -> std::io::Result<String> {
+    pub(crate) fn read_settings_file(&self, path: &Path) -> std::io::Result<String> {
         let Some(files) = &self.files else {
             return read_small_text(path);
         };
@@ -227,20 +231,24 @@ pub(super) struct MatchesWithVariables {
     pub(super) variables: BTreeMap<String, String>,
 }
 
-pub(super) fn parse(
+pub(super) fn parse_with_environment(
     command: &Command,
     words: Vec<OsString>,
     environment: &Environment,
 ) -> Result<MatchesWithVariables, Refusal> {
     // Parsing builds only the chosen command. `Command::build` would build all of them, which costs more than a small job.
     let mut built = command.clone();
-    let typed = built
-        .try_get_matches_from_mut(&words)
-        .map_err(|error| match unmet_requirement(command, &words) {
+    let typed = built.try_get_matches_from_mut(&words).map_err(|error| {
+        match missing_prerequisite_flag_error(command, &words) {
             Some(error) => Refusal::Usage(error),
-            None => refusal(&negative_value_error(command, &words).unwrap_or(error)),
-        })?;
-    environment.check().map_err(Refusal::Usage)?;
+            None => {
+                refusal_from_clap_error(&negative_value_error(command, &words).unwrap_or(error))
+            }
+        }
+    })?;
+    environment
+        .refuse_unusable_variables()
+        .map_err(Refusal::Usage)?;
     let mut added = flags_from_variables(&built, &typed, environment).map_err(Refusal::Usage)?;
     if added.is_empty() {
         return Ok(MatchesWithVariables {
@@ -262,14 +270,18 @@ pub(super) fn parse(
     let missing = missing_arguments(&parsed);
     if !missing.is_empty() {
         added.retain(|flag, own| {
-            PARTS_OF_A_SETTING.contains(&flag.as_str())
+            FLAGS_FAILING_WITHOUT_PREREQUISITES.contains(&flag.as_str())
                 || missing_arguments(&parse_with(own))
                     .iter()
                     .all(|it| !missing.contains(it))
         });
         parsed = parse_with(&all_words(&added));
     }
-    let variables = BTreeMap::from_iter(added.keys().map(|flag| (flag.clone(), variable_of(flag))));
+    let variables = BTreeMap::from_iter(
+        added
+            .keys()
+            .map(|flag| (flag.clone(), variable_name_for_flag(flag))),
+    );
     let matches = parsed.map_err(|error| refusal_naming_variables(&error, &variables))?;
     Ok(MatchesWithVariables { matches, variables })
 }
@@ -306,10 +318,11 @@ fn negative_value_error(command: &Command, words: &[OsString]) -> Option<clap::E
 
 /// Names the variable of a flag that the error is about.
 fn refusal_naming_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> Refusal {
-    let about = [ContextKind::InvalidArg, ContextKind::PriorArg].map(|kind| context(error, kind));
+    let about = [ContextKind::InvalidArg, ContextKind::PriorArg]
+        .map(|kind| error_context_text(error, kind));
     let mut flags = about.iter().flat_map(|args| args.split(' '));
     let named = flags.find_map(|flag| variables.get_key_value(flag.strip_prefix("--")?));
-    match (refusal(error), named) {
+    match (refusal_from_clap_error(error), named) {
         (Refusal::Usage(error), Some((flag, variable))) => {
             let hint = format!("--{flag} is set by `{variable}` in the environment");
             Refusal::Usage(error.with_hint(hint))
@@ -342,7 +355,7 @@ fn flags_from_variables(
             || ignores_variable(&path.join(" "), flag)
             || leaf
                 .get_arguments()
-                .any(|other| is_typed(other) && conflict(leaf, arg, other))
+                .any(|other| is_typed(other) && flags_conflict(leaf, arg, other))
         {
             continue;
         }
@@ -355,7 +368,7 @@ fn flags_from_variables(
 }
 
 // clap records a conflict on one of the two sides only.
-pub(super) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
+pub(super) fn flags_conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
     let names = |arg: &Arg, id: &clap::Id| {
         command
             .get_arg_conflicts_with(arg)
@@ -386,7 +399,7 @@ fn find_variable_for_flag<'a>(
     let flag = arg
         .get_long()
         .filter(|it| !COMMAND_LINE_ONLY.contains(it))?;
-    let variable = variable_of(flag);
+    let variable = variable_name_for_flag(flag);
     let value = environment.get(&variable)?;
     Some((flag, variable, value))
 }
@@ -426,7 +439,7 @@ fn is_false(value: &str) -> bool {
     ["0", "false", "no", "off"].contains(&value.to_ascii_lowercase().as_str())
 }
 
-pub(crate) fn variable_of(flag: &str) -> String {
+pub(crate) fn variable_name_for_flag(flag: &str) -> String {
     format!("ELYSIACTL_{}", flag.replace('-', "_").to_ascii_uppercase())
 }
 
@@ -440,7 +453,7 @@ mod tests {
     fn a_value_that_is_not_utf8_is_refused_if_the_command_uses_it() {
         let check = |name: &str| {
             let value = OsString::from_vec(b"/srv/\xff".to_vec());
-            Environment::of_raw([(OsString::from(name), value)]).check()
+            Environment::of_raw([(OsString::from(name), value)]).refuse_unusable_variables()
         };
         for name in ["ELYSIACTL_OUTPUT", "WEAVIATE_API_KEY", "WCD_URL", "HOME"] {
             let error = check(name).unwrap_err();

@@ -19,7 +19,7 @@ const VALUES: [&str; 7] = [
 ];
 
 fn read_value(text: &str) -> bool {
-    values::time(text).is_ok()
+    values::parse_time_or_age(text).is_ok()
         | values::size(text).is_ok()
         | values::rate(text).is_ok()
         | values::listen_address(text).is_ok()
@@ -43,7 +43,11 @@ fn parser() -> impl FnMut(&str) -> bool {
         let (variable, line) = text.split_once('\n').unwrap_or(("", text));
         let words = ["elysiactl"].into_iter().chain(line.split(' '));
         let variables = Environment::of(variable.split_once('='));
-        let parsed = environment::parse(&command, words.map(OsString::from).collect(), &variables);
+        let parsed = environment::parse_with_environment(
+            &command,
+            words.map(OsString::from).collect(),
+            &variables,
+        );
         parsed.is_ok_and(|parsed| Cli::from_arg_matches(&parsed.matches).is_ok())
     }
 }

@@ -26,7 +26,7 @@ const GLOBALS_IN_COMMAND_HELP: [&str; 7] = [
     "no_input",
 ];
 
-const HEADING: &str = "Global options (`elysiactl --help` lists all)";
+const GLOBAL_OPTIONS_HEADING: &str = "Global options (`elysiactl --help` lists all)";
 
 /// Gives every subcommand one short section of global options, and leaves the program's own `-h` to its commands.
 pub(super) fn shorten_global_options(command: Command) -> Command {
@@ -37,7 +37,7 @@ pub(super) fn shorten_global_options(command: Command) -> Command {
             let id = arg.get_id().as_str();
             // Unlike `hide`, this keeps them in completions and manual pages.
             arg.clone()
-                .help_heading(HEADING)
+                .help_heading(GLOBAL_OPTIONS_HEADING)
                 .hide_short_help(!GLOBALS_IN_COMMAND_HELP[..3].contains(&id))
                 .hide_long_help(!GLOBALS_IN_COMMAND_HELP.contains(&id))
         })
@@ -148,7 +148,7 @@ pub struct HeaderArg(pub SecretString);
 
 impl HeaderArg {
     // Checked later, where the error can omit the value.
-    pub(super) fn typed(text: &str) -> Result<Self, Infallible> {
+    pub(super) fn from_argument(text: &str) -> Result<Self, Infallible> {
         Ok(HeaderArg(SecretString::from(text)))
     }
 }
@@ -175,7 +175,7 @@ pub struct ConnectionArgs {
     #[arg(long, global = true, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     /// Send this header with every request; `@FILE` reads the value from a file; repeatable
-    #[arg(long = "header", global = true, value_name = "NAME=@FILE", value_parser = HeaderArg::typed)]
+    #[arg(long = "header", global = true, value_name = "NAME=@FILE", value_parser = HeaderArg::from_argument)]
     pub headers: Vec<HeaderArg>,
     /// Use this profile of config.toml [default: `default`, if it exists]
     #[arg(short = 'P', long, global = true, value_name = "NAME")]

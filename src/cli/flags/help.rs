@@ -48,10 +48,10 @@ const SHORT_FLAG_DESCRIPTIONS: [(&str, &str); 13] = [
 ];
 
 /// The usual flags for which the `-h` of a restore has no room.
-const RARE_IN_RESTORE: [&str; 3] = ["backup-to", "run", "activate-tenants"];
+const HIDDEN_IN_RESTORE_SHORT_HELP: [&str; 3] = ["backup-to", "run", "activate-tenants"];
 
 /// The flags that only the `-h` of a restore shows.
-const USUAL_IN_RESTORE: [&str; 1] = ["on-conflict"];
+const ONLY_IN_RESTORE_SHORT_HELP: [&str; 1] = ["on-conflict"];
 
 /// Applies the layout to a command and to all commands below it.
 pub(super) fn apply_help_layout(command: Command) -> Command {
@@ -62,11 +62,11 @@ pub(super) fn apply_help_layout(command: Command) -> Command {
     let is_restore = command.get_name() == "restore";
     command.mut_args(|flag| {
         let is_rare = |long: &str| {
-            if USUAL_IN_RESTORE.contains(&long) {
+            if ONLY_IN_RESTORE_SHORT_HELP.contains(&long) {
                 return !is_restore;
             }
             !SHORT_HELP_FLAGS.split(' ').any(|name| name == long)
-                || is_restore && RARE_IN_RESTORE.contains(&long)
+                || is_restore && HIDDEN_IN_RESTORE_SHORT_HELP.contains(&long)
         };
         let is_hidden = flag.get_long().is_some_and(is_rare);
         with_short_description(flag).hide_short_help(is_hidden)

@@ -57,7 +57,7 @@ pub(crate) struct JobsWatchArgs {
     #[command(flatten)]
     pub place: CheckpointFlags,
     /// Follow all shares of the partitioned job with this name
-    #[arg(long, value_name = "ID", value_parser = machines::run_id, requires = "checkpoint", conflicts_with = "id")]
+    #[arg(long, value_name = "ID", value_parser = machines::parse_run_id, requires = "checkpoint", conflicts_with = "id")]
     pub run_id: Option<String>,
 }
 
@@ -74,15 +74,15 @@ pub(crate) struct JobArgs {
 /// What the user typed, when `col backup --resume` or `col restore --resume` without names was rewritten to `jobs
 /// resume ID`. No argument of `jobs resume` can express that.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct BareResume {
+pub(crate) struct ResumeWithoutNames {
     /// True if the user has typed such a command, and so has named no job.
     pub is_typed: bool,
     /// True if the typed backup or restore had `--verify`.
     pub adds_verify: bool,
 }
 
-impl BareResume {
-    /// The variable that passes a [`BareResume`] to the program that starts again with the job's `--env-file`.
+impl ResumeWithoutNames {
+    /// The variable that passes a [`ResumeWithoutNames`] to the program that starts again with the job's `--env-file`.
     pub const VARIABLE: &str = "ELYSIACTL_ENV_FILE_BARE_RESUME";
 
     pub fn to_variable(self) -> Option<(&'static str, &'static str)> {
@@ -91,7 +91,7 @@ impl BareResume {
     }
 
     pub fn from_variable(value: Option<&str>) -> Self {
-        BareResume {
+        ResumeWithoutNames {
             is_typed: value.is_some(),
             adds_verify: value == Some("verify"),
         }
@@ -117,7 +117,7 @@ pub(crate) struct JobsResumeArgs {
     #[arg(long)]
     pub no_wait_for_index: bool,
     #[arg(skip)]
-    pub bare: BareResume,
+    pub bare: ResumeWithoutNames,
     #[command(flatten)]
     pub later: LaterRunFlags,
     /// Like --node-url, for the target server of a copy
@@ -144,7 +144,7 @@ pub(crate) struct JobsResumeArgs {
 #[command(mut_arg("resume_within", |it| it.help("Give up if the backup is older than this [default: as for its tasks]")))]
 pub(crate) struct FinishArgs {
     /// The --run-id that the job's tasks were given
-    #[arg(long, value_name = "ID", value_parser = machines::run_id)]
+    #[arg(long, value_name = "ID", value_parser = machines::parse_run_id)]
     pub run_id: String,
     #[command(flatten)]
     pub later: LaterRunFlags,

@@ -29,7 +29,7 @@ pub(crate) struct EncryptFlags {
 
 /// The keys of archives, from flags or from a profile.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KeySettings {
+pub(crate) struct EncryptionKeySettings {
     pub encrypt_to: Vec<String>,
     pub passphrase_file: Option<PathBuf>,
     pub decrypt_with: Vec<PathBuf>,
@@ -37,8 +37,8 @@ pub(crate) struct KeySettings {
 }
 
 impl DecryptFlags {
-    pub(super) fn settings(&self, index_key: Option<&PathBuf>) -> KeySettings {
-        KeySettings {
+    pub(super) fn settings(&self, index_key: Option<&PathBuf>) -> EncryptionKeySettings {
+        EncryptionKeySettings {
             encrypt_to: Vec::new(),
             passphrase_file: self.passphrase_file.clone(),
             decrypt_with: self.decrypt_with.clone(),
@@ -48,8 +48,8 @@ impl DecryptFlags {
 }
 
 impl EncryptFlags {
-    pub(super) fn settings(&self, index_key: Option<&PathBuf>) -> KeySettings {
-        KeySettings {
+    pub(super) fn settings(&self, index_key: Option<&PathBuf>) -> EncryptionKeySettings {
+        EncryptionKeySettings {
             encrypt_to: self.encrypt_to.clone(),
             ..self.decrypt.settings(index_key)
         }

@@ -30,12 +30,12 @@ pub(crate) struct PartitionFlags {
     #[arg(long, value_name = "I/N", value_parser = parse_partition, requires_all = ["run_id", "checkpoint"], conflicts_with = "restart")]
     pub partition: Option<(u32, u32)>,
     /// Name of the --partition job: the same for all its tasks, and new for each job
-    #[arg(long, value_name = "ID", value_parser = run_id, requires = "partition")]
+    #[arg(long, value_name = "ID", value_parser = parse_run_id, requires = "partition")]
     pub run_id: Option<String>,
 }
 
 impl PartitionFlags {
-    pub(super) fn share(&self) -> Option<Partition> {
+    pub(super) fn to_partition(&self) -> Option<Partition> {
         let ((index, count), run_id) = self.partition.zip(self.run_id.clone())?;
         Some(Partition {
             run_id,
@@ -61,7 +61,7 @@ fn parse_partition(text: &str) -> Result<(u32, u32), String> {
 }
 
 /// Parses a run id. Only plain characters are allowed, because the id names a folder and appears in printed commands.
-pub(super) fn run_id(text: &str) -> Result<String, String> {
+pub(super) fn parse_run_id(text: &str) -> Result<String, String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     let is_name = text.len() <= 128
         && text.starts_with(|first: char| first.is_ascii_alphanumeric())

@@ -48,7 +48,7 @@ use super::exit::ExitCode;
 use crate::error::{Error, Kind};
 use crate::model::closest;
 pub use environment::Environment;
-pub(crate) use environment::variable_of;
+pub(crate) use environment::variable_name_for_flag;
 use globals::{ConnectionArgs, OutputArgs};
 use tree::Cli;
 pub(crate) use tree::Command;
@@ -76,14 +76,14 @@ pub fn command() -> clap::Command {
 #[derive(Clone, Debug)]
 pub(crate) struct CommandLine {
     pub command: Command,
-    pub globals: Globals,
+    pub globals: GlobalConnectionFlags,
     pub output: OutputArgs,
     pub matches: ArgMatches,
 }
 
 /// The flags about the server and the state directory, with their origins.
 #[derive(Clone, Debug)]
-pub(crate) struct Globals {
+pub(crate) struct GlobalConnectionFlags {
     pub connection: ConnectionArgs,
     /// The variable of each flag that was set by the environment, by the flag's name (`api-key-file`).
     pub variables: BTreeMap<String, String>,
@@ -95,8 +95,10 @@ impl CommandLine {
         words: impl IntoIterator<Item = OsString>,
         environment: &Environment,
     ) -> Result<Self, Refusal> {
-        let layered = environment::parse(&command(), Vec::from_iter(words), environment)?;
-        let mut cli = Cli::from_arg_matches(&layered.matches).map_err(|error| refusal(&error))?;
+        let layered =
+            environment::parse_with_environment(&command(), Vec::from_iter(words), environment)?;
+        let mut cli = Cli::from_arg_matches(&layered.matches)
+            .map_err(|error| refusal_from_clap_error(&error))?;
         match &mut cli.command {
             Command::Col(command) => command.expand_lists_and_check().map_err(Refusal::Usage)?,
             Command::Backups(command) => {
@@ -110,7 +112,7 @@ impl CommandLine {
         }
         Ok(CommandLine {
             command: cli.command,
-            globals: Globals {
+            globals: GlobalConnectionFlags {
                 connection: cli.connection,
                 variables: layered.variables,
             },
@@ -144,8 +146,8 @@ pub fn wants_json(words: &[OsString], environment: &Environment) -> bool {
             .is_some_and(environment::is_true)
 }
 
-/// Turns clap's error into a message and a hint.
-fn refusal(error: &clap::Error) -> Refusal {
+/// Turns clap's error into the help or version text to print, or into a usage error with a hint.
+fn refusal_from_clap_error(error: &clap::Error) -> Refusal {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Refusal::Text {
             text: error.to_string(),
@@ -161,9 +163,9 @@ fn refusal(error: &clap::Error) -> Refusal {
 
 fn usage_error(error: &clap::Error) -> Error {
     let (message, hint) = match error.kind() {
-        ErrorKind::MissingRequiredArgument => missing_argument(error),
-        ErrorKind::InvalidSubcommand => unknown_command(error),
-        ErrorKind::UnknownArgument => unknown_argument(error),
+        ErrorKind::MissingRequiredArgument => missing_argument_message_and_hint(error),
+        ErrorKind::InvalidSubcommand => unknown_command_message_and_hint(error),
+        ErrorKind::UnknownArgument => unknown_argument_message_and_hint(error),
         _ => message_and_hint(error),
     };
     let hint = hint.unwrap_or_else(|| format!("run `{} --help`", command_path_of_error(error)));
@@ -178,18 +180,18 @@ fn message_and_hint(error: &clap::Error) -> (String, Option<String>) {
     let first = text.split("\n\n").next().unwrap_or(&text).trim();
     let lines = first.trim_start_matches("error: ").lines();
     let first = lines.map(str::trim).collect::<Vec<_>>().join(" ");
-    if let Some((message, hint)) = first.split_once(values::HINT) {
+    if let Some((message, hint)) = first.split_once(values::HINT_SEPARATOR) {
         return (message.to_owned(), Some(hint.to_owned()));
     }
-    let meant = context(error, ContextKind::SuggestedValue);
+    let meant = error_context_text(error, ContextKind::SuggestedValue);
     let hint = (!meant.is_empty()).then(|| format!("did you mean `{meant}`?"));
     (first, hint)
 }
 
 /// The message and the hint for a missing argument. The hint is the usage line, unless that hides why the argument is
 /// needed or what can take its place.
-fn missing_argument(error: &clap::Error) -> (String, Option<String>) {
-    let missing = context(error, ContextKind::InvalidArg);
+fn missing_argument_message_and_hint(error: &clap::Error) -> (String, Option<String>) {
+    let missing = error_context_text(error, ContextKind::InvalidArg);
     let hint = advice_for_missing(error).map_or_else(|| usage_line(error), str::to_owned);
     (format!("missing argument: {missing}"), Some(hint))
 }
@@ -197,7 +199,7 @@ fn missing_argument(error: &clap::Error) -> (String, Option<String>) {
 /// The hint for a missing argument that has one of its own.
 fn advice_for_missing(error: &clap::Error) -> Option<&'static str> {
     let command = command_path_of_error(error);
-    let missing = context(error, ContextKind::InvalidArg);
+    let missing = error_context_text(error, ContextKind::InvalidArg);
     match (command.trim_start_matches("elysiactl "), missing.as_str()) {
         ("col backup", "<NAME>...") => Some("name the collections to back up, or pass --all"),
         ("col backup", "--verify") => {
@@ -212,9 +214,9 @@ fn advice_for_missing(error: &clap::Error) -> Option<&'static str> {
     }
 }
 
-fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
-    let typed = context(error, ContextKind::InvalidArg);
-    let meant = context(error, ContextKind::SuggestedArg);
+fn unknown_argument_message_and_hint(error: &clap::Error) -> (String, Option<String>) {
+    let typed = error_context_text(error, ContextKind::InvalidArg);
+    let meant = error_context_text(error, ContextKind::SuggestedArg);
     let what = if typed.starts_with('-') {
         "flag"
     } else {
@@ -242,12 +244,12 @@ fn unknown_argument(error: &clap::Error) -> (String, Option<String>) {
 }
 
 /// The message and the hint for an unknown command. Suggests `elysiactl col backup` for `elysiactl backup`.
-fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
-    let typed = context(error, ContextKind::InvalidSubcommand);
+fn unknown_command_message_and_hint(error: &clap::Error) -> (String, Option<String>) {
+    let typed = error_context_text(error, ContextKind::InvalidSubcommand);
     let command = command();
     let groups = command.get_subcommands();
     let mut groups = groups.filter(|group| group.find_subcommand(&typed).is_some());
-    let meant = context(error, ContextKind::SuggestedSubcommand);
+    let meant = error_context_text(error, ContextKind::SuggestedSubcommand);
     let hint = match (groups.next(), meant.as_str()) {
         _ if !suggestions::is_safe_to_suggest(&typed) => None,
         (Some(group), _) => Some(format!("elysiactl {} {typed}", group.get_name())),
@@ -279,7 +281,7 @@ fn list_of_commands(program: &clap::Command, group: &str) -> Option<String> {
     ))
 }
 
-fn context(error: &clap::Error, kind: ContextKind) -> String {
+fn error_context_text(error: &clap::Error, kind: ContextKind) -> String {
     match error.get(kind) {
         Some(ContextValue::String(text)) => text.clone(),
         // If the most similar one, which is the last, deletes, the others are not what was meant.
@@ -297,7 +299,7 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
 
 /// The usage line for a hint, such as `usage: elysiactl col show [OPTIONS] <NAME>...`.
 fn usage_line(error: &clap::Error) -> String {
-    let usage = context(error, ContextKind::Usage);
+    let usage = error_context_text(error, ContextKind::Usage);
     // clap adds the flag that it would suggest.
     let is_shown = |word: &&str| !word.starts_with("--") || suggestions::is_safe_to_suggest(word);
     let words = usage.split_whitespace().skip(1).filter(is_shown);
@@ -316,7 +318,7 @@ fn usage_line(error: &clap::Error) -> String {
 
 /// The command that was typed, such as "elysiactl col backup".
 fn command_path_of_error(error: &clap::Error) -> String {
-    let usage = context(error, ContextKind::Usage);
+    let usage = error_context_text(error, ContextKind::Usage);
     let words = usage.split_whitespace().skip(1);
     let command: Vec<&str> = words
         .take_while(|word| word.starts_with(|first: char| first.is_ascii_lowercase()))

@@ -9,7 +9,10 @@ use super::environment::missing_arguments;
 use crate::error::{Error, Kind};
 
 /// The error for the first flag among the `words` that needs a flag which they lack; `None` if there is no such flag.
-pub(super) fn unmet_requirement(command: &Command, words: &[OsString]) -> Option<Error> {
+pub(super) fn missing_prerequisite_flag_error(
+    command: &Command,
+    words: &[OsString],
+) -> Option<Error> {
     let mut command = command.clone();
     let parsed = command.try_get_matches_from_mut(words);
     let mut missing = missing_arguments(&parsed);

@@ -14,7 +14,7 @@ use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
 use super::subset::SelectionFlags;
 use super::values;
 use crate::archive::{ColumnOptions, VectorType};
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
 use crate::printed;
@@ -138,7 +138,7 @@ pub(crate) struct ChoiceFlags {
     #[arg(long, value_name = "ID", conflicts_with_all = ["latest", "at"])]
     pub run: Option<String>,
     /// Use the last backup run before this time: "2026-02-01 10:30" (UTC), or 3d for three days ago. With --all, use each collection's last archive before it
-    #[arg(long, value_name = "TIME", value_parser = values::time, conflicts_with = "latest")]
+    #[arg(long, value_name = "TIME", value_parser = values::parse_time_or_age, conflicts_with = "latest")]
     pub at: Option<Timestamp>,
     /// Use this archive instead of the one chosen for its collection: a path or an id; repeatable
     #[arg(long, value_name = "FILE")]
@@ -153,7 +153,7 @@ pub(crate) struct ChoiceFlags {
 
 impl ChoiceFlags {
     /// True if the command names collections, and not archives.
-    pub fn is_by_collection(&self) -> bool {
+    pub fn selects_by_collection_name(&self) -> bool {
         self.all || self.latest || self.run.is_some() || self.at.is_some()
     }
 }
@@ -184,21 +184,23 @@ pub struct ForeignArgs {
 
 impl RestoreArgs {
     /// True for `--resume` without archives or collections.
-    pub fn names_nothing(&self) -> bool {
-        self.files.is_empty() && !self.choice.is_by_collection() && self.retry_rejects.is_none()
+    pub fn has_no_archive_selection(&self) -> bool {
+        self.files.is_empty()
+            && !self.choice.selects_by_collection_name()
+            && self.retry_rejects.is_none()
     }
 
     pub(super) fn expand_lists_and_check(&mut self) -> Result<()> {
-        if self.retry_rejects.is_some() || self.names_nothing() {
+        if self.retry_rejects.is_some() || self.has_no_archive_selection() {
             return Ok(());
         }
-        if self.choice.is_by_collection() {
+        if self.choice.selects_by_collection_name() {
             self.choice
                 .from
                 .get_or_insert_with(|| DEFAULT_ARCHIVE_FOLDER.to_owned());
         }
         default_to_usual_folder(&mut self.choice.from, &self.files);
-        self.files = if self.choice.is_by_collection() {
+        self.files = if self.choice.selects_by_collection_name() {
             values::expand_some(&self.files, "collections")?
         } else if self.files == ["-"] {
             // Standard input.
@@ -210,7 +212,7 @@ impl RestoreArgs {
         self.switch_alias = values::expand_list(&self.switch_alias)?;
         self.selection
             .expand_lists_and_check(Some(self.files.len()))?;
-        if self.choice.is_by_collection() {
+        if self.choice.selects_by_collection_name() {
             // Their number is not known yet.
             Ok(())
         } else {
@@ -283,7 +285,7 @@ impl RestoreArgs {
 }
 
 /// The new names: `(None, NEW)` for a single archive, `(Some(OLD), NEW)` for each of several archives.
-pub(crate) fn renames(names: &[String]) -> Vec<(Option<String>, String)> {
+pub(crate) fn parse_renames(names: &[String]) -> Vec<(Option<String>, String)> {
     let pair = |name: &String| match name.split_once('=') {
         Some((old, new)) => (Some(old.trim().to_owned()), new.trim().to_owned()),
         None => (None, name.clone()),
@@ -293,16 +295,16 @@ pub(crate) fn renames(names: &[String]) -> Vec<(Option<String>, String)> {
 
 pub(crate) fn check_verifiable(keeps_references: bool, verify: bool) -> Result<()> {
     if keeps_references && verify {
-        return Err(refused("--verify cannot be used with --merge and --skip-references: existing objects keep their references")
+        return Err(usage_error_nothing_changed("--verify cannot be used with --merge and --skip-references: existing objects keep their references")
         .with_hint("run the command without --verify"));
     }
     Ok(())
 }
 
-/// Refuses a single new name for several archives.
+/// Refuses a single new name for several archives, and a collection that is renamed twice.
 pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
     let mut seen = BTreeSet::new();
-    for old in renames(names).into_iter().filter_map(|(old, _)| old) {
+    for old in parse_renames(names).into_iter().filter_map(|(old, _)| old) {
         if !seen.insert(CollectionName::parse(&old)?) {
             return Err(Error::new(
                 Kind::Usage,
@@ -310,7 +312,9 @@ pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
             ));
         }
     }
-    if renames(names).iter().any(|(old, _)| old.is_none()) && (archives != 1 || names.len() > 1) {
+    if parse_renames(names).iter().any(|(old, _)| old.is_none())
+        && (archives != 1 || names.len() > 1)
+    {
         return Err(Error::new(
             Kind::Usage,
             "one new name cannot be given to several archives or collections",
@@ -347,13 +351,13 @@ pub(crate) fn is_latest(word: &str) -> bool {
 
 /// Sets a missing `--from` if the words can only name archives at a destination.
 pub(super) fn default_to_usual_folder(from: &mut Option<String>, words: &[String]) {
-    if words.iter().all(|it| needs_folder(it)) {
+    if words.iter().all(|it| may_name_default_folder_archive(it)) {
         from.get_or_insert_with(|| DEFAULT_ARCHIVE_FOLDER.to_owned());
     }
 }
 
 /// True for a word that is no file, and may name an archive in the usual folder.
-fn needs_folder(word: &str) -> bool {
+fn may_name_default_folder_archive(word: &str) -> bool {
     let is_id = word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
     let is_archive =
         is_id || is_latest(word) || Path::new(DEFAULT_ARCHIVE_FOLDER).join(word).exists();

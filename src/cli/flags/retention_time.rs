@@ -11,13 +11,13 @@ use super::values::positive_duration;
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     positive_duration(text)?;
     // A valid time can fail as months only because it is too long.
-    Ok(positive_duration(&with_unit(text, "months")).unwrap_or(Duration::MAX))
+    Ok(positive_duration(&replace_bare_m_unit(text, "months")).unwrap_or(Duration::MAX))
 }
 
 /// The warning for a time with a bare `m`, which says how to write either meaning. `None` for every other time.
 pub(crate) fn ambiguous_unit_warning(text: &str) -> Option<String> {
-    let months = with_unit(text, "months");
-    let minutes = with_unit(text, "min");
+    let months = replace_bare_m_unit(text, "months");
+    let minutes = replace_bare_m_unit(text, "min");
     (months != text).then(|| {
         format!(
             "--keep-within `{text}` may mean months or minutes, so archives are kept for months; \
@@ -27,7 +27,7 @@ pub(crate) fn ambiguous_unit_warning(text: &str) -> Option<String> {
 }
 
 /// The time with `unit` in the place of each bare `m`.
-fn with_unit(text: &str, unit: &str) -> String {
+fn replace_bare_m_unit(text: &str, unit: &str) -> String {
     let letters = Vec::from_iter(text.chars());
     let words = letters.chunk_by(|one, two| one.is_alphabetic() == two.is_alphabetic());
     let spelled = words.map(|word| match word {

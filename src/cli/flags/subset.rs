@@ -5,7 +5,7 @@ use std::path::Path;
 use clap::Args;
 
 use super::values;
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::Subset;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::model::{Filter, IdSet, ObjectId};
@@ -67,10 +67,10 @@ impl ObjectArgs {
             return Ok(());
         }
         if collections.is_some_and(|count| count > 1) {
-            return Err(
-                refused("--ids selects objects of one collection, not of several")
-                    .with_hint("run the command once for each collection"),
-            );
+            return Err(usage_error_nothing_changed(
+                "--ids selects objects of one collection, not of several",
+            )
+            .with_hint("run the command once for each collection"));
         }
         let mut ids = Vec::new();
         for value in &self.ids {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::{Arg, Command};
 
 use super::Environment;
-use super::environment::{COMMAND_LINE_ONLY, variable_of};
+use super::environment::{COMMAND_LINE_ONLY, variable_name_for_flag};
 
 /// The commands, aliases and flags that are never suggested, because they can delete something.
 const DESTRUCTIVE_WORDS: &str =
@@ -55,7 +55,7 @@ pub(crate) fn misspelt_variable_warnings(environment: &Environment) -> Vec<Strin
         flags.extend(command.get_arguments().filter_map(Arg::get_long));
         open.extend(command.get_subcommands());
     }
-    let name_of = |flag: &&str| variable_of(flag).split_off(VARIABLE_PREFIX.len());
+    let name_of = |flag: &&str| variable_name_for_flag(flag).split_off(VARIABLE_PREFIX.len());
     let known: BTreeSet<String> = flags.iter().map(name_of).collect();
     flags.retain(|flag| is_safe_to_suggest(flag) && !COMMAND_LINE_ONLY.contains(flag));
     let offered: Vec<String> = flags.iter().map(name_of).collect();

@@ -7,7 +7,7 @@ use super::clear::ClearMethod;
 use super::collections::ColCommand;
 use super::globals::{Transport, When};
 use super::receiver::OnConflict;
-use super::restore::{RestoreArgs, renames};
+use super::restore::{RestoreArgs, parse_renames};
 use super::*;
 use crate::cli::output::Paint;
 use crate::cli::render::render_error;
@@ -222,10 +222,10 @@ fn limits_for_objects_and_bytes_may_be_combined() {
 #[test]
 fn a_restore_renames_one_or_several() {
     let args = restore("col restore a.json --name New");
-    assert_eq!(renames(&args.names), [(None, "New".to_owned())]);
+    assert_eq!(parse_renames(&args.names), [(None, "New".to_owned())]);
     assert_eq!(args.write.on_conflict, OnConflict::Overwrite);
     let args = restore("col restore a.json b.json --name A=X --name B=Y --merge");
-    assert_eq!(renames(&args.names).len(), 2);
+    assert_eq!(parse_renames(&args.names).len(), 2);
     assert!(args.write.merge);
     let said = error_of(typed("col restore A_full_1.json A_full_2.json --name New"));
     assert!(said.contains("--latest"), "{said}");

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::collections::ColCommand;
 use super::environment::{
-    COMMAND_LINE_ONLY, IGNORED_VARIABLES_BY_COMMAND, PARTS_OF_A_SETTING, ignores_variable,
-    missing_arguments, variable_of,
+    COMMAND_LINE_ONLY, FLAGS_FAILING_WITHOUT_PREREQUISITES, IGNORED_VARIABLES_BY_COMMAND,
+    ignores_variable, missing_arguments, variable_name_for_flag,
 };
 use super::tests::{error_of, typed, typed_with};
 use super::*;
@@ -88,7 +88,7 @@ fn every_flag_of_every_command_reads_its_variable_or_is_an_exception() {
         let line = format!("elysiactl {}", line_of(&path));
         let parse = |variables: &Environment| {
             let words = line.split_whitespace().map(OsString::from).collect();
-            environment::parse(&program, words, variables)
+            environment::parse_with_environment(&program, words, variables)
         };
         assert!(parse(&Environment::default()).is_ok(), "{line}");
         for flag in leaf.get_arguments().filter_map(clap::Arg::get_long) {
@@ -98,7 +98,7 @@ fn every_flag_of_every_command_reads_its_variable_or_is_an_exception() {
             {
                 continue;
             }
-            let variables = Environment::of([(variable_of(flag).as_str(), "1")]);
+            let variables = Environment::of([(variable_name_for_flag(flag).as_str(), "1")]);
             let parsed = parse(&variables);
             let is_read = parsed.map_or(true, |it| it.variables.contains_key(flag));
             let is_exception = ignores_variable(&path, flag);
@@ -107,7 +107,7 @@ fn every_flag_of_every_command_reads_its_variable_or_is_an_exception() {
                 !missing_arguments(&program.clone().try_get_matches_from(words)).is_empty()
             };
             let is_of_no_use = !is_read
-                && !PARTS_OF_A_SETTING.contains(&flag)
+                && !FLAGS_FAILING_WITHOUT_PREREQUISITES.contains(&flag)
                 && [format!("--{flag}"), format!("--{flag}=1")]
                     .iter()
                     .any(lacks_other_flag);
@@ -131,13 +131,13 @@ fn variables_that_protect_or_report_hold_for_every_command_with_the_flag() {
         );
         let check = |flag, has_effect: fn(Command) -> bool| {
             if leaf.get_arguments().any(|it| it.get_long() == Some(flag)) {
-                let line = typed_with(&line_of(&path), &[(&variable_of(flag), "1")]);
+                let line = typed_with(&line_of(&path), &[(&variable_name_for_flag(flag), "1")]);
                 assert!(has_effect(line.unwrap().command), "{path} --{flag}");
             }
         };
         check("dry-run", |it| it.is_dry_run());
-        check("checkpoint", |it| it.checkpoint().is_some());
-        check("decrypt-with", |it| it.keys().is_some());
+        check("checkpoint", |it| it.checkpoint_location().is_some());
+        check("decrypt-with", |it| it.encryption_key_settings().is_some());
         check("on-failure", |it| it.monitoring().is_some());
     }
 }

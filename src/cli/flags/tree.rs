@@ -6,8 +6,8 @@ use super::backups::BackupsCommand;
 use super::collections::ColCommand;
 use super::globals::{ConnectionArgs, OutputArgs};
 use super::job::{JobFlags, MonitoringArgs, TuningArgs};
-use super::job_commands::{BareResume, JobsCommand, LaterRunFlags};
-use super::keys::{KeyCommand, KeySettings};
+use super::job_commands::{JobsCommand, LaterRunFlags, ResumeWithoutNames};
+use super::keys::{EncryptionKeySettings, KeyCommand};
 use super::machines::CheckpointFlags;
 use super::setup::{ConfigCommand, StatusArgs};
 use super::tools::{CompletionsArgs, DemoArgs, ManArgs, SandboxArgs};
@@ -117,7 +117,7 @@ impl Command {
     }
 
     /// True if the command is about an unfinished job, and does not say which.
-    pub fn lacks_job(&self) -> bool {
+    pub fn needs_job_lookup(&self) -> bool {
         match self {
             Self::Jobs(it @ (JobsCommand::Resume(_) | JobsCommand::Show(_))) => it.id().is_none(),
             _ => self.kind_to_resume().is_some(),
@@ -128,7 +128,9 @@ impl Command {
     pub fn kind_to_resume(&self) -> Option<JobKind> {
         match self {
             Self::Col(ColCommand::Backup(args)) if args.names_nothing => Some(JobKind::Backup),
-            Self::Col(ColCommand::Restore(args)) if args.names_nothing() => Some(JobKind::Restore),
+            Self::Col(ColCommand::Restore(args)) if args.has_no_archive_selection() => {
+                Some(JobKind::Restore)
+            }
             Self::Col(ColCommand::Clear(args)) if args.names.is_empty() => Some(JobKind::Clear),
             Self::Col(ColCommand::Copy(args)) if args.ends.is_empty() => Some(JobKind::Copy),
             _ => None,
@@ -137,21 +139,21 @@ impl Command {
 
     /// Whether this `jobs resume` was typed as a backup or a restore with only `--resume`, and whether that had
     /// `--verify`. Both are false for any other command.
-    pub fn bare_resume(&self) -> BareResume {
+    pub fn resume_without_names(&self) -> ResumeWithoutNames {
         match self {
             Self::Jobs(JobsCommand::Resume(args)) => args.bare,
             _ => Default::default(),
         }
     }
 
-    pub fn set_bare_resume(&mut self, bare: BareResume) {
+    pub fn set_resume_without_names(&mut self, bare: ResumeWithoutNames) {
         if let Self::Jobs(JobsCommand::Resume(args)) = self {
             args.bare = bare;
         }
     }
 
     /// The flags of a command that continues a recorded request.
-    pub fn later_run_flags(&self) -> Option<&LaterRunFlags> {
+    pub fn resume_or_finish_flags(&self) -> Option<&LaterRunFlags> {
         match self {
             Self::Jobs(JobsCommand::Resume(args)) => Some(&args.later),
             Self::Jobs(JobsCommand::Finish(args)) => Some(&args.later),
@@ -159,13 +161,13 @@ impl Command {
         }
     }
 
-    fn job(&self) -> Option<&JobFlags> {
+    fn job_flags(&self) -> Option<&JobFlags> {
         Some(match self {
             Self::Col(ColCommand::Backup(args)) => &args.job,
             Self::Col(ColCommand::Restore(args)) => &args.job,
             Self::Col(ColCommand::Clear(args)) => &args.job,
             Self::Col(ColCommand::Copy(args)) => &args.job,
-            _ => &self.later_run_flags()?.job,
+            _ => &self.resume_or_finish_flags()?.job,
         })
     }
 
@@ -173,14 +175,14 @@ impl Command {
     pub fn tuning(&self) -> Option<&TuningArgs> {
         match self {
             Self::Backups(BackupsCommand::Drill(args)) => Some(&args.tuning),
-            _ => Some(&self.job()?.tuning),
+            _ => Some(&self.job_flags()?.tuning),
         }
     }
 
     /// The flags for metrics, hooks and pings; `None` for a dry run and for a command that runs no job.
     pub fn monitoring(&self) -> Option<MonitoringArgs> {
         match self {
-            _ if self.is_dry_run() || self.lacks_job() => None,
+            _ if self.is_dry_run() || self.needs_job_lookup() => None,
             Self::Col(ColCommand::Check(args)) => args.repair.then(MonitoringArgs::default),
             _ => Some(self.tuning()?.monitoring.clone()),
         }
@@ -195,24 +197,24 @@ impl Command {
             Self::Jobs(JobsCommand::Cancel(args)) => &args.place,
             Self::Jobs(JobsCommand::Prune(args)) => &args.place,
             Self::Status(args) => &args.place,
-            _ => &self.job()?.place,
+            _ => &self.job_flags()?.place,
         })
     }
 
-    pub fn checkpoint(&self) -> Option<&str> {
+    pub fn checkpoint_location(&self) -> Option<&str> {
         self.checkpoint_flags()?.checkpoint.as_deref()
     }
 
     pub fn partition(&self) -> Option<Partition> {
         match self {
-            Self::Col(ColCommand::Backup(args)) => args.partition.share(),
-            Self::Col(ColCommand::Restore(args)) => args.partition.share(),
+            Self::Col(ColCommand::Backup(args)) => args.partition.to_partition(),
+            Self::Col(ColCommand::Restore(args)) => args.partition.to_partition(),
             _ => None,
         }
     }
 
     /// The keys that the flags name; `None` if the command opens no archive.
-    pub fn keys(&self) -> Option<KeySettings> {
+    pub fn encryption_key_settings(&self) -> Option<EncryptionKeySettings> {
         Some(match self {
             Self::Col(ColCommand::Backup(args)) => {
                 args.keys.settings(args.job.place.index_key.as_ref())
@@ -226,7 +228,7 @@ impl Command {
             Self::Backups(BackupsCommand::Drill(args)) => args.keys.settings(None),
             Self::Backups(BackupsCommand::Rekey(args)) => args.keys.settings(None),
             _ => {
-                let later = self.later_run_flags()?;
+                let later = self.resume_or_finish_flags()?;
                 later.keys.settings(later.job.place.index_key.as_ref())
             }
         })

@@ -14,7 +14,7 @@ use crate::error::{Error, IoContext, Kind, Result};
 use crate::storage::read_small_text;
 
 /// Separates a parser's message from its hint.
-pub(super) const HINT: &str = "; hint: ";
+pub(super) const HINT_SEPARATOR: &str = "; hint: ";
 
 /// A duration: `15m`, `90s`, `1h 30m`, and `0`.
 pub fn duration(text: &str) -> Result<Duration, String> {
@@ -35,7 +35,7 @@ pub fn positive_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// A point in time: `2026-02-01`, `2026-02-01 10:30` (both in UTC), RFC 3339, or a duration before now.
-pub(crate) fn time(text: &str) -> Result<Timestamp, String> {
+pub(crate) fn parse_time_or_age(text: &str) -> Result<Timestamp, String> {
     let text = text.trim();
     let in_utc = || {
         // The parser would ignore the name of a time zone.
@@ -189,7 +189,7 @@ pub fn expand_list(values: &[String]) -> Result<Vec<String>> {
     let mut list: Vec<String> = Vec::new();
     for value in values {
         let found = match value.strip_prefix('@') {
-            Some(file) => lines_of(Path::new(file))?,
+            Some(file) => read_list_entries(Path::new(file))?,
             None => value
                 .split(',')
                 .map(|part| part.trim().to_owned())
@@ -232,7 +232,7 @@ pub fn expand_files(values: &[String]) -> Result<Vec<String>> {
     for value in values {
         match value.strip_prefix('@') {
             Some(list) if !Path::new(value).exists() => {
-                for line in lines_of(Path::new(list))? {
+                for line in read_list_entries(Path::new(list))? {
                     files.extend(matching_files(&line)?);
                 }
             }
@@ -242,7 +242,7 @@ pub fn expand_files(values: &[String]) -> Result<Vec<String>> {
     Ok(files)
 }
 
-fn lines_of(file: &Path) -> Result<Vec<String>> {
+fn read_list_entries(file: &Path) -> Result<Vec<String>> {
     let text = read_small_text(file)
         .doing(|| format!("cannot read the list `{}`", file.display()))
         .map_err(|error| error.with_kind(Kind::Usage))?;

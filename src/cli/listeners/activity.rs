@@ -2,7 +2,7 @@
 //! must not change.
 
 /// The verbs that stages start with, and their participles.
-const VERBS: &[(&str, &str)] = &[
+const VERB_PARTICIPLES: &[(&str, &str)] = &[
     ("add", "adding"),
     ("catch", "catching"),
     ("check", "checking"),
@@ -41,33 +41,33 @@ const VERBS: &[(&str, &str)] = &[
 ];
 
 /// "checking the archive" for "check the archive", and "deleting and re-creating it" for "delete and re-create it".
-pub(crate) fn activity(stage: &str) -> String {
+pub(crate) fn to_ing_form(stage: &str) -> String {
     // The released names of stages call a schema a definition.
     let stage = &*stage.replace(" definition", " schema");
     let (verb, rest) = stage.split_once(' ').unwrap_or((stage, ""));
-    let Some((_, participle)) = VERBS.iter().find(|(known, _)| *known == verb) else {
+    let Some((_, participle)) = VERB_PARTICIPLES.iter().find(|(known, _)| *known == verb) else {
         return stage.to_owned();
     };
     match rest.strip_prefix("and ") {
-        Some(second) => format!("{participle} and {}", activity(second)),
+        Some(second) => format!("{participle} and {}", to_ing_form(second)),
         None => format!("{participle} {rest}").trim_end().to_owned(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::activity;
+    use super::to_ing_form;
 
     #[test]
     fn only_the_verbs_at_the_start_change() {
         assert_eq!(
-            activity("delete and re-create the collection"),
+            to_ing_form("delete and re-create the collection"),
             "deleting and re-creating the collection"
         );
         assert_eq!(
-            activity("check that searches find `check`"),
+            to_ing_form("check that searches find `check`"),
             "checking that searches find `check`"
         );
-        assert_eq!(activity("round 2"), "round 2");
+        assert_eq!(to_ing_form("round 2"), "round 2");
     }
 }

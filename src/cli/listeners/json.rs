@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::cli::listeners::shapes::{
     Difference, ErrorBody, Field, JobReport, Line, PlanBody, RejectBody, RetryBody, SummaryBody,
-    collection_summary, seconds, status,
+    build_status_body, collection_summary, seconds,
 };
 use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
 use crate::cli::output::{Clock, Out};
@@ -20,18 +20,18 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::JobId;
 use crate::sync::Mutex;
-use LegacyValue::{Minus, Same};
+use LegacyFieldFormula::{Minus, Same};
 
 /// The version of the line format.
 const LINE_FORMAT_VERSION: u32 = 1;
 /// The minimum time between two `status` lines.
 const STATUS_EVERY: Duration = Duration::from_secs(1);
 /// The maximum number of warnings in the summary.
-const KEPT_WARNINGS: usize = 100;
+const MAX_WARNINGS_IN_SUMMARY: usize = 100;
 
 /// Members that an earlier release printed under another name. They are printed beside the current ones.
-const LEGACY_MEMBERS: [LegacyMembers; 6] = [
-    LegacyMembers {
+const LEGACY_MEMBERS: [LegacyJsonFields; 6] = [
+    LegacyJsonFields {
         kind: "status",
         list: None,
         names: &[
@@ -41,12 +41,12 @@ const LEGACY_MEMBERS: [LegacyMembers; 6] = [
             ("total", Same("objects_total")),
         ],
     },
-    LegacyMembers {
+    LegacyJsonFields {
         kind: "summary",
         list: None,
         names: &[("rejects", Same("objects_rejected"))],
     },
-    LegacyMembers {
+    LegacyJsonFields {
         kind: "summary",
         list: Some("jobs"),
         names: &[
@@ -55,7 +55,7 @@ const LEGACY_MEMBERS: [LegacyMembers; 6] = [
             ("total", Same("objects_total")),
         ],
     },
-    LegacyMembers {
+    LegacyJsonFields {
         kind: "comparison",
         list: None,
         names: &[
@@ -73,12 +73,12 @@ const LEGACY_MEMBERS: [LegacyMembers; 6] = [
             ("left_out", Same("not_compared")),
         ],
     },
-    LegacyMembers {
+    LegacyJsonFields {
         kind: "difference",
         list: None,
         names: &[("one", Same("a")), ("two", Same("b"))],
     },
-    LegacyMembers {
+    LegacyJsonFields {
         kind: "difference",
         list: Some("parts"),
         names: &[
@@ -91,20 +91,20 @@ const LEGACY_MEMBERS: [LegacyMembers; 6] = [
 ];
 
 /// The member names that an earlier release used in one type of JSON line.
-struct LegacyMembers {
+struct LegacyJsonFields {
     kind: &'static str,
     /// The list whose items have the names; `None` for the line itself.
     list: Option<&'static str>,
-    names: &'static [(&'static str, LegacyValue)],
+    names: &'static [(&'static str, LegacyFieldFormula)],
 }
 
 /// How the value of a member from an earlier release is computed from the current members.
-enum LegacyValue {
+enum LegacyFieldFormula {
     Same(&'static str),
     Minus(&'static str, &'static str),
 }
 
-impl LegacyMembers {
+impl LegacyJsonFields {
     fn add_to(&self, body: &mut Value) {
         let objects = match self.list {
             None => std::slice::from_mut(body),
@@ -132,11 +132,11 @@ impl LegacyMembers {
 pub struct JsonLines {
     out: Out,
     clock: Clock,
-    progress: Mutex<Progress>,
+    progress: Mutex<JsonOutputState>,
 }
 
 #[derive(Default)]
-struct Progress {
+struct JsonOutputState {
     runs: Slots<RunState>,
     last_status: Option<Duration>,
     run: Option<JobId>,
@@ -162,7 +162,8 @@ impl JsonLines {
     }
 
     fn write_for_job(&self, kind: &str, job: Option<&str>, body: impl Serialize) -> Result<()> {
-        self.out.data(&line(&self.clock, kind, job, body)?)
+        self.out
+            .data(&format_json_line(&self.clock, kind, job, body)?)
     }
 
     /// Writes one line of data of this type.
@@ -177,7 +178,7 @@ impl JsonLines {
         self.write_for_job(kind, job, members)
     }
 
-    fn plan(&self, run: &RunState, plan: &Plan) -> Result<()> {
+    fn write_plan_line(&self, run: &RunState, plan: &Plan) -> Result<()> {
         let fields = plan
             .fields
             .iter()
@@ -194,22 +195,27 @@ impl JsonLines {
         )
     }
 
-    fn status_if_due(&self, progress: &mut Progress, now: Duration) -> Result<()> {
+    fn write_status_if_due(&self, progress: &mut JsonOutputState, now: Duration) -> Result<()> {
         let is_due = progress
             .last_status
             .is_none_or(|last| now.saturating_sub(last) >= STATUS_EVERY);
-        if !is_due || self.out.is_behind() {
+        if !is_due || self.out.has_large_backlog() {
             return Ok(());
         }
         progress.last_status = Some(now);
         let run = progress.runs.current();
-        self.write("status", run, status(run, now))
+        self.write("status", run, build_status_body(run, now))
     }
 
-    fn write_event(&self, event: &Event<'_>, progress: &mut Progress, now: Duration) -> Result<()> {
+    fn write_event(
+        &self,
+        event: &Event<'_>,
+        progress: &mut JsonOutputState,
+        now: Duration,
+    ) -> Result<()> {
         let run = progress.runs.current();
         match event {
-            Event::Planned(plan) => self.plan(run, plan),
+            Event::Planned(plan) => self.write_plan_line(run, plan),
             Event::Retry {
                 doing,
                 error,
@@ -232,13 +238,18 @@ impl JsonLines {
             | Event::Stage { .. }
             | Event::Committed { .. }
             | Event::Compared { .. }
-            | Event::Stopping => self.status_if_due(progress, now),
+            | Event::Stopping => self.write_status_if_due(progress, now),
             _ => Ok(()),
         }
     }
 }
 
-fn line(clock: &Clock, kind: &str, job: Option<&str>, body: impl Serialize) -> Result<String> {
+fn format_json_line(
+    clock: &Clock,
+    kind: &str,
+    job: Option<&str>,
+    body: impl Serialize,
+) -> Result<String> {
     let failed = |cause| Error::new(Kind::Failed, "cannot write JSON output").with_cause(cause);
     let mut body = serde_json::to_value(body).map_err(failed)?;
     let released = LEGACY_MEMBERS.iter().filter(|names| names.kind == kind);
@@ -256,10 +267,15 @@ fn line(clock: &Clock, kind: &str, job: Option<&str>, body: impl Serialize) -> R
 /// The line about the progress of a run.
 pub(super) fn status_line(run: &RunState, clock: &Clock) -> Result<String> {
     let job = run.job.as_ref().map(|job| job.as_str());
-    line(clock, "status", job, status(run, clock.elapsed()))
+    format_json_line(
+        clock,
+        "status",
+        job,
+        build_status_body(run, clock.elapsed()),
+    )
 }
 
-impl Progress {
+impl JsonOutputState {
     fn update(&mut self, event: &Event<'_>, now: Duration) {
         let run = self.runs.of(event);
         // A task starts its partitioned job once for each step, and only the last one has an end.
@@ -270,7 +286,7 @@ impl Progress {
         run.update(event, now);
         match event {
             Event::Reject { .. } => self.rejects += 1,
-            Event::Warning(text) if self.warnings.len() < KEPT_WARNINGS => {
+            Event::Warning(text) if self.warnings.len() < MAX_WARNINGS_IN_SUMMARY => {
                 self.warnings.push((*text).to_owned())
             }
             Event::Differences(differences) => {
@@ -283,7 +299,7 @@ impl Progress {
         }
     }
 
-    fn close_jobs(&mut self) {
+    fn add_remaining_job_reports(&mut self) {
         let started = self.runs.all().iter().filter(|run| run.job.is_some());
         self.jobs.extend(started.map(JobReport::of));
     }
@@ -295,12 +311,12 @@ impl Reporter for JsonLines {
         let mut progress = self.progress.lock();
         let run = progress.runs.current_mut();
         if run.job.is_some() && run.summary.is_none() {
-            run.notice(notice, now);
+            run.apply_notice(notice, now);
             if matches!(
                 notice,
                 Notice::Activity(_) | Notice::Counted(..) | Notice::Gathered(_)
             ) {
-                let _ = self.status_if_due(&mut progress, now);
+                let _ = self.write_status_if_due(&mut progress, now);
             }
         }
     }
@@ -325,7 +341,7 @@ impl Listener for JsonLines {
 
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         let mut progress = self.progress.lock();
-        progress.close_jobs();
+        progress.add_remaining_job_reports();
         let error = ending
             .error
             .map(|error| ErrorBody::of(error, &progress.differences));
@@ -421,7 +437,8 @@ mod tests {
     #[test]
     fn the_released_member_accepted_does_not_count_rejected_objects() {
         let body = json!({"jobs": [{"objects_done": 10, "objects_rejected": 3}]});
-        let text = line(&ManualClock::default().clock(), "summary", None, body).unwrap();
+        let text =
+            format_json_line(&ManualClock::default().clock(), "summary", None, body).unwrap();
         let summary: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(
             summary["jobs"],

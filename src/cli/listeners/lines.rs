@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cli::listeners::total::Total;
+use crate::cli::listeners::total::FinishedJobTotals;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState, Slots};
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::render_error;
@@ -25,14 +25,14 @@ pub struct Lines {
     clock: Clock,
     detail: Detail,
     shows_progress: bool,
-    state: Arc<Mutex<Slots<Progress>>>,
-    total: Mutex<Total>,
+    state: Arc<Mutex<Slots<ProgressLineState>>>,
+    total: Mutex<FinishedJobTotals>,
     /// Announces what takes long without an event, such as a wait.
     ticks: Mutex<Option<Heartbeat>>,
 }
 
 #[derive(Default)]
-struct Progress {
+struct ProgressLineState {
     run: RunState,
     last_status: Duration,
     /// The line about the current job or stage and the time of its start, while nothing about it was printed.
@@ -57,7 +57,12 @@ impl Lines {
         }
     }
 
-    fn progress(&self, event: &Event<'_>, state: &mut Progress, now: Duration) -> Option<String> {
+    fn progress_line_for_event(
+        &self,
+        event: &Event<'_>,
+        state: &mut ProgressLineState,
+        now: Duration,
+    ) -> Option<String> {
         let run = &state.run;
         let begun = match event {
             Event::Started { .. } => {
@@ -79,7 +84,7 @@ impl Lines {
         None
     }
 
-    fn status_if_due(&self, state: &mut Progress, now: Duration) -> Option<String> {
+    fn status_if_due(&self, state: &mut ProgressLineState, now: Duration) -> Option<String> {
         if now.saturating_sub(state.last_status) < STATUS_EVERY {
             // The next count may be far away.
             if state.run.doing.is_none() {
@@ -93,7 +98,7 @@ impl Lines {
         state.unannounced = None;
         Some(format!(
             "{}: {}",
-            state.run.step(),
+            state.run.current_step_label(),
             self.detail.progress(&state.run, now)
         ))
     }
@@ -105,7 +110,7 @@ impl Lines {
         }
     }
 
-    fn start_ticks(&self) {
+    fn start_long_stage_announcer(&self) {
         let mut ticks = self.ticks.lock();
         if ticks.is_none() {
             let out = self.out.clone();
@@ -121,7 +126,7 @@ impl Lines {
     }
 }
 
-fn announce_long_stages(out: &Out, state: &Mutex<Slots<Progress>>, clock: &Clock) {
+fn announce_long_stages(out: &Out, state: &Mutex<Slots<ProgressLineState>>, clock: &Clock) {
     let now = clock.elapsed();
     for slot in state.lock().all() {
         let is_long =
@@ -143,16 +148,16 @@ impl Reporter for Lines {
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
         if self.shows_progress && matches!(event, Event::Started { .. } | Event::Stage { .. }) {
-            self.start_ticks();
+            self.start_long_stage_announcer();
         }
         let mut slots = self.state.lock();
         let state = slots.of(event);
         state.run.update(event, now);
         self.total.lock().update(event, &state.run);
         if self.shows_progress {
-            self.print_dated(self.progress(event, state, now));
+            self.print_dated(self.progress_line_for_event(event, state, now));
         }
-        let mut lines = self.detail.tell(event, &state.run, now);
+        let mut lines = self.detail.lines_for_event(event, &state.run, now);
         let result = lines.pop_if(|_| matches!(event, Event::Finished { .. }));
         lines.iter().for_each(|it| self.out.line(it));
         self.print_dated(result);
@@ -165,14 +170,14 @@ impl Reporter for Lines {
                 .lock()
                 .current_mut()
                 .run
-                .notice(notice, self.clock.elapsed());
+                .apply_notice(notice, self.clock.elapsed());
             return;
         }
-        self.start_ticks();
+        self.start_long_stage_announcer();
         let now = self.clock.elapsed();
         let mut slots = self.state.lock();
         let state = slots.current_mut();
-        state.run.notice(notice, now);
+        state.run.apply_notice(notice, now);
         match notice {
             Notice::Activity(_) => state.unannounced = Some((state.run.heading(), now)),
             Notice::Moving => state.unannounced = Some((start_line(&state.run), now)),
@@ -203,7 +208,7 @@ impl Listener for Lines {
         self.print_dated(self.total.lock().line(self.clock.elapsed()));
         let mut state = self.state.lock();
         // A command that is refused at once writes no log.
-        let has_worked = |it: &Progress| it.run.job.is_some() || it.run.retries > 0;
+        let has_worked = |it: &ProgressLineState| it.run.job.is_some() || it.run.retries > 0;
         let is_log = state.all().iter().any(has_worked);
         let error = ending.error.map(|it| render_error(it, self.detail.paint));
         for line in self.detail.final_lines(ending, &state.current().run) {

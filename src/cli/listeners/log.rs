@@ -21,7 +21,7 @@ use crate::cli::listeners::{Ending, Lines, Listener, RunState, SHOWN_REJECTS, Sl
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::{causes, clean};
 use crate::cli::report::News;
-use crate::cli::spool::{Spool, Spooled};
+use crate::cli::spool::{BackgroundOutputQueue, QueuedOutputWriter};
 use crate::error::{IoContext, Kind, Result};
 use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
@@ -59,10 +59,10 @@ impl Log {
             // Exit code 10 is for missing collections, not for a missing folder of the log.
             .map_err(|error| error.with_kind(Kind::Failed))?;
         // The path may be `/dev/stderr`.
-        if let Some(spool) = Spool::of(&file) {
+        if let Some(spool) = BackgroundOutputQueue::of(&file) {
             let is_data = false;
             return Ok(Log::new(
-                Spooled { spool, is_data },
+                QueuedOutputWriter { spool, is_data },
                 format,
                 verbosity,
                 clock,
@@ -86,7 +86,7 @@ impl Log {
         let writer = Arc::new(Mutex::new(writer));
         let layer = tracing_subscriber::fmt::layer()
             .with_writer(move || SharedWriter(writer.clone()))
-            .with_timer(Time(clock.clone()))
+            .with_timer(LogTimeFormatter(clock.clone()))
             .with_ansi(false)
             .with_target(false)
             .log_internal_errors(false);
@@ -97,7 +97,9 @@ impl Log {
         let ours = Targets::new().with_target(env!("CARGO_CRATE_NAME"), level);
         let subscriber = tracing_subscriber::registry().with(layer.with_filter(ours));
         let dispatch = Dispatch::new(subscriber);
-        let story = Out::undated(Arc::new(Mutex::new(LogLineWriter(dispatch.clone()))));
+        let story = Out::without_timestamps_or_wrapping(Arc::new(Mutex::new(LogLineWriter(
+            dispatch.clone(),
+        ))));
         Log {
             story: Lines::new(story, clock.clone(), 0, true),
             dispatch,
@@ -149,9 +151,9 @@ impl Write for LogLineWriter {
     }
 }
 
-struct Time(Clock);
+struct LogTimeFormatter(Clock);
 
-impl FormatTime for Time {
+impl FormatTime for LogTimeFormatter {
     fn format_time(&self, writer: &mut Writer<'_>) -> std::fmt::Result {
         write!(writer, "{:.3}", self.0.time())
     }
@@ -166,7 +168,7 @@ impl Reporter for Log {
         self.with_subscriber(|| {
             write_milestone(event, run, job);
             write_problem(event, run, job);
-            write_batch(event, job);
+            log_batch_event(event, job);
         });
         // These have an entry with the same words already.
         if !matches!(
@@ -258,7 +260,7 @@ fn write_problem(event: &Event<'_>, run: &RunState, job: &str) {
     }
 }
 
-fn write_batch(event: &Event<'_>, job: &str) {
+fn log_batch_event(event: &Event<'_>, job: &str) {
     match event {
         Event::Split { parent, child } => debug!(job, parent, child, "split"),
         Event::Committed { lane, seq, tally } => {

@@ -17,7 +17,7 @@ mod terminal;
 mod total;
 mod words;
 
-pub(crate) use activity::activity;
+pub(crate) use activity::to_ing_form;
 pub use json::JsonLines;
 pub use lines::Lines;
 pub use log::{Log, LogFormat};
@@ -25,7 +25,7 @@ pub use metrics::Metrics;
 pub use progress_file::ProgressFile;
 pub use quiet::Quiet;
 pub use run_state::{RunState, SHOWN_REJECTS, Speed};
-pub(crate) use shapes::status;
+pub(crate) use shapes::build_status_body;
 pub use slots::Slots;
 pub use terminal::{Drawing, Terminal};
 pub use words::{Detail, load_of, progress_of};

@@ -19,12 +19,12 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A listener that writes the progress into the folder of the job.
 pub struct ProgressFile {
-    progress: Arc<Progress>,
+    progress: Arc<ProgressFileWriter>,
     /// Ends the thread when it is dropped.
     _running: Sender<()>,
 }
 
-struct Progress {
+struct ProgressFileWriter {
     jobs: StateDir,
     clock: Clock,
     run: Mutex<Slots<RunState>>,
@@ -34,7 +34,7 @@ impl ProgressFile {
     /// Starts writing the progress of the jobs in this state directory. A thread writes, so that a slow disk does not
     /// delay the job, and the file is current while the job waits for the server.
     pub fn start(jobs: StateDir, clock: Clock) -> Self {
-        let progress = Arc::new(Progress {
+        let progress = Arc::new(ProgressFileWriter {
             jobs,
             clock,
             run: Mutex::default(),
@@ -57,7 +57,7 @@ impl ProgressFile {
     }
 }
 
-impl Progress {
+impl ProgressFileWriter {
     /// Writes the progress file of each running job. A finished job has its result in its state instead.
     fn write(&self) {
         let runs = self.run.lock().all().to_vec();
@@ -76,7 +76,7 @@ impl Reporter for ProgressFile {
             .run
             .lock()
             .current_mut()
-            .notice(notice, self.progress.clock.elapsed());
+            .apply_notice(notice, self.progress.clock.elapsed());
     }
 
     fn event(&self, event: &Event<'_>) {

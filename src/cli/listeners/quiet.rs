@@ -61,14 +61,16 @@ impl Reporter for Quiet {
         let mut held = self.held.lock();
         let run = held.runs.of(event);
         run.update(event, now);
-        for line in self.detail.tell(event, run, now) {
+        for line in self.detail.lines_for_event(event, run, now) {
             held.keep(line);
         }
     }
 
     fn notice(&self, notice: Notice<'_>) {
         let mut held = self.held.lock();
-        held.runs.current_mut().notice(notice, self.clock.elapsed());
+        held.runs
+            .current_mut()
+            .apply_notice(notice, self.clock.elapsed());
     }
 }
 

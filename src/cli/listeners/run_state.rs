@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::cli::listeners::activity::activity;
+use crate::cli::listeners::activity::to_ing_form;
 use crate::cli::report::News;
 use crate::commands::recorded::ExactKind;
 use crate::count::counted;
@@ -66,7 +66,7 @@ impl Speed {
     ///
     /// In a graph index, object number n costs a + b ln n. Then b is the present cost less the average cost so far, which
     /// is zero at a steady speed.
-    fn slowdown(&self, total: u64) -> Option<f64> {
+    fn expected_slowdown_factor(&self, total: u64) -> Option<f64> {
         let (began, first) = self.first?;
         let (now, done) = *self.samples.back()?;
         let average = done.checked_sub(first)? as f64 / now.saturating_sub(began).as_secs_f64();
@@ -189,8 +189,8 @@ impl RunState {
                     self.deletes_collection = *deletes == true;
                 }
             }
-            Event::Stage { doing } => self.notice(Notice::Activity(doing), now),
-            Event::Committed { tally, .. } => self.commit(*tally, now),
+            Event::Stage { doing } => self.apply_notice(Notice::Activity(doing), now),
+            Event::Committed { tally, .. } => self.record_committed_tally(*tally, now),
             // A job counts its own objects.
             Event::Compared { objects, total } if self.job.is_none() => {
                 self.tally.accepted = self.tally.accepted.max(*objects);
@@ -224,7 +224,7 @@ impl RunState {
     }
 
     /// Updates the state with a notice.
-    pub(crate) fn notice(&mut self, notice: Notice<'_>, now: Duration) {
+    pub(crate) fn apply_notice(&mut self, notice: Notice<'_>, now: Duration) {
         match notice {
             Notice::Activity(doing) => {
                 (self.doing, self.stage, self.stage_began) = (Some(doing.to_owned()), None, now)
@@ -258,8 +258,8 @@ impl RunState {
     /// Updates the state with news from the history.
     pub(super) fn apply_news(&mut self, news: &News, now: Duration) {
         match news {
-            News::Outage { .. } => self.set_waiting(true, now),
-            News::Recovery { .. } => self.set_waiting(false, now),
+            News::Outage { .. } => self.set_waiting_for_server(true, now),
+            News::Recovery { .. } => self.set_waiting_for_server(false, now),
             News::LargeGroup { collections } => self.next_group_size = Some(*collections),
             News::Done { millis, remarks } => {
                 self.account = Some((
@@ -271,7 +271,7 @@ impl RunState {
     }
 
     /// Records whether requests fail now.
-    pub(crate) fn set_waiting(&mut self, is_waiting: bool, now: Duration) {
+    pub(crate) fn set_waiting_for_server(&mut self, is_waiting: bool, now: Duration) {
         if is_waiting {
             self.waits_since
                 .get_or_insert(self.silent_since.unwrap_or(now));
@@ -290,7 +290,7 @@ impl RunState {
     }
 
     /// True during a stage that counts nothing. The speed of the job says nothing about its end.
-    pub(crate) fn is_uncounted(&self) -> bool {
+    pub(crate) fn is_in_stage_without_counts(&self) -> bool {
         self.doing.is_some()
             && self.stage.is_none()
             && self
@@ -300,7 +300,7 @@ impl RunState {
     }
 
     // Events of several threads may arrive in the wrong order; the number of committed objects never decreases.
-    fn commit(&mut self, tally: Tally, now: Duration) {
+    fn record_committed_tally(&mut self, tally: Tally, now: Duration) {
         if tally.batches > self.tally.batches {
             self.tally = tally;
             self.doing = None;
@@ -312,7 +312,7 @@ impl RunState {
     /// How long the job has been waiting for an outage or a silence to end. One that still moves does not wait.
     pub(super) fn outage_wait_time(&self, now: Duration) -> Option<Duration> {
         let moved = self
-            .state_for_heading()
+            .stage_or_job_state()
             .speed
             .last_time()
             .unwrap_or_default();
@@ -323,7 +323,7 @@ impl RunState {
     }
 
     /// The numbers that belong to the heading: those of the current stage if it has any, otherwise those of the job.
-    pub(super) fn state_for_heading(&self) -> &RunState {
+    pub(super) fn stage_or_job_state(&self) -> &RunState {
         self.stage.as_deref().unwrap_or(self)
     }
 
@@ -356,7 +356,7 @@ impl RunState {
         let is_indexed = matches!(self.kind, Some(JobKind::Restore | JobKind::Copy));
         let total = self.total?;
         let seconds = if is_indexed {
-            seconds * self.speed.slowdown(total).unwrap_or(1.0)
+            seconds * self.speed.expected_slowdown_factor(total).unwrap_or(1.0)
         } else {
             seconds
         };
@@ -371,7 +371,7 @@ impl RunState {
     /// The current activity: the stage, or for example "backup of `Article`".
     pub fn heading(&self) -> String {
         match (&self.doing, self.kind) {
-            (Some(doing), _) => activity(&crate::cli::render::clean(doing)),
+            (Some(doing), _) => to_ing_form(&crate::cli::render::clean(doing)),
             (None, Some(kind)) => format!("{} of {}", self.job_noun(kind), self.shown_subject()),
             (None, None) => String::new(),
         }
@@ -379,7 +379,7 @@ impl RunState {
 
     /// The name of the step that the progress is about. Writing the objects is only the first long step of a restore or
     /// a copy, so it does not get the name of the whole job.
-    pub(crate) fn step(&self) -> String {
+    pub(crate) fn current_step_label(&self) -> String {
         let writes = matches!(self.kind, Some(JobKind::Restore | JobKind::Copy));
         if writes && self.doing.is_none() {
             format!("writing objects of {}", self.shown_subject())
@@ -463,10 +463,10 @@ mod tests {
     #[test]
     fn the_objects_of_an_unfinished_file_count_until_the_attempt_ends() {
         let mut run = run(Some(1_000), 100);
-        run.notice(Notice::Gathered(400), Duration::from_secs(1));
+        run.apply_notice(Notice::Gathered(400), Duration::from_secs(1));
         commit_at(&mut run, 2, 300);
         assert_eq!(run.done(), 400);
-        run.notice(Notice::Left(&job(), None), Duration::from_secs(3));
+        run.apply_notice(Notice::Left(&job(), None), Duration::from_secs(3));
         assert_eq!(run.done(), 300);
     }
 
@@ -542,7 +542,10 @@ mod tests {
                     .sum::<f64>()
             };
             for batch in 1..=200 {
-                run.commit(tally(batch * 100), Duration::from_secs_f64(time(batch)));
+                run.record_committed_tally(
+                    tally(batch * 100),
+                    Duration::from_secs_f64(time(batch)),
+                );
             }
             let left = run.left(Duration::from_secs_f64(time(200))).unwrap();
             let ratio = left.as_secs_f64() / (time(1_000) - time(200));

@@ -182,7 +182,7 @@ impl JobReport {
     }
 }
 
-pub(crate) fn status(run: &RunState, now: Duration) -> StatusBody<'_> {
+pub(crate) fn build_status_body(run: &RunState, now: Duration) -> StatusBody<'_> {
     StatusBody {
         kind: run.kind.map(|kind| kind.to_string()),
         subject: &run.subject,

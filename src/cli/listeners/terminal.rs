@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
-use crate::cli::listeners::total::Total;
+use crate::cli::listeners::total::FinishedJobTotals;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState};
 use crate::cli::output::{Clock, Out};
 use crate::cli::report::News;
@@ -21,7 +21,7 @@ const SPINNER_INTERVAL: Duration = Duration::from_millis(100);
 const SPINNER_AND_BAR_COLUMNS: usize = 8;
 
 /// The name of a step gets up to this many columns before the rate and the counts get theirs.
-const STEP_COLUMNS: usize = 28;
+const RESERVED_STEP_LABEL_COLUMNS: usize = 28;
 
 /// A listener that draws a progress bar.
 pub struct Terminal {
@@ -30,7 +30,7 @@ pub struct Terminal {
     bar: Mutex<Option<ProgressBar>>,
     // The bar reads it while it draws, so it must not be locked while a method of the bar is called.
     run: Arc<Mutex<RunState>>,
-    total: Mutex<Total>,
+    total: Mutex<FinishedJobTotals>,
     clock: Clock,
     detail: Detail,
     drawing: Drawing,
@@ -97,8 +97,8 @@ impl Terminal {
     fn update_bar(&self, is_work: bool) {
         let (done, total) = {
             let run = self.run.lock();
-            let shown = run.state_for_heading();
-            let total = if run.is_uncounted() {
+            let shown = run.stage_or_job_state();
+            let total = if run.is_in_stage_without_counts() {
                 None
             } else {
                 shown.total
@@ -177,9 +177,9 @@ impl BarLabels {
     /// Shortens both texts for a terminal of `width` columns.
     fn fitted(width: usize, detail: Detail, run: &RunState, now: Duration) -> Self {
         let room = width.saturating_sub(SPINNER_AND_BAR_COLUMNS);
-        let step = run.step();
-        let reserved = step.chars().count().min(STEP_COLUMNS);
-        let progress = detail.progress_within(room.saturating_sub(reserved), run, now);
+        let step = run.current_step_label();
+        let reserved = step.chars().count().min(RESERVED_STEP_LABEL_COLUMNS);
+        let progress = detail.progress_text_fitting_width(room.saturating_sub(reserved), run, now);
         BarLabels {
             step: first_words_that_fit(&step, room.saturating_sub(progress.len())),
             progress,
@@ -194,7 +194,7 @@ impl Reporter for Terminal {
             let mut run = self.run.lock();
             run.update(event, now);
             self.total.lock().update(event, &run);
-            self.detail.tell(event, &run, now)
+            self.detail.lines_for_event(event, &run, now)
         };
         if matches!(event, Event::Finished { .. }) {
             self.clear();
@@ -207,7 +207,7 @@ impl Reporter for Terminal {
     }
 
     fn notice(&self, notice: Notice<'_>) {
-        self.run.lock().notice(notice, self.clock.elapsed());
+        self.run.lock().apply_notice(notice, self.clock.elapsed());
         self.update_bar(matches!(notice, Notice::Activity(_) | Notice::Moving));
     }
 }
@@ -388,9 +388,9 @@ mod tests {
         for total in [4_000, 400_000, 4_000_000_000] {
             let mut run = RunState::default();
             let now = Duration::from_secs(600);
-            run.notice(Notice::Activity("write the references"), Duration::ZERO);
-            run.notice(Notice::Counted(0, Some(total)), Duration::ZERO);
-            run.notice(Notice::Counted(total / 4, Some(total)), now);
+            run.apply_notice(Notice::Activity("write the references"), Duration::ZERO);
+            run.apply_notice(Notice::Counted(0, Some(total)), Duration::ZERO);
+            run.apply_notice(Notice::Counted(total / 4, Some(total)), now);
             let BarLabels { step, progress } = BarLabels::fitted(80, Detail::default(), &run, now);
             assert_eq!(step, "writing the references");
             assert!(progress.starts_with("25%"), "{progress}");

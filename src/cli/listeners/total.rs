@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use crate::cli::listeners::RunState;
 use crate::cli::numbers;
-use crate::cli::render::size_of_result;
+use crate::cli::render::size_text_if_backup;
 use crate::count::counted;
 use crate::event::Event;
 use crate::job::{JobKind, Verdict};
 
 /// The sum of the jobs that have reached their end.
 #[derive(Default)]
-pub(super) struct Total {
+pub(super) struct FinishedJobTotals {
     done: u64,
     not_done: u64,
     objects: u64,
     bytes: u64,
-    /// The kinds of the finished jobs. Objects are added up only over jobs of one kind. A clear and its backup count
+    /// The kinds of the started jobs. Objects are added up only over jobs of one kind. A clear and its backup count
     /// the same ones.
     kinds: Vec<JobKind>,
 }
 
-impl Total {
+impl FinishedJobTotals {
     /// Adds an event of the job whose state is `run`.
     pub fn update(&mut self, event: &Event<'_>, run: &RunState) {
         if let Event::Started { kind, .. } = event
@@ -47,7 +47,7 @@ impl Total {
         }
         if let [kind] = self.kinds[..] {
             parts.push(counted(self.objects, "object"));
-            parts.extend(size_of_result(kind, self.bytes));
+            parts.extend(size_text_if_backup(kind, self.bytes));
         }
         parts.push(numbers::duration(took));
         (self.done + self.not_done > 1).then(|| format!("total: {}", parts.join(", ")))

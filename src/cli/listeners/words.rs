@@ -6,8 +6,8 @@ use crate::cli::listeners::{Ending, RunState, SHOWN_REJECTS};
 use crate::cli::numbers;
 use crate::cli::output::Paint;
 use crate::cli::render::{
-    clean, figures_of_result, objects_of_result, render_error, render_plan, render_result,
-    render_table,
+    clean, render_error, render_plan, render_result, render_table, result_object_count_text,
+    summary_line_parts,
 };
 use crate::cli::report::{News, account};
 use crate::count::{self, counted, counted_of, grouped};
@@ -24,7 +24,12 @@ pub struct Detail {
 
 impl Detail {
     /// The lines for an event, which `run` already includes.
-    pub(super) fn tell(self, event: &Event<'_>, run: &RunState, now: Duration) -> Vec<String> {
+    pub(super) fn lines_for_event(
+        self,
+        event: &Event<'_>,
+        run: &RunState,
+        now: Duration,
+    ) -> Vec<String> {
         match event {
             Event::Planned(plan) if self.verbosity > 0 => vec![render_plan(plan, self.paint)],
             Event::Started { .. } if run.is_resumed => vec![self.resume_line(run)],
@@ -62,7 +67,7 @@ impl Detail {
                 ]
             }
             Event::Finished { .. } => self.result_lines(run, now),
-            event => self.batch(event).into_iter().collect(),
+            event => self.batch_event_line(event).into_iter().collect(),
         }
     }
 
@@ -75,7 +80,7 @@ impl Detail {
                 gives_up,
             } => {
                 let end = gives_up.map_or("retrying without a time limit".to_owned(), |it| {
-                    format!("retrying until {}", account::time(it))
+                    format!("retrying until {}", account::timestamp_text(it))
                 });
                 let mut text =
                     format!("{} {}; {end}", self.paint.doubtful("outage:"), clean(cause));
@@ -105,18 +110,28 @@ impl Detail {
     }
 
     /// The progress text, shortened to `room` columns as far as dropping the load, the rate and the counts allows.
-    pub(super) fn progress_within(self, room: usize, run: &RunState, now: Duration) -> String {
-        let shorter: [&[Figure]; 4] = [&Figure::ALL, &[Figure::Counts], &[Figure::Rate], &[]];
+    pub(super) fn progress_text_fitting_width(
+        self,
+        room: usize,
+        run: &RunState,
+        now: Duration,
+    ) -> String {
+        let shorter: [&[OptionalProgressPart]; 4] = [
+            &OptionalProgressPart::ALL,
+            &[OptionalProgressPart::Counts],
+            &[OptionalProgressPart::Rate],
+            &[],
+        ];
         let mut text = self.progress(run, now);
         for figures in shorter {
             if text.len() > room {
-                text = progress_with(figures, run, now);
+                text = progress_text_with_parts(figures, run, now);
             }
         }
         text
     }
 
-    fn batch(self, event: &Event<'_>) -> Option<String> {
+    fn batch_event_line(self, event: &Event<'_>) -> Option<String> {
         let is_shown = match event {
             Event::Split { .. } => self.verbosity > 0,
             _ => self.verbosity > 1,
@@ -150,7 +165,8 @@ impl Detail {
         let mut lines: Vec<String> = unshown_rejects_line(run).into_iter().collect();
         if let (Some(kind), Some(summary)) = (run.kind, &run.summary_to_print()) {
             let (took, remarks) = run.account.clone().unwrap_or((run.took(now), Vec::new()));
-            let mut objects = objects_of_result(summary.tally.accepted + run.unchanged, &run.kept);
+            let mut objects =
+                result_object_count_text(summary.tally.accepted + run.unchanged, &run.kept);
             if run.is_schema_only {
                 objects = "schema only".to_owned();
             } else if run.uncounted_tenants > 0 {
@@ -159,7 +175,7 @@ impl Detail {
                     counted(run.uncounted_tenants, "inactive tenant")
                 );
             }
-            let mut details = figures_of_result(kind, objects, &summary.tally, took);
+            let mut details = summary_line_parts(kind, objects, &summary.tally, took);
             details.extend(remarks);
             lines.push(render_result(
                 &run.job_noun(kind),
@@ -229,26 +245,31 @@ pub fn load_of(run: &RunState) -> String {
 
 /// A part of the progress for which a narrow terminal may have no room.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Figure {
+enum OptionalProgressPart {
     Counts,
     Rate,
 }
 
-impl Figure {
-    const ALL: [Figure; 2] = [Figure::Counts, Figure::Rate];
+impl OptionalProgressPart {
+    const ALL: [OptionalProgressPart; 2] =
+        [OptionalProgressPart::Counts, OptionalProgressPart::Rate];
 }
 
 /// The progress of the current step: `34%  41,300/120,000  8,123/s  about 10s left in this step`.
 pub fn progress_of(run: &RunState, now: Duration) -> String {
-    progress_with(&Figure::ALL, run, now)
+    progress_text_with_parts(&OptionalProgressPart::ALL, run, now)
 }
 
-fn progress_with(figures: &[Figure], run: &RunState, now: Duration) -> String {
+fn progress_text_with_parts(
+    figures: &[OptionalProgressPart],
+    run: &RunState,
+    now: Duration,
+) -> String {
     let mut parts = Vec::new();
-    let shown = run.state_for_heading();
-    if !run.is_uncounted() {
+    let shown = run.stage_or_job_state();
+    if !run.is_in_stage_without_counts() {
         parts.extend(shown.percent().map(|percent| format!("{percent}%")));
-        if parts.is_empty() || figures.contains(&Figure::Counts) {
+        if parts.is_empty() || figures.contains(&OptionalProgressPart::Counts) {
             parts.push(match shown.total {
                 Some(total) => format!("{}/{}", grouped(shown.done()), grouped(total)),
                 None => counted(shown.done(), "object"),
@@ -257,13 +278,13 @@ fn progress_with(figures: &[Figure], run: &RunState, now: Duration) -> String {
     }
     if let Some(waited) = run.outage_wait_time(now) {
         parts.push(format!("waiting for {}", numbers::duration(waited)));
-    } else if run.is_uncounted() {
+    } else if run.is_in_stage_without_counts() {
         parts.push(format!(
             "for {}",
             numbers::duration(now.saturating_sub(run.stage_began))
         ));
     } else {
-        if figures.contains(&Figure::Rate) {
+        if figures.contains(&OptionalProgressPart::Rate) {
             parts.extend(shown.rate(now).map(numbers::rate));
         }
         parts.extend(

@@ -5,10 +5,10 @@ use super::render_table;
 /// The spaces between two columns.
 const GAP: usize = 2;
 /// The minimum length of a shortened name.
-const SHORTEST_NAME: usize = 12;
+const MIN_TRUNCATED_NAME_CHARS: usize = 12;
 
 /// The columns of a table by their roles, each given by its position.
-pub(in crate::cli) struct NarrowTable<'a> {
+pub(in crate::cli) struct NarrowTableLayout<'a> {
     /// The right-aligned columns.
     pub numbers: &'a [usize],
     /// The column whose cells may be shortened.
@@ -24,7 +24,7 @@ pub(in crate::cli) fn uniform_columns(rows: &[Vec<String>], columns: &[usize]) -
     columns.iter().copied().filter(is_uniform).collect()
 }
 
-impl NarrowTable<'_> {
+impl NarrowTableLayout<'_> {
     /// The table in at most `width` characters a line, as far as the roles of its columns allow.
     pub fn render(&self, heading: &[&str], mut rows: Vec<Vec<String>>, width: usize) -> String {
         let width_of = |column: usize| {
@@ -41,7 +41,7 @@ impl NarrowTable<'_> {
                 shown.retain(|it| it != column);
             }
         }
-        let room = room_for_names(&shown).max(SHORTEST_NAME);
+        let room = room_for_names(&shown).max(MIN_TRUNCATED_NAME_CHARS);
         for name in rows.iter_mut().map(|row| &mut row[self.names]) {
             if name.chars().count() > room {
                 *name = name.chars().take(room - 1).chain(['…']).collect();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::cli::exit::ExitCode;
-use crate::cli::listeners::activity;
+use crate::cli::listeners::to_ing_form;
 use crate::cli::numbers;
 use crate::cli::render::clean;
 use crate::count::{counted, retries};
@@ -20,8 +20,8 @@ pub fn duration_text(millis: i64) -> String {
     numbers::duration(Duration::from_millis(millis.max(0).unsigned_abs()))
 }
 
-pub fn time(millis: i64) -> String {
-    Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), numbers::time)
+pub fn timestamp_text(millis: i64) -> String {
+    Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), numbers::format_utc_time)
 }
 
 pub fn ending_text(ending: Option<&AttemptEnd>) -> String {
@@ -35,7 +35,7 @@ pub fn ending_text(ending: Option<&AttemptEnd>) -> String {
     )
 }
 
-pub fn verification(history: &History) -> &'static str {
+pub fn verification_result_text(history: &History) -> &'static str {
     match history.final_verify_verdict() {
         Some(Verdict::Complete) => "verified, no differences",
         Some(Verdict::Incomplete) => "not everything could be compared",
@@ -45,7 +45,7 @@ pub fn verification(history: &History) -> &'static str {
 }
 
 /// The names and times of the notable stages.
-pub fn stages(history: &History) -> Vec<[String; 2]> {
+pub fn notable_stage_durations(history: &History) -> Vec<[String; 2]> {
     let least = NOTABLE_STAGE_MILLIS
         .min(history.running_time_millis() / 100)
         .max(1);
@@ -54,7 +54,7 @@ pub fn stages(history: &History) -> Vec<[String; 2]> {
         .into_iter()
         .filter(|(_, millis)| *millis >= least);
     notable
-        .map(|(name, millis)| [activity(&clean(&name)), duration_text(millis)])
+        .map(|(name, millis)| [to_ing_form(&clean(&name)), duration_text(millis)])
         .collect()
 }
 
@@ -62,7 +62,7 @@ pub fn stages(history: &History) -> Vec<[String; 2]> {
 ///
 /// A comparison excuses the objects that its job has reported, so a target is "verified" only if the job is complete.
 /// For a backup, the word is the mark of its archive.
-pub fn remarks(history: &History, kind: Option<JobKind>) -> Vec<String> {
+pub fn summary_line_remarks(history: &History, kind: Option<JobKind>) -> Vec<String> {
     let ending = history.runs.last().and_then(|it| it.ending.as_ref());
     let is_verified = history.final_verify_verdict() == Some(Verdict::Complete)
         && (kind == Some(JobKind::Backup) || ending.is_some_and(|it| it.exit_code == 0));
@@ -99,7 +99,7 @@ pub fn add_history_fields(plan: &mut Plan, history: &History, is_running: bool) 
             name,
             format!(
                 "{}, {}, {objects}; {end}",
-                time(run.started),
+                timestamp_text(run.started),
                 duration_text(run.duration_millis())
             ),
         );
@@ -108,7 +108,7 @@ pub fn add_history_fields(plan: &mut Plan, history: &History, is_running: bool) 
                 "outage",
                 format!(
                     "{}, {}, {}; {}",
-                    time(it.time_of_day()),
+                    timestamp_text(it.time_of_day()),
                     duration_text(it.to - it.from),
                     retries(it.retries),
                     it.describe_cause()
@@ -116,7 +116,7 @@ pub fn add_history_fields(plan: &mut Plan, history: &History, is_running: bool) 
             );
         }
     }
-    for [name, took] in stages(history) {
+    for [name, took] in notable_stage_durations(history) {
         plan.words("stage", format!("{name}: {took}"));
     }
 }

@@ -1,6 +1,6 @@
 //! What has happened to a job, for people: the lines of `jobs show`, and the page of `--report`.
 //!
-//! A [`Recorder`] turns the events of the process into the history of each job. The page combines that with
+//! A [`JobHistoryRecorder`] turns the events of the process into the history of each job. The page combines that with
 //! `report.json`, and needs no other file and no script. Names, reasons and ids in it come from servers and archives, so
 //! all text is escaped.
 
@@ -12,4 +12,4 @@ mod recorder;
 mod tables;
 
 pub(super) use page::write_page;
-pub use recorder::{News, Recorder};
+pub use recorder::{JobHistoryRecorder, News};

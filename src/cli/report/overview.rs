@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use crate::cli::exit::ExitCode;
 use crate::cli::numbers;
-use crate::cli::render::size_of_result;
+use crate::cli::render::size_text_if_backup;
 use crate::cli::report::account;
 use crate::commands;
 use crate::commands::recorded::{ExactKind, RecordedJob};
@@ -16,7 +16,7 @@ use crate::journal::{Listed, Obligation, State, StateDir};
 use crate::printed;
 
 /// The maximum number of notes that `jobs show` prints. The report has all notes of a job.
-const MOST_NOTES: usize = 10;
+const MAX_SHOWN_NOTES: usize = 10;
 
 /// Replaces the lines in the description of a job, and adds the members of its history.
 pub fn build_job_overview(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
@@ -91,17 +91,20 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
         "object",
     )];
     parts.extend((tally.rejected > 0).then(|| format!("{} rejected", grouped(tally.rejected))));
-    parts.extend(size_of_result(state.spec.identity.kind, tally.bytes));
+    parts.extend(size_text_if_backup(state.spec.identity.kind, tally.bytes));
     parts.extend(
         (!history.runs.is_empty()).then(|| account::duration_text(history.running_time_millis())),
     );
-    parts.extend(account::remarks(history, Some(state.spec.identity.kind)));
+    parts.extend(account::summary_line_remarks(
+        history,
+        Some(state.spec.identity.kind),
+    ));
     plan.words(
         if state.is_done { "result" } else { "so far" },
         parts.join(", "),
     );
     if state.is_done {
-        plan.words("verification", account::verification(history));
+        plan.words("verification", account::verification_result_text(history));
     } else if !listed.is_running {
         plan.words("to continue", format!("`{}`", printed::jobs_resume(&id)));
     }
@@ -126,11 +129,11 @@ fn add_unfinished_work(plan: &mut Plan, jobs: &StateDir, state: &State, progress
 /// Adds the notes that the screen has shown below the result. A report that cannot be read has none.
 fn add_notes(plan: &mut Plan, jobs: &StateDir, state: &State) {
     let notes = jobs.read_report_excerpt(&state.job).notes;
-    for note in notes.iter().take(MOST_NOTES) {
+    for note in notes.iter().take(MAX_SHOWN_NOTES) {
         plan.words("note", note);
     }
-    if notes.len() > MOST_NOTES {
-        let more = counted((notes.len() - MOST_NOTES) as u64, "more note");
+    if notes.len() > MAX_SHOWN_NOTES {
+        let more = counted((notes.len() - MAX_SHOWN_NOTES) as u64, "more note");
         plan.words("note", format!("report.json has {more}"));
     }
 }

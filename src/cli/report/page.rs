@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::cli::exit::ExitCode;
 use crate::cli::numbers;
-use crate::cli::render::{clean, size_of_result};
+use crate::cli::render::{clean, size_text_if_backup};
 use crate::cli::report::{account, plot, tables};
 use crate::commands;
 use crate::commands::recorded::{ExactKind, RecordedJob};
@@ -87,18 +87,18 @@ pub fn render(facts: &ReportData<'_>) -> String {
                     (render_verdict(facts))
                 }
                 main {
-                    (render_figures(facts))
+                    (render_key_statistics(facts))
                     (notes("Notes", facts.report["notes"].as_array()))
                     (render_settings_and_plan(state, history))
                     (plot::timeline(history))
-                    (tables::runs(history))
+                    (tables::render_attempts_table(history))
                     (tables::outages(history))
                     (tables::stages(history))
                     (tables::collections(&facts.report["collections"]))
                     (tables::tenants(&facts.report["tenants"]))
                     (tables::rejects(&facts.report["rejects"]))
-                    (tables::digests(facts.report))
-                    (render_left_out(facts.report))
+                    (tables::render_checksums_and_verification(facts.report))
+                    (render_not_restored_section(facts.report))
                     (warnings(history))
                 }
                 footer {
@@ -156,7 +156,7 @@ fn render_verdict(facts: &ReportData<'_>) -> Markup {
     let resume = || format!("to continue, run `{}`", printed::jobs_resume(&state.job));
     html! {
         p.verdict.(class) { span.sign aria-hidden="true" { (sign) } " " (meaning) }
-        @if facts.history.final_verify_verdict().is_some() { p { "Verification: " (account::verification(facts.history)) } }
+        @if facts.history.final_verify_verdict().is_some() { p { "Verification: " (account::verification_result_text(facts.history)) } }
         @if !state.is_done {
             @if let Some(error) = error { p { (clean(error)) } }
             p { (capitalised(&clean(&hint.unwrap_or_else(resume)))) }
@@ -164,7 +164,7 @@ fn render_verdict(facts: &ReportData<'_>) -> Markup {
     }
 }
 
-fn render_figures(facts: &ReportData<'_>) -> Markup {
+fn render_key_statistics(facts: &ReportData<'_>) -> Markup {
     let state = facts.state;
     let history = facts.history;
     let tally = &state.tally;
@@ -186,7 +186,7 @@ fn render_figures(facts: &ReportData<'_>) -> Markup {
         ("retries", grouped(history.retry_count())),
         ("repeated batches", grouped(state.repeats)),
     ];
-    let size = size_of_result(state.spec.identity.kind, tally.bytes);
+    let size = size_text_if_backup(state.spec.identity.kind, tally.bytes);
     figures.extend(size.map(|size| ("data", size)));
     figures.extend(memory.map(|memory| ("highest memory", numbers::bytes(memory))));
     html! {
@@ -198,20 +198,20 @@ fn render_figures(facts: &ReportData<'_>) -> Markup {
 
 fn notes(title: &str, notes: Option<&Vec<Value>>) -> Markup {
     let notes = notes.into_iter().flatten().filter_map(Value::as_str);
-    list(title, notes.map(clean).collect())
+    render_list_section(title, notes.map(clean).collect())
 }
 
 /// The maximum number of sentences in a list of the report. A group of collections may have many.
-const MAX_SENTENCES: usize = 50;
+const MAX_LIST_ITEMS: usize = 50;
 
-fn list(title: &str, sentences: Vec<String>) -> Markup {
-    let more = sentences.len().saturating_sub(MAX_SENTENCES);
+fn render_list_section(title: &str, sentences: Vec<String>) -> Markup {
+    let more = sentences.len().saturating_sub(MAX_LIST_ITEMS);
     html! {
         @if !sentences.is_empty() {
             section {
                 h2 { (title) }
                 ul {
-                    @for sentence in sentences.iter().take(MAX_SENTENCES) { li { (sentence) } }
+                    @for sentence in sentences.iter().take(MAX_LIST_ITEMS) { li { (sentence) } }
                     @if more > 0 { li { "and " (grouped(more as u64)) " more in report.json" } }
                 }
             }
@@ -220,17 +220,17 @@ fn list(title: &str, sentences: Vec<String>) -> Markup {
 }
 
 /// What the job did not bring back. `report.json` repeats the notes there, which the page has already.
-fn render_left_out(report: &Value) -> Markup {
+fn render_not_restored_section(report: &Value) -> Markup {
     let notes = report["notes"].as_array();
     let is_new = |text: &&Value| !notes.is_some_and(|notes| notes.contains(text));
     let texts = report["not_restored"].as_array().into_iter().flatten();
     let texts = texts.filter(is_new).filter_map(Value::as_str);
-    list("What cannot be restored", texts.map(clean).collect())
+    render_list_section("What cannot be restored", texts.map(clean).collect())
 }
 
 fn warnings(history: &History) -> Markup {
     let warnings = history.warnings.iter().map(|text| clean(text));
-    list("Warnings", warnings.collect())
+    render_list_section("Warnings", warnings.collect())
 }
 
 /// The settings of the job, which every run of it shares, and the last printed plan.

@@ -7,13 +7,13 @@ use std::ops::Range;
 use jiff::Timestamp;
 use maud::{Markup, html};
 
-use crate::cli::listeners::activity;
+use crate::cli::listeners::to_ing_form;
 use crate::cli::numbers;
 use crate::cli::render::clean;
 use crate::count::counted;
 use crate::journal::history::{AttemptRecord, History, Sample};
 
-/// The size of the picture in its own units; the browser scales it.
+/// The width of the picture in its own units; the browser scales it.
 const WIDTH: f64 = 960.0;
 const LEFT_MARGIN: f64 = 76.0;
 const RIGHT_MARGIN: f64 = 8.0;
@@ -29,13 +29,13 @@ const TIME_LABEL_WIDTH: f64 = 66.0;
 const LETTER_WIDTH: f64 = 6.4;
 
 /// The top and the height of the panel with the objects per second.
-const RATE_PANEL: (f64, f64) = (12.0, 170.0);
-const MEMORY_PANEL: (f64, f64) = (202.0, 64.0);
-const STAGES_PANEL: (f64, f64) = (278.0, 20.0);
+const RATE_PANEL_TOP_AND_HEIGHT: (f64, f64) = (12.0, 170.0);
+const MEMORY_PANEL_TOP_AND_HEIGHT: (f64, f64) = (202.0, 64.0);
+const STAGES_PANEL_TOP_AND_HEIGHT: (f64, f64) = (278.0, 20.0);
 const TIME_LABELS_Y: f64 = 316.0;
 const HEIGHT: f64 = 324.0;
 
-/// Milliseconds between two marks of the time axis.
+/// The possible intervals between two marks of the time axis, in milliseconds.
 const TICK_STEPS_MILLIS: [i64; 15] = [
     1_000, 2_000, 5_000, 10_000, 30_000, 60_000, 120_000, 300_000, 600_000, 1_800_000, 3_600_000,
     7_200_000, 21_600_000, 43_200_000, 86_400_000,
@@ -112,7 +112,7 @@ fn objects_at(run: &AttemptRecord, millis: f64) -> f64 {
     }
 }
 
-fn spans(runs: &[AttemptRecord]) -> Vec<AttemptSpan<'_>> {
+fn lay_out_attempt_spans(runs: &[AttemptRecord]) -> Vec<AttemptSpan<'_>> {
     let gaps = GAP_BETWEEN_RUNS * runs.len().saturating_sub(1) as f64;
     let room = (WIDTH - LEFT_MARGIN - RIGHT_MARGIN - gaps).max(MIN_RUN_WIDTH * runs.len() as f64);
     let total: f64 = runs.iter().map(|run| run.duration_millis() as f64).sum();
@@ -136,7 +136,7 @@ fn spans(runs: &[AttemptRecord]) -> Vec<AttemptSpan<'_>> {
 }
 
 /// Rounds up to one significant digit, and to at least 1.
-fn round_up(value: f64) -> f64 {
+fn round_up_to_leading_digit(value: f64) -> f64 {
     let ten = 10f64.powf(value.max(1.0).log10().floor());
     (value.max(1.0) / ten).ceil() * ten
 }
@@ -167,7 +167,7 @@ struct Panel {
 impl Panel {
     fn render(&self, spans: &[AttemptSpan<'_>]) -> Markup {
         let highest = self.values.iter().flatten().copied().fold(0.0, f64::max);
-        let top = round_up(highest);
+        let top = round_up_to_leading_digit(highest);
         let (y, height) = self.place;
         html! {
             @for (share, value) in [(0.0, top), (0.5, top / 2.0), (1.0, 0.0)] {
@@ -192,16 +192,16 @@ pub fn timeline(history: &History) -> Markup {
             section { h2 { "Timeline" } p.more { "The attempt was not recorded." } }
         };
     }
-    let spans = spans(&history.runs);
+    let spans = lay_out_attempt_spans(&history.runs);
     let rates = Panel {
         class: "rate",
-        place: RATE_PANEL,
+        place: RATE_PANEL_TOP_AND_HEIGHT,
         values: spans.iter().map(AttemptSpan::rates).collect(),
         show: numbers::rate,
     };
     let memory = Panel {
         class: "memory",
-        place: MEMORY_PANEL,
+        place: MEMORY_PANEL_TOP_AND_HEIGHT,
         values: spans.iter().map(AttemptSpan::peak_memory_per_bin).collect(),
         show: |bytes| numbers::bytes(bytes as u64),
     };
@@ -232,11 +232,11 @@ pub fn timeline(history: &History) -> Markup {
 }
 
 fn render_outages(span: &AttemptSpan<'_>) -> Markup {
-    let bottom = MEMORY_PANEL.0 + MEMORY_PANEL.1;
+    let bottom = MEMORY_PANEL_TOP_AND_HEIGHT.0 + MEMORY_PANEL_TOP_AND_HEIGHT.1;
     html! {
         @for outage in &span.run.outages {
             @let (from, to) = (span.x(outage.from), span.x(outage.to));
-            rect.outage x=(round_to_tenths(from)) y=(RATE_PANEL.0) width=(round_to_tenths((to - from).max(1.5))) height=(bottom - RATE_PANEL.0) {
+            rect.outage x=(round_to_tenths(from)) y=(RATE_PANEL_TOP_AND_HEIGHT.0) width=(round_to_tenths((to - from).max(1.5))) height=(bottom - RATE_PANEL_TOP_AND_HEIGHT.0) {
                 title { (clean(&outage.doing)) ": " (clean(&outage.describe_cause())) " (" (counted(outage.retries, "retry attempt")) ")" }
             }
         }
@@ -248,10 +248,10 @@ fn render_stage_strip(span: &AttemptSpan<'_>) -> Markup {
     let stages = &span.run.stages;
     let ends = stages.iter().skip(1).map(|(at, _)| *at);
     let ends = ends.chain([span.run.last]);
-    let (y, height) = STAGES_PANEL;
+    let (y, height) = STAGES_PANEL_TOP_AND_HEIGHT;
     html! {
         @for ((at, doing), end) in stages.iter().zip(ends) {
-            @let doing = &activity(&clean(doing));
+            @let doing = &to_ing_form(&clean(doing));
             @let (from, to) = (span.x(*at), span.x(end));
             @let width = (to - from - 1.0).max(0.5);
             rect.stage x=(round_to_tenths(from)) y=(y) width=(round_to_tenths(width)) height=(height) { title { (doing) } }
@@ -297,7 +297,7 @@ fn render_time_axis(spans: &[AttemptSpan<'_>]) -> Markup {
             marks.push((x, text));
         }
     }
-    let bottom = STAGES_PANEL.0 + STAGES_PANEL.1;
+    let bottom = STAGES_PANEL_TOP_AND_HEIGHT.0 + STAGES_PANEL_TOP_AND_HEIGHT.1;
     html! {
         @for (x, text) in marks {
             line.tick x1=(round_to_tenths(x)) x2=(round_to_tenths(x)) y1=(bottom) y2=(bottom + 6.0) {}
@@ -336,7 +336,7 @@ mod tests {
         one.raise_done_count_to(55_000);
         one.add_sample_if_due(170_000, true, || None);
         let runs = [one];
-        let spans = spans(&runs);
+        let spans = lay_out_attempt_spans(&runs);
         let rates = spans[0].rates();
         let at = |second: usize| rates[second * rates.len() / 170];
         for (second, expected) in [(1, 500.0), (99, 500.0), (130, 0.0), (165, 500.0)] {
@@ -352,7 +352,7 @@ mod tests {
     fn runs_share_the_width_by_their_length_and_all_are_visible() {
         let mut runs = vec![run(0, 1_000, 1), run(10_000_000_000, 1_000, 1)];
         runs.extend((0..98).map(|at| run(20_000_000_000 + at, 0, 0)));
-        let spans = spans(&runs);
+        let spans = lay_out_attempt_spans(&runs);
         assert!(spans.iter().all(|span| span.width > 0.5));
         assert!((spans[0].width - spans[1].width).abs() < 0.1);
         assert!(spans[0].width > 10.0 * spans[2].width || spans[0].width > 1.0);
@@ -368,7 +368,7 @@ mod tests {
             (20.0, 20.0),
             (96.0, 100.0),
         ] {
-            assert_eq!(round_up(value), expected, "{value}");
+            assert_eq!(round_up_to_leading_digit(value), expected, "{value}");
         }
     }
 }

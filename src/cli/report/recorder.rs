@@ -15,13 +15,13 @@ use crate::journal::history::{AttemptEnd, AttemptRecord, CLOSE, History, MOVING,
 use crate::retry::silence_before_failure;
 
 /// The maximum number of samples of an attempt at a checkpoint, where each record carries the whole history.
-const SAMPLES_AT_CHECKPOINT: usize = 60;
+const MAX_SAMPLES_IN_CHECKPOINT: usize = 60;
 
 /// A first retry within this time is not announced: one lost connection is routine, and the result counts it.
 const SILENT_RETRY_WINDOW: Duration = Duration::from_secs(1);
 
 /// How many milliseconds the cleanup retries after a job has given up. So short a wait is not announced.
-const CLEANUP_MILLIS: i64 = 30_000;
+const CLEANUP_RETRY_MILLIS: i64 = 30_000;
 
 /// An event in a job's history that the user is told at once. Times are in milliseconds.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum News {
 }
 
 /// Records the history of each job.
-pub struct Recorder {
+pub struct JobHistoryRecorder {
     /// Where histories are stored. If `None`, nothing is written, but outages are still announced.
     pub jobs: Option<StateDir>,
     /// The jobs that have started, in order.
@@ -49,13 +49,13 @@ pub struct Recorder {
     clock: Clock,
     /// The milliseconds by which the system's clock had jumped when the open attempts began.
     earlier_jump: i64,
-    slots: Slots<Slot>,
+    slots: Slots<OpenAttemptStack>,
     news: Vec<News>,
 }
 
 /// The attempts of jobs that follow each other.
 #[derive(Default)]
-struct Slot {
+struct OpenAttemptStack {
     /// The attempts that have not ended. Events belong to the last one; an earlier one waits for it, as a clear does
     /// for its backup.
     open: Vec<Attempt>,
@@ -89,7 +89,9 @@ impl AnnouncedOutage {
     /// REST has returned without gRPC.
     fn is_outdated_by(self, present: AnnouncedOutage, now: i64) -> bool {
         let has_passed = self.gives_up.is_some_and(|it| it <= now);
-        let waits_on = present.gives_up.is_none_or(|it| it - now > CLEANUP_MILLIS);
+        let waits_on = present
+            .gives_up
+            .is_none_or(|it| it - now > CLEANUP_RETRY_MILLIS);
         has_passed && waits_on || present.is_only_grpc && !self.is_only_grpc
     }
 }
@@ -105,7 +107,7 @@ impl Attempt {
     }
 
     /// The end of the outage, once no further retry could belong to it.
-    fn news_of_outage_end(&mut self, now: i64) -> Option<News> {
+    fn take_outage_recovery_news(&mut self, now: i64) -> Option<News> {
         let last = self
             .run
             .outages
@@ -117,7 +119,7 @@ impl Attempt {
         })
     }
 
-    fn count(&mut self, now: i64, done: u64, total: Option<u64>) {
+    fn record_progress_count(&mut self, now: i64, done: u64, total: Option<u64>) {
         if self
             .run
             .counted
@@ -128,7 +130,7 @@ impl Attempt {
         }
     }
 
-    fn save(&mut self, jobs: Option<&StateDir>, now: i64) {
+    fn sample_and_write_history(&mut self, jobs: Option<&StateDir>, now: i64) {
         let (Some(jobs), Some(job)) = (jobs, &self.job) else {
             return;
         };
@@ -142,14 +144,14 @@ impl Attempt {
         }
         let mut run = self.run.clone();
         if jobs.checkpoint().is_some() {
-            run.thin_samples_to(SAMPLES_AT_CHECKPOINT);
+            run.thin_samples_to(MAX_SAMPLES_IN_CHECKPOINT);
         }
         jobs.write_history(job, &self.earlier.with_attempt_added(&run));
     }
 }
 
-impl Slot {
-    fn attempt(&mut self, now: i64) -> &mut Attempt {
+impl OpenAttemptStack {
+    fn current_or_new_attempt(&mut self, now: i64) -> &mut Attempt {
         if self.open.is_empty() {
             self.open.push(Attempt::starting(now));
         }
@@ -157,15 +159,17 @@ impl Slot {
         &mut self.open[last]
     }
 
-    fn take(&mut self, job: Option<&JobId>) -> Option<Attempt> {
+    fn take_attempt_of_job(&mut self, job: Option<&JobId>) -> Option<Attempt> {
         let at = self.open.iter().position(|it| it.job.as_ref() == job)?;
         Some(self.open.remove(at))
     }
 
     /// Makes the attempt of this job the current one. What has happened before any job was known belongs to it.
     fn switch_to_job(&mut self, jobs: Option<&StateDir>, job: &JobId, now: i64) -> &mut Attempt {
-        let attempt = self.take(Some(job)).unwrap_or_else(|| {
-            let mut attempt = self.take(None).unwrap_or_else(|| Attempt::starting(now));
+        let attempt = self.take_attempt_of_job(Some(job)).unwrap_or_else(|| {
+            let mut attempt = self
+                .take_attempt_of_job(None)
+                .unwrap_or_else(|| Attempt::starting(now));
             let mut earlier = jobs.map(|it| it.read_history(job)).unwrap_or_default();
             attempt
                 .earlier
@@ -182,13 +186,13 @@ impl Slot {
             }
         });
         self.open.push(attempt);
-        self.attempt(now)
+        self.current_or_new_attempt(now)
     }
 }
 
-impl Recorder {
+impl JobHistoryRecorder {
     pub fn new(clock: Clock) -> Self {
-        Recorder {
+        JobHistoryRecorder {
             jobs: None,
             started: Vec::new(),
             clock,
@@ -220,12 +224,15 @@ impl Recorder {
         std::mem::take(&mut self.news)
     }
 
-    pub fn event(&mut self, event: &Event<'_>) {
+    pub fn record_event(&mut self, event: &Event<'_>) {
         let now = self.now();
         let jump = self.clock_jump();
         let jobs = self.jobs.as_ref();
         let slot = self.slots.of(event);
-        self.news.extend(slot.attempt(now).news_of_outage_end(now));
+        self.news.extend(
+            slot.current_or_new_attempt(now)
+                .take_outage_recovery_news(now),
+        );
         match event {
             Event::Planned(plan) => {
                 ShownPlan::append_unless_full(&mut slot.plans, &plan.title, &plan.fields)
@@ -254,13 +261,18 @@ impl Recorder {
                     .run
                     .set_objects_done_earlier(kept.accepted + kept.rejected);
                 attempt.run.record_stage_start(now, "prepare");
-                attempt.save(jobs, now);
+                attempt.sample_and_write_history(jobs, now);
                 self.started.push((*job).clone());
             }
-            Event::Stage { doing } => slot.attempt(now).run.record_stage_start(now, doing),
-            Event::Compared { objects, total } => slot.attempt(now).count(now, *objects, *total),
+            Event::Stage { doing } => slot
+                .current_or_new_attempt(now)
+                .run
+                .record_stage_start(now, doing),
+            Event::Compared { objects, total } => slot
+                .current_or_new_attempt(now)
+                .record_progress_count(now, *objects, *total),
             Event::Committed { tally, .. } => {
-                let run = &mut slot.attempt(now).run;
+                let run = &mut slot.current_or_new_attempt(now).run;
                 let done = tally.accepted + tally.rejected;
                 if done > run.done {
                     run.record_stage_start(now, MOVING);
@@ -275,13 +287,13 @@ impl Recorder {
                 tries,
                 delay,
             } => {
-                let attempt = slot.attempt(now);
+                let attempt = slot.current_or_new_attempt(now);
                 attempt
                     .run
                     .record_retry(now, millis(*delay), doing, error.message());
                 let silence = millis(silence_before_failure());
                 attempt.run.date_new_outage(silence, jump);
-                attempt.save(jobs, now);
+                attempt.sample_and_write_history(jobs, now);
                 let is_lasting = *tries > 1 || *delay >= SILENT_RETRY_WINDOW;
                 let present = AnnouncedOutage {
                     gives_up: attempt.gives_up,
@@ -303,26 +315,26 @@ impl Recorder {
                     });
                 }
             }
-            Event::Warning(text) => slot.attempt(now).earlier.add_warning(text),
+            Event::Warning(text) => slot.current_or_new_attempt(now).earlier.add_warning(text),
             _ => {}
         }
     }
 
-    pub fn notice(&mut self, notice: Notice<'_>) {
+    pub fn record_notice(&mut self, notice: Notice<'_>) {
         let now = self.now();
         let jobs = self.jobs.as_ref();
         let slot = self.slots.current_mut();
-        let attempt = slot.attempt(now);
+        let attempt = slot.current_or_new_attempt(now);
         match notice {
             Notice::Resuming(job, attempts) => {
                 let attempt = slot.switch_to_job(jobs, job, now);
                 if attempt.earlier.runs.is_empty() {
                     attempt.earlier.dropped_runs = attempts.into();
                 }
-                attempt.save(jobs, now);
+                attempt.sample_and_write_history(jobs, now);
             }
             Notice::Activity(doing) => attempt.run.record_stage_start(now, doing),
-            Notice::Counted(done, total) => attempt.count(now, done, total),
+            Notice::Counted(done, total) => attempt.record_progress_count(now, done, total),
             Notice::Moving => attempt.run.record_stage_start(now, MOVING),
             // The history keeps only what a later attempt does not repeat.
             Notice::Gathered(_) => {}
@@ -339,18 +351,18 @@ impl Recorder {
             Notice::Recovered(ago) => attempt.run.record_retry_success(now, millis(ago)),
             Notice::Verified(verdict) => {
                 attempt.earlier.verification = attempt.earlier.verification.max(Some(verdict));
-                attempt.save(jobs, now);
+                attempt.sample_and_write_history(jobs, now);
             }
             Notice::Judged(job, summary) => {
                 slot.plans.clear();
-                let Some(mut attempt) = slot.take(Some(job)) else {
+                let Some(mut attempt) = slot.take_attempt_of_job(Some(job)) else {
                     return;
                 };
                 attempt
                     .run
                     .raise_done_count_to(summary.tally.accepted + summary.tally.rejected);
                 attempt.run.ending = Some(AttemptEnd::new(summary.verdict.exit_code(), None));
-                self.close(&mut attempt, None);
+                self.end_and_save_attempt(&mut attempt, None);
                 let stored = self.jobs.as_ref().map(|it| it.read_history(job));
                 let is_current =
                     |it: &History| it.runs.last().is_some_and(|it| it.last == attempt.run.last);
@@ -359,25 +371,25 @@ impl Recorder {
                     .unwrap_or_else(|| attempt.earlier.with_attempt_added(&attempt.run));
                 self.news.push(News::Done {
                     millis: history.running_time_millis(),
-                    remarks: account::remarks(&history, attempt.kind),
+                    remarks: account::summary_line_remarks(&history, attempt.kind),
                 });
             }
             Notice::Left(job, Some(error)) if is_refusal(error) && !self.started.contains(job) => {
-                if let (Some(jobs), Some(refused)) = (jobs, slot.take(Some(job))) {
+                if let (Some(jobs), Some(refused)) = (jobs, slot.take_attempt_of_job(Some(job))) {
                     jobs.write_history(job, &refused.earlier);
                 }
             }
             Notice::Left(job, error) => {
-                if let Some(mut attempt) = slot.take(Some(job)) {
+                if let Some(mut attempt) = slot.take_attempt_of_job(Some(job)) {
                     attempt.run.is_part = error.is_none();
                     attempt.run.ending = Some(AttemptEnd::new(0, None));
-                    self.close(&mut attempt, error);
+                    self.end_and_save_attempt(&mut attempt, error);
                 }
             }
         }
     }
 
-    fn close(&mut self, attempt: &mut Attempt, error: Option<&Error>) {
+    fn end_and_save_attempt(&mut self, attempt: &mut Attempt, error: Option<&Error>) {
         let now = self.steady_time();
         match error {
             Some(error) => {
@@ -397,32 +409,33 @@ impl Recorder {
                 .into_iter()
                 .for_each(|it| it.is_over = false);
         }
-        self.news.extend(attempt.news_of_outage_end(now + CLOSE));
-        attempt.save(self.jobs.as_ref(), now);
+        self.news
+            .extend(attempt.take_outage_recovery_news(now + CLOSE));
+        attempt.sample_and_write_history(self.jobs.as_ref(), now);
     }
 
     /// Writes the histories. After a kill, they lack only the time since the last call.
-    pub fn tick(&mut self) {
+    pub fn save_open_attempts(&mut self) {
         let now = self.now();
         for attempt in self.slots.all().iter_mut().flat_map(|it| &mut it.open) {
-            self.news.extend(attempt.news_of_outage_end(now));
-            attempt.save(self.jobs.as_ref(), now);
+            self.news.extend(attempt.take_outage_recovery_news(now));
+            attempt.sample_and_write_history(self.jobs.as_ref(), now);
         }
     }
 
     /// Records that a second signal ends the process with this exit code.
-    pub fn abandon(&mut self, code: u8) {
+    pub fn record_forced_exit(&mut self, code: u8) {
         for attempt in self.slots.all().iter_mut().flat_map(|it| &mut it.open) {
             attempt.run.ending = Some(AttemptEnd::new(code, Some("ended by a second signal")));
         }
-        self.tick();
+        self.save_open_attempts();
     }
 
     /// Ends the attempts that are still open, because the process ends.
-    pub fn end(&mut self, error: Option<&Error>) {
+    pub fn end_open_attempts(&mut self, error: Option<&Error>) {
         let open = Vec::from_iter(self.slots.all().iter_mut().flat_map(|it| it.open.drain(..)));
         for mut attempt in open {
-            self.close(&mut attempt, error);
+            self.end_and_save_attempt(&mut attempt, error);
         }
     }
 }
@@ -449,27 +462,27 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     /// A recorder after 20 seconds with a retry in each, of which the last has not failed.
-    fn after_a_cut(hands: &ManualClock) -> Recorder {
-        let mut recorder = Recorder::new(hands.clock());
+    fn after_a_cut(hands: &ManualClock) -> JobHistoryRecorder {
+        let mut recorder = JobHistoryRecorder::new(hands.clock());
         let error = &Error::transient("refused");
         let gives_up = Some(recorder.now() + 60_000);
         for tries in 0..20 {
-            recorder.notice(Notice::GivesUpIn(Some(SECOND * (60 - tries))));
-            recorder.event(&Event::Retry {
+            recorder.record_notice(Notice::GivesUpIn(Some(SECOND * (60 - tries))));
+            recorder.record_event(&Event::Retry {
                 doing: "write",
                 error,
                 tries,
                 delay: SECOND,
             });
-            recorder.event(&Event::Fetched {
+            recorder.record_event(&Event::Fetched {
                 lane: 0,
                 objects: 1,
             });
             hands.forward(SECOND);
-            recorder.tick();
+            recorder.save_open_attempts();
         }
         hands.forward(SECOND);
-        recorder.notice(Notice::Recovered(SECOND));
+        recorder.record_notice(Notice::Recovered(SECOND));
         assert_eq!(
             recorder.take_news(),
             [News::Outage {
@@ -486,7 +499,7 @@ mod tests {
         let hands = ManualClock::default();
         let mut recorder = after_a_cut(&hands);
         hands.forward(2 * SECOND);
-        recorder.tick();
+        recorder.save_open_attempts();
         assert_eq!(
             recorder.take_news(),
             [News::Recovery {
@@ -494,13 +507,17 @@ mod tests {
                 retries: 20
             }]
         );
-        recorder.end(None);
+        recorder.end_open_attempts(None);
         assert_eq!(recorder.take_news(), []);
     }
 
-    fn retry(recorder: &mut Recorder, left: Option<Duration>, error: &Error) -> Vec<News> {
-        recorder.notice(Notice::GivesUpIn(left));
-        recorder.event(&Event::Retry {
+    fn retry(
+        recorder: &mut JobHistoryRecorder,
+        left: Option<Duration>,
+        error: &Error,
+    ) -> Vec<News> {
+        recorder.record_notice(Notice::GivesUpIn(left));
+        recorder.record_event(&Event::Retry {
             doing: "read",
             error,
             tries: 2,
@@ -512,7 +529,7 @@ mod tests {
     #[test]
     fn an_outage_is_told_again_if_its_line_is_no_longer_true() {
         let hands = ManualClock::default();
-        let mut recorder = Recorder::new(hands.clock());
+        let mut recorder = JobHistoryRecorder::new(hands.clock());
         let error = Error::transient("refused");
         let of_grpc = Error::transient("refused").with_remedy(Remedy::ResumeOverRest, "");
         for (left, error, lines) in [
@@ -532,8 +549,8 @@ mod tests {
 
     #[test]
     fn a_sleep_of_the_machine_moves_times_of_day_and_no_duration() {
-        let mut recorder = Recorder::new(Clock::system());
-        recorder.notice(Notice::Moving);
+        let mut recorder = JobHistoryRecorder::new(Clock::system());
+        recorder.record_notice(Notice::Moving);
         let hour = 3_600_000;
         // The attempt began an hour before the present time of day.
         recorder.clock = clock_after_sleep(3_600 * SECOND);
@@ -545,14 +562,14 @@ mod tests {
         let run = &recorder.slots.current_mut().open[0].run;
         assert!(is_soon(run.outages[0].time_of_day()));
         assert!(run.outages[0].to - run.started < hour / 2);
-        recorder.end(None);
+        recorder.end_open_attempts(None);
         assert!(is_soon(recorder.now()));
     }
 
     #[test]
     fn a_process_that_gives_up_tells_no_recovery() {
         let mut recorder = after_a_cut(&ManualClock::default());
-        recorder.end(Some(&Error::new(Kind::Exhausted, "gave up")));
+        recorder.end_open_attempts(Some(&Error::new(Kind::Exhausted, "gave up")));
         assert_eq!(recorder.take_news(), []);
     }
 }

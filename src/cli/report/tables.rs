@@ -17,7 +17,7 @@ const MAX_ROWS: usize = 50;
 /// The most characters of a value, such as a list of tenants.
 const MAX_VALUE_CHARS: usize = 500;
 
-/// A table; the first column of each row is its heading. The columns in `numbers` are right-aligned.
+/// A table with a title and a row of column headings. The columns in `numbers` are right-aligned.
 struct Table<'a> {
     title: &'a str,
     heading: &'a [&'a str],
@@ -75,16 +75,16 @@ fn truncated(text: &str) -> String {
 }
 
 /// The text of a member of a JSON object, cleaned and truncated; empty if the member is missing or no string.
-fn member_text(value: &Value, member: &str) -> String {
+fn json_field_text(value: &Value, member: &str) -> String {
     value[member].as_str().map(truncated).unwrap_or_default()
 }
 
-fn member_number(value: &Value, member: &str) -> u64 {
+fn json_field_number(value: &Value, member: &str) -> u64 {
     value[member].as_u64().unwrap_or_default()
 }
 
-fn formatted_member_count(value: &Value, member: &str) -> String {
-    grouped(member_number(value, member))
+fn formatted_json_field_number(value: &Value, member: &str) -> String {
+    grouped(json_field_number(value, member))
 }
 
 /// A time of day with its date.
@@ -97,7 +97,7 @@ fn format_time(millis: i64) -> String {
 }
 
 /// The table of a job's attempts, if it needed several.
-pub fn runs(history: &History) -> Markup {
+pub fn render_attempts_table(history: &History) -> Markup {
     let runs = &history.runs;
     let earlier = history.dropped_runs + runs.len().saturating_sub(MAX_ROWS) as u64;
     let is_first_known = earlier > 0 || runs.first().is_none_or(|run| run.kept == 0);
@@ -133,7 +133,9 @@ pub fn runs(history: &History) -> Markup {
 
 /// The time of each stage, over all attempts.
 pub fn stages(history: &History) -> Markup {
-    let rows = account::stages(history).into_iter().take(MAX_ROWS);
+    let rows = account::notable_stage_durations(history)
+        .into_iter()
+        .take(MAX_ROWS);
     Table {
         title: "Stages",
         heading: &["stage", "took"],
@@ -173,19 +175,19 @@ pub fn collections(collections: &Value) -> Markup {
     let mut all = Vec::from_iter(collections.as_array().into_iter().flatten());
     all.sort_by_key(|one| {
         Reverse((
-            member_number(one, "exit_code"),
-            member_number(one, "rejected"),
+            json_field_number(one, "exit_code"),
+            json_field_number(one, "rejected"),
         ))
     });
     let more = all.len().saturating_sub(MAX_ROWS);
     let row = |one: &&Value| {
-        let code = ExitCode(u8::try_from(member_number(one, "exit_code")).unwrap_or(1));
+        let code = ExitCode(u8::try_from(json_field_number(one, "exit_code")).unwrap_or(1));
         vec![
-            member_text(one, "collection"),
-            formatted_member_count(one, "accepted"),
-            formatted_member_count(one, "rejected"),
+            json_field_text(one, "collection"),
+            formatted_json_field_number(one, "accepted"),
+            formatted_json_field_number(one, "rejected"),
             code.meaning().to_owned(),
-            member_text(one, "archive"),
+            json_field_text(one, "archive"),
         ]
     };
     Table {
@@ -203,21 +205,21 @@ pub fn tenants(tenants: &Value) -> Markup {
     let mut all = Vec::from_iter(tenants.as_array().into_iter().flatten());
     all.sort_by_key(|one| {
         Reverse((
-            member_number(one, "rejected"),
-            member_number(one, "objects"),
+            json_field_number(one, "rejected"),
+            json_field_number(one, "objects"),
         ))
     });
     let (shown, others) = all.split_at(all.len().min(MAX_ROWS));
     let row = |one: &&Value| {
         vec![
-            member_text(one, "tenant"),
-            member_text(one, "status").to_lowercase(),
-            formatted_member_count(one, "objects"),
-            formatted_member_count(one, "rejected"),
-            member_text(one, "digest").chars().take(16).collect(),
+            json_field_text(one, "tenant"),
+            json_field_text(one, "status").to_lowercase(),
+            formatted_json_field_number(one, "objects"),
+            formatted_json_field_number(one, "rejected"),
+            json_field_text(one, "digest").chars().take(16).collect(),
         ]
     };
-    let counts = others.iter().map(|one| member_number(one, "objects"));
+    let counts = others.iter().map(|one| json_field_number(one, "objects"));
     let objects = counts.fold(0, u64::saturating_add);
     Table {
         title: "Tenants",
@@ -244,10 +246,10 @@ pub fn rejects(rejects: &Value) -> Markup {
     let groups = rejects["by_reason"].as_array().into_iter().flatten();
     let row = |group: &Value| {
         vec![
-            formatted_member_count(group, "count"),
-            member_text(group, "reason"),
-            member_text(group, "such_as"),
-            member_text(group, "hint"),
+            formatted_json_field_number(group, "count"),
+            json_field_text(group, "reason"),
+            json_field_text(group, "such_as"),
+            json_field_text(group, "hint"),
         ]
     };
     Table {
@@ -261,7 +263,7 @@ pub fn rejects(rejects: &Value) -> Markup {
 }
 
 /// The checksums that tell whether the archive and the collection are still the same, and the result of `--verify`.
-pub fn digests(report: &Value) -> Markup {
+pub fn render_checksums_and_verification(report: &Value) -> Markup {
     let archive = &report["archive"];
     let live = &report["verification"];
     let mut fields: Vec<(String, String)> = Vec::new();
@@ -272,20 +274,26 @@ pub fn digests(report: &Value) -> Markup {
     };
     add(
         "digest of the objects in the archive",
-        member_text(archive, "digest"),
+        json_field_text(archive, "digest"),
     );
-    add("checksum of the archive", member_text(archive, "seal"));
+    add("checksum of the archive", json_field_text(archive, "seal"));
     if live.is_object() {
         add(
             "digest of the objects in the collection",
-            member_text(live, "digest"),
+            json_field_text(live, "digest"),
         );
         add(
             "objects in the collection",
-            formatted_member_count(live, "objects"),
+            formatted_json_field_number(live, "objects"),
         );
-        add("differences", formatted_member_count(live, "differences"));
-        add("not compared", formatted_member_count(live, "unreadable"));
+        add(
+            "differences",
+            formatted_json_field_number(live, "differences"),
+        );
+        add(
+            "not compared",
+            formatted_json_field_number(live, "unreadable"),
+        );
     }
     html! {
         @if !fields.is_empty() {

@@ -8,7 +8,7 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::receiver::AccessFlags;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
-use crate::cli::run::{Done, Run};
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::request::AccessOptions;
 use crate::commands::{self, SavedAccess, Session, run_on_blocking_thread};
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -30,7 +30,7 @@ impl AccessFlags {
 }
 
 /// Refuses `--with-access` for an archive in a pipe.
-pub(super) fn refuse_piped_access(with_access: bool) -> Result<()> {
+pub(super) fn refuse_access_flag_with_pipe(with_access: bool) -> Result<()> {
     if !with_access {
         return Ok(());
     }
@@ -39,9 +39,9 @@ pub(super) fn refuse_piped_access(with_access: bool) -> Result<()> {
     Err(Error::new(Kind::Usage, message).with_hint("use no pipe, or leave --with-access out"))
 }
 
-impl Run {
+impl CommandContext {
     /// Warns if a restore of everything leaves out the roles and users of its backup.
-    pub(super) async fn warn_of_omitted_access(
+    pub(super) async fn warn_of_omitted_roles(
         &self,
         session: &Session,
         args: &RestoreArgs,
@@ -52,7 +52,7 @@ impl Run {
         if !is_whole || args.access.with_access || archives.is_empty() {
             return Ok(());
         }
-        if let Some(restore) = omitted_access_command(session, args, archives).await? {
+        if let Some(restore) = command_to_restore_omitted_roles(session, args, archives).await? {
             self.screen.warn_despite_quiet(&format!(
                 "the backup also has roles and users, which a restore without --with-access leaves \
                  out; to add them afterwards, run `{restore}`"
@@ -63,7 +63,7 @@ impl Run {
 }
 
 /// The command that adds the roles and users of the backup with these `archives`, if it has any.
-pub(super) async fn omitted_access_command(
+pub(super) async fn command_to_restore_omitted_roles(
     session: &Session,
     args: &RestoreArgs,
     archives: Vec<Archive>,
@@ -78,7 +78,10 @@ pub(super) async fn omitted_access_command(
 
 /// Carries out a restore of a run that excludes every collection, and so adds only roles and users. Returns `None` for
 /// any other restore.
-pub(super) async fn restore_if_access_only(run: &Run, args: &RestoreArgs) -> Result<Option<Done>> {
+pub(super) async fn restore_if_access_only(
+    run: &CommandContext,
+    args: &RestoreArgs,
+) -> Result<Option<CommandOutcome>> {
     let choice = &args.choice;
     let excludes_all = args.files.is_empty() && choice.exclude.iter().any(|it| it == "*");
     if !excludes_all {
@@ -97,10 +100,10 @@ pub(super) async fn restore_if_access_only(run: &Run, args: &RestoreArgs) -> Res
         cluster: choice.cluster_label.clone(),
     };
     let ends = Connections::to(run.connect(Purpose::Write)?);
-    let session = run.session(&args.job.tuning, &args.resume)?;
+    let session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     let servers = ends.servers();
     let restore = commands::restore_access_only(&session, &servers.main, saved, &options);
-    let mut done = Done::default();
+    let mut done = CommandOutcome::default();
     if Box::pin(restore).await? != Verdict::Complete {
         done.code = ExitCode::INCOMPLETE;
     }

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Run;
+use super::CommandContext;
 use crate::api::RestoreOptions;
 use crate::catalog::{Entry, REJECTS};
 use crate::cli::flags::Command;
@@ -45,25 +45,25 @@ pub(super) fn looks_like_archive(word: &str) -> bool {
     is_latest(word) || word.contains(['/', '.']) || Entry::from_archive_name(word).is_some()
 }
 
-impl Run {
+impl CommandContext {
     /// The paths of archives, each named by its path or by its id at `from`.
     pub(super) async fn find_archives(
         &self,
         words: &[String],
         from: Option<&str>,
     ) -> Result<Vec<String>> {
-        self.find_archives_in(|| self.session_for_selection(), words, from)
+        self.find_archives_with_lazy_session(|| self.session_for_selection(), words, from)
             .await
     }
 
     /// Like [`Self::find_archives`], in a `session` that is begun only if a word is an id.
-    pub(super) async fn find_archives_in(
+    pub(super) async fn find_archives_with_lazy_session(
         &self,
         session: impl FnOnce() -> Result<Session>,
         words: &[String],
         from: Option<&str>,
     ) -> Result<Vec<String>> {
-        let hint = self.hint_for_names(words, from);
+        let hint = self.hint_for_non_archive_argument(words, from);
         if let (Some((word, hint)), None) = (&hint, from) {
             return Err(
                 Error::new(Kind::NotFound, format!("there is no archive `{word}`")).with_hint(hint),
@@ -80,7 +80,7 @@ impl Run {
             run_on_blocking_thread(move || commands::find_archives(&session, &from, &ids)).await;
         let found = found.map_err(|error| match hint {
             Some((_, hint)) if error.kind() == Kind::NotFound => error.with_hint(hint),
-            _ => self.suggest_name(error),
+            _ => self.add_name_suggestion_to_hint(error),
         })?;
         let mut found = found.iter().map(|path| path.display().to_string());
         let path = |word: &String| {
@@ -95,7 +95,7 @@ impl Run {
 
     /// The hint for a command that names collections in the place of archives, and for `latest` without a destination.
     /// It comes with the word that is no archive.
-    fn hint_for_names<'w>(
+    fn hint_for_non_archive_argument<'w>(
         &self,
         words: &'w [String],
         from: Option<&str>,
@@ -142,7 +142,7 @@ impl Run {
     }
 
     /// Begins the hint of an error about a collection without archives with what the user may have meant.
-    fn suggest_name(&self, error: Error) -> Error {
+    fn add_name_suggestion_to_hint(&self, error: Error) -> Error {
         let Some(Remedy::CorrectName { typed, similar }) = error.remedy() else {
             return error;
         };
@@ -214,7 +214,7 @@ impl Run {
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
                 .await;
-        let chosen = chosen.map_err(|error| self.suggest_name(error))?;
+        let chosen = chosen.map_err(|error| self.add_name_suggestion_to_hint(error))?;
         for warning in &chosen.warnings {
             self.screen.event(&Event::Warning(warning));
         }
@@ -240,7 +240,7 @@ fn rejects_path_beside(archive: &str) -> PathBuf {
     archive.with_file_name(REJECTS.name(&name))
 }
 
-impl Run {
+impl CommandContext {
     /// The files with the rejected objects of this run; next to the archive, if there is one.
     pub(super) fn reject_file_paths(&self, archives: &[String]) -> Vec<String> {
         let Ok(state) = self.state_dir() else {

@@ -10,19 +10,19 @@ use crate::cli::exit::ExitCode;
 use crate::cli::flags::backup::{
     ArchiveFlags, BackupArgs, Compare, Compression, DifferentialFlags, Format as FormatArg,
 };
-use crate::cli::run::access::refuse_piped_access;
+use crate::cli::run::access::refuse_access_flag_with_pipe;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{ChosenCollections, choose_collections};
-use crate::cli::run::{Done, Run, pipes, unfinished};
-use crate::cli::usage::refused;
+use crate::cli::run::{CommandContext, CommandOutcome, pipes, unfinished};
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::{AccessOptions, KeptPeriods};
 use crate::commands::{self, BlockedUntil, FruitlessBackup, Inactive, Labels, Session};
 use crate::error::{Kind, Result};
 use crate::format::Codec;
 use crate::model::Selector;
-use crate::storage::Writing;
+use crate::storage::StorageWriteOptions;
 
-pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<CommandOutcome> {
     let differential = differential_from_flags(&args.differential);
     let encrypt_to = run.encrypt_to()?;
     let mut archive = args.archive.clone();
@@ -41,7 +41,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     if differential.is_some() || encrypt_to.is_some() || is_append_only || run.place.0.is_some() {
         archive.format.get_or_insert(FormatArg::Jsonl);
     }
-    let session = run.session(&args.job.tuning, &args.resume)?;
+    let session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     if run.from_profile.is_output_implied {
         let folder = archive.folder()?;
         commands::check_destination_of_profile(&session, &folder)?;
@@ -52,7 +52,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     }
     let chosen = choose_collections(&session, &ends.main.connection, &selector(args)).await;
     if chosen.as_ref().is_err_and(|it| it.kind() == Kind::NotFound) {
-        record_deletion(&session, &ends, args, is_append_only).await;
+        record_if_collections_deleted(&session, &ends, args, is_append_only).await;
     }
     let ChosenCollections {
         names,
@@ -60,7 +60,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         unmatched,
     } = chosen?;
     if let Some((metrics, existing)) = run.screen.metrics().zip(existing) {
-        metrics.set_existing(existing);
+        metrics.set_existing_collections(existing);
     }
     let destination = open_destination(run, args, &archive, &session).await?;
     drop_unused_keep_tags(run, &mut archive);
@@ -82,7 +82,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         resume_within: args.resume_within,
         fail_fast: args.fail_fast,
         parallel_collections: args.parallel_collections,
-        ..run.limits(&args.job, Limits::default())?
+        ..run.override_limits_with_flags(&args.job, Limits::default())?
     });
     request.selector = Some(selector(args));
     request.has_typed_names = !args.all && !run.from_profile.are_names_implied;
@@ -90,9 +90,9 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     let access = AccessOptions { new_keys_to: None };
     request.access = args.with_access.then_some(access);
     let began = Instant::now();
-    let mut done = run.carry_out(&session, &ends, request).await?;
+    let mut done = run.run_new_request(&session, &ends, request).await?;
     if done.code == ExitCode::NOT_FOUND {
-        record_deletion(&session, &ends, args, is_append_only).await;
+        record_if_collections_deleted(&session, &ends, args, is_append_only).await;
     }
     if args.resume.resume && !args.dry_run && !done.is_step {
         let place = commands::absolute_path(&destination).ok();
@@ -128,7 +128,7 @@ fn selector(args: &BackupArgs) -> Selector {
 }
 
 /// Records at the destination that the server has none of the selected collections, if that is why the backup fails.
-async fn record_deletion(
+async fn record_if_collections_deleted(
     session: &Session,
     ends: &Connections,
     args: &BackupArgs,
@@ -144,7 +144,7 @@ async fn record_deletion(
             selector: selector(args),
             cluster: archive.cluster_label.clone().unwrap_or(address),
             destination,
-            writing: Writing {
+            writing: StorageWriteOptions {
                 is_group_readable: archive.group_readable,
                 is_append_only,
             },
@@ -155,13 +155,13 @@ async fn record_deletion(
 
 /// The folder that the backup writes to: that of `--output`, or a temporary one if the archive goes into a pipe.
 async fn open_destination(
-    run: &Run,
+    run: &CommandContext,
     args: &BackupArgs,
     archive: &ArchiveFlags,
     session: &Session,
 ) -> Result<PathBuf> {
     let destination = if archive.is_piped() {
-        refuse_piped_access(args.with_access)?;
+        refuse_access_flag_with_pipe(args.with_access)?;
         run.refuse_pipe_with_checkpoint()?;
         run.folder_for_stdout_archive(session).await?
     } else {
@@ -180,7 +180,7 @@ async fn open_destination(
 /// Sets the `options` of one collection that follow directly from the flags and the profile.
 fn apply_flags(
     options: BackupOptions,
-    run: &Run,
+    run: &CommandContext,
     args: &BackupArgs,
     archive: &ArchiveFlags,
 ) -> BackupOptions {
@@ -192,8 +192,8 @@ fn apply_flags(
     };
     let activates = args.activate_tenants || activate_every.is_some();
     BackupOptions {
-        format: format(archive),
-        codec: codec(archive),
+        format: archive_format_from_flags(archive),
+        codec: codec_from_flags(archive),
         schema_only: args.schema_only,
         verify: args.verify,
         skip_vectors: args.selection.skip_vectors,
@@ -220,7 +220,7 @@ fn apply_flags(
 }
 
 /// Tags alone are no rule of retention for a backup, so they are dropped with a warning.
-fn drop_unused_keep_tags(run: &Run, archive: &mut ArchiveFlags) {
+fn drop_unused_keep_tags(run: &CommandContext, archive: &mut ArchiveFlags) {
     if archive.keep_last.is_some() || run.from_profile.periods != KeptPeriods::default() {
         return;
     }
@@ -237,8 +237,8 @@ fn drop_unused_keep_tags(run: &Run, archive: &mut ArchiveFlags) {
 
 /// Deletes the records of old jobs. A job that cannot be removed stays without a warning; `status` and `jobs prune`
 /// report it.
-fn prune_jobs(run: &Run, older_than: Duration) -> Result<()> {
-    let state = run.jobs()?;
+fn prune_jobs(run: &CommandContext, older_than: Duration) -> Result<()> {
+    let state = run.read_only_state_dir()?;
     commands::prune_jobs(&state, older_than, false)?;
     if let Some(checkpoint) = state.checkpoint() {
         commands::delete_jobless_logs(checkpoint)?;
@@ -261,7 +261,7 @@ fn refuse_pipe_or_json(archive: &ArchiveFlags, what: &str) -> Result<()> {
         Some(FormatArg::Json) => "leave --format out, or pass --format jsonl or --format parquet",
         _ => return Ok(()),
     };
-    Err(refused(format!("{what} is a folder, not a document")).with_hint(hint))
+    Err(usage_error_nothing_changed(format!("{what} is a folder, not a document")).with_hint(hint))
 }
 
 /// How inactive tenants are treated, according to `--activate-tenants` and `--skip-inactive`.
@@ -273,7 +273,7 @@ pub(super) fn inactive_tenant_policy(activate_tenants: bool, skip_inactive: bool
     }
 }
 
-fn format(archive: &ArchiveFlags) -> Format {
+fn archive_format_from_flags(archive: &ArchiveFlags) -> Format {
     match archive.chosen_format() {
         FormatArg::Json => Format::Json,
         FormatArg::Jsonl => Format::Jsonl,
@@ -281,7 +281,7 @@ fn format(archive: &ArchiveFlags) -> Format {
     }
 }
 
-fn codec(archive: &ArchiveFlags) -> Codec {
+fn codec_from_flags(archive: &ArchiveFlags) -> Codec {
     match archive.chosen_compression() {
         Compression::None => Codec::None,
         Compression::Gzip => Codec::Gzip,

@@ -5,12 +5,12 @@ mod freshness;
 mod listing;
 mod rows;
 
-use super::{Done, Run, drill, keys, runs};
+use super::{CommandContext, CommandOutcome, drill, keys, runs};
 use crate::cli::flags::backups::{BackupsCommand, ScopeArgs, destination};
 use crate::commands::Scope;
 use crate::error::Result;
 
-pub(super) async fn run(run: &Run, command: &BackupsCommand) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, command: &BackupsCommand) -> Result<CommandOutcome> {
     match command {
         BackupsCommand::Ls(args) if args.runs => {
             runs::list(run, destination(&args.scope.from)?, scope(&args.scope)).await

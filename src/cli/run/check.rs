@@ -12,7 +12,7 @@ use crate::cli::run::backup::inactive_tenant_policy;
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::choose_collections;
-use crate::cli::run::{Done, Run, unfinished_job_policy};
+use crate::cli::run::{CommandContext, CommandOutcome, unfinished_job_policy};
 use crate::commands::request::{CheckOptions, LeftOut, Work};
 use crate::commands::{self, CheckReport, Miss, Outcome, Server, Session};
 use crate::count::{counted, grouped};
@@ -23,7 +23,7 @@ use crate::model::Selector;
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::Index;
 
-pub(super) async fn run(run: &Run, args: &CheckArgs) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, args: &CheckArgs) -> Result<CommandOutcome> {
     let mut limits =
         Limits::default().retry_for((!args.retry_for.is_zero()).then_some(args.retry_for));
     replace_nodes(&mut limits.replicas.node_urls, &args.node_url)?;
@@ -55,9 +55,9 @@ fn with_hint_for_archive(error: Error, names: &[String]) -> Error {
     }
 }
 
-async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
+async fn repair(run: &CommandContext, args: &CheckArgs, limits: Limits) -> Result<CommandOutcome> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
-    let mut session = limits.session_with_limits(&run.changing_session()?);
+    let mut session = limits.session_with_limits(&run.session_for_changes_without_job()?);
     session.unfinished = unfinished_job_policy(&ResumeArgs {
         resume: args.resume,
         restart: args.restart,
@@ -65,15 +65,15 @@ async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     });
     session.is_moved = args.moved;
     run.fail_fast_if_interactive(&mut session);
-    let (all, unmatched) = options(&session, &ends, args).await?;
+    let (all, unmatched) = options_per_chosen_collection(&session, &ends, args).await?;
     let mut request = Request::new(Work::Repair(all), limits);
     request.left_out = unmatched;
     request.is_forced = args.force;
     request.selector = Some(selector(args));
-    run.carry_out(&session, &ends, request).await
+    run.run_new_request(&session, &ends, request).await
 }
 
-async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
+async fn check(run: &CommandContext, args: &CheckArgs, limits: Limits) -> Result<CommandOutcome> {
     let ends = Connections::to(run.connect(Purpose::Read)?);
     let session = limits.session_with_limits(&run.read_only_session()?);
     let server = Server {
@@ -84,7 +84,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let mut unfindable = 0;
     let mut verdict = Verdict::Complete;
     let mut damaged = Vec::new();
-    let (all, unmatched) = options(&session, &ends, args).await?;
+    let (all, unmatched) = options_per_chosen_collection(&session, &ends, args).await?;
     for pattern in unmatched {
         outcomes.add_job_result(&*run.screen, &pattern.subject, Err(pattern.to_error()));
     }
@@ -94,7 +94,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
         let is_json = run.line.output.json;
         let on_miss = |miss: &Miss| {
             if is_json {
-                screen.data_of("unfindable", String::new, miss_line(name, miss))?;
+                screen.data_of("unfindable", String::new, index_miss_as_json(name, miss))?;
             }
             Ok(())
         };
@@ -133,7 +133,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
 }
 
 /// The options for each chosen collection, and the patterns that match none.
-async fn options(
+async fn options_per_chosen_collection(
     session: &Session,
     ends: &Connections,
     args: &CheckArgs,
@@ -148,7 +148,7 @@ async fn options(
     Ok((all, chosen.unmatched))
 }
 
-fn miss_line(collection: &str, miss: &Miss) -> serde_json::Value {
+fn index_miss_as_json(collection: &str, miss: &Miss) -> serde_json::Value {
     let key = &miss.key;
     let (index, name) = match &miss.index {
         Index::Vector(name) => ("vector", Some(name).filter(|it| !it.is_empty())),
@@ -158,7 +158,7 @@ fn miss_line(collection: &str, miss: &Miss) -> serde_json::Value {
     json!({"collection": collection, "tenant": key.tenant.name(), "id": key.id.to_string(), "index": index, "name": name, "is_indexed": miss.is_cut_off})
 }
 
-fn print_check_report(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
+fn print_check_report(run: &CommandContext, name: &str, report: &CheckReport) -> Result<()> {
     let notes = report.describe_gaps_and_causes();
     let without_vector = Vec::from_iter(report.describe_missing_vectors());
     let members = json!({

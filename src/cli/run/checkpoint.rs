@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{Command, CommandLine, Environment};
-use crate::cli::run::{Run, connect, signals, waiting};
+use crate::cli::run::{CommandContext, connect, signals, waiting};
 use crate::cli::screen::{Screen, Streams};
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::{self, JobOrRun};
 use crate::engine::Context;
 use crate::error::{Error, Result};
@@ -19,19 +19,19 @@ use crate::sync::Mutex;
 
 /// Where the jobs of a command are: in the state directory, or at a checkpoint.
 #[derive(Clone, Default)]
-pub(super) struct JobPlace(
+pub(super) struct JobStateLocation(
     pub Option<Arc<Checkpoint>>,
-    /// The error with which [`JobPlace::fetch_early`] has stopped waiting. It ends the command.
+    /// The error with which [`JobStateLocation::fetch_jobs_before_screen_opens`] has stopped waiting. It ends the command.
     Arc<Mutex<Option<Error>>>,
 );
 
-impl JobPlace {
+impl JobStateLocation {
     /// Opens the checkpoint that the command line names, if any. Sends no request.
     pub fn open(line: &CommandLine, environment: &Environment) -> Result<Self> {
         let home = connect::state_dir(&line.globals, environment);
         let home = home.inspect(|it| StateDir::inherit_directory_owner(it));
-        let Some(typed) = line.command.checkpoint() else {
-            return Ok(JobPlace::default());
+        let Some(typed) = line.command.checkpoint_location() else {
+            return Ok(JobStateLocation::default());
         };
         let place = commands::absolute_path(&destination(typed)?)?;
         let home = home?;
@@ -41,13 +41,13 @@ impl JobPlace {
             home.join("scratch")
         };
         let opened = Checkpoint::open(place.as_ref(), &home, &scratch);
-        let place = JobPlace(Some(opened?), Arc::default());
-        place.use_key(line, None)?;
+        let place = JobStateLocation(Some(opened?), Arc::default());
+        place.set_checkpoint_key(line, None)?;
         Ok(place)
     }
 
     /// Gives the checkpoint the typed index key, or else that of the profile.
-    pub fn use_key(&self, line: &CommandLine, of_profile: Option<&Path>) -> Result<()> {
+    pub fn set_checkpoint_key(&self, line: &CommandLine, of_profile: Option<&Path>) -> Result<()> {
         let Some(checkpoint) = &self.0 else {
             return Ok(());
         };
@@ -67,8 +67,8 @@ impl JobPlace {
         }
     }
 
-    /// As [`JobPlace::fetch`], before the command has its screen, whose settings the job may have recorded.
-    pub fn fetch_early(&self, line: &CommandLine) -> Result<Vec<Error>> {
+    /// As [`JobStateLocation::fetch_jobs_from_checkpoint`], before the command has its screen, whose settings the job may have recorded.
+    pub fn fetch_jobs_before_screen_opens(&self, line: &CommandLine) -> Result<Vec<Error>> {
         if self.0.is_none() {
             return Ok(Vec::new());
         }
@@ -77,7 +77,7 @@ impl JobPlace {
         settings.log_file.take_if(|it| it.exists() && !it.is_file());
         let streams = Streams::of_process(settings.color);
         let screen = Arc::new(Screen::open(settings, streams)?);
-        let fetched = self.fetch(line, &screen);
+        let fetched = self.fetch_jobs_from_checkpoint(line, &screen);
         screen.end_attempts(fetched.as_ref().err());
         fetched.map_err(|error| {
             let copy = Error::new(error.kind(), error.message());
@@ -88,17 +88,21 @@ impl JobPlace {
 
     /// Fetches the jobs that the command may need from the checkpoint. Returns the errors of unreadable jobs, unless
     /// the command names one of those jobs.
-    fn fetch(&self, line: &CommandLine, screen: &Arc<Screen>) -> Result<Vec<Error>> {
+    fn fetch_jobs_from_checkpoint(
+        &self,
+        line: &CommandLine,
+        screen: &Arc<Screen>,
+    ) -> Result<Vec<Error>> {
         let Some(checkpoint) = &self.0 else {
             return Ok(Vec::new());
         };
         self.1.lock().take().map_or(Ok(()), Err)?;
-        if let Some(tuning) = waiting::tuning_before_job(line) {
+        if let Some(tuning) = waiting::tuning_if_unattended(line) {
             let policy = Policy {
                 patience: tuning.patience(),
                 ..Policy::default()
             };
-            let stop = signals::new_stop(None)?;
+            let stop = signals::register_stop_handle(None)?;
             let context = Context::new(screen.clone(), policy, stop, tuning.tuning());
             checkpoint.set_retry_policy(&context.policy)?;
         }
@@ -132,22 +136,25 @@ impl JobPlace {
     }
 }
 
-impl Run {
+impl CommandContext {
     /// Opens the state directory for reading jobs.
-    pub(super) fn jobs(&self) -> Result<StateDir> {
+    pub(super) fn read_only_state_dir(&self) -> Result<StateDir> {
         Ok(StateDir::look(&self.state_dir()?).with_checkpoint(self.place.0.clone()))
     }
 
     /// The jobs, each partitioned one with what its shares have done.
-    pub(super) fn jobs_with_shares(&self) -> Result<StateDir> {
+    pub(super) fn state_dir_with_partition_progress(&self) -> Result<StateDir> {
         if let Some(checkpoint) = &self.place.0 {
             commands::sum_up_share_progress(checkpoint, None, Duration::ZERO)?;
         }
-        self.jobs()
+        self.read_only_state_dir()
     }
 
     pub(super) fn fetch_jobs(&self) -> Result<()> {
-        for error in self.place.fetch(&self.line, &self.screen)? {
+        for error in self
+            .place
+            .fetch_jobs_from_checkpoint(&self.line, &self.screen)?
+        {
             self.screen.warn(&error.to_string());
         }
         Ok(())
@@ -160,7 +167,7 @@ impl Run {
         }
         let message =
             "--checkpoint excludes a pipe, because no other process could continue with it";
-        Err(refused(message)
+        Err(usage_error_nothing_changed(message)
             .with_hint("name a folder or a bucket for the archive, or leave --checkpoint out"))
     }
 }

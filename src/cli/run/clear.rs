@@ -9,8 +9,8 @@ use crate::cli::flags::clear::{ClearArgs, ClearMethod as MethodArg};
 use crate::cli::flags::collections::RmArgs;
 use crate::cli::protect::refuse_protected;
 use crate::cli::run::request::Connections;
-use crate::cli::run::{Done, Run};
-use crate::cli::usage::refused;
+use crate::cli::run::{CommandContext, CommandOutcome};
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::EncryptTo;
 use crate::commands::{ClearInactive, ClearMethod, Unfinished};
 use crate::error::{Kind, Result};
@@ -18,22 +18,23 @@ use crate::model::{CollectionName, is_pattern};
 use crate::printed;
 
 /// The backup of `--backup-to`.
-pub(super) struct BackupFirst {
+pub(super) struct BackupBeforeDeletion {
     pub backup_to: Option<PathBuf>,
     pub encrypt_to: Option<EncryptTo>,
     pub is_append_only: bool,
 }
 
-impl BackupFirst {
-    pub fn of(run: &Run, backup_to: Option<PathBuf>, append_only: bool) -> Result<Self> {
+impl BackupBeforeDeletion {
+    pub fn of(run: &CommandContext, backup_to: Option<PathBuf>, append_only: bool) -> Result<Self> {
         let encrypt_to = backup_to.as_ref().map(|_| run.encrypt_to());
         let encrypt_to = encrypt_to.transpose()?.flatten();
         if encrypt_to.is_some() && !keyring::has_secrets() {
             let message =
                 "nothing is deleted on the strength of an archive that was never decrypted";
-            return Err(refused(message).with_hint("pass the private key with --decrypt-with"));
+            return Err(usage_error_nothing_changed(message)
+                .with_hint("pass the private key with --decrypt-with"));
         }
-        Ok(BackupFirst {
+        Ok(BackupBeforeDeletion {
             is_append_only: backup_to.is_some() && (append_only || run.profile()?.append_only),
             backup_to,
             encrypt_to,
@@ -41,16 +42,16 @@ impl BackupFirst {
     }
 }
 
-pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, args: &ClearArgs) -> Result<CommandOutcome> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
     let names = refuse_if_protected(&args.names, &ends.main.protect)?;
-    let mut session = run.session(&args.job.tuning, &args.resume)?;
+    let mut session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     run.fail_fast_if_interactive(&mut session);
-    let BackupFirst {
+    let BackupBeforeDeletion {
         backup_to,
         encrypt_to,
         is_append_only,
-    } = BackupFirst::of(run, args.backup_folder()?, args.append_only)?;
+    } = BackupBeforeDeletion::of(run, args.backup_folder()?, args.append_only)?;
     let options = |name| ClearOptions {
         delete_schema: args.delete_schema,
         method: match args.method {
@@ -68,15 +69,15 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
         block_writes: args.block_writes,
         ..ClearOptions::new(name)
     };
-    let limits = run.limits(&args.job, Limits::default())?;
+    let limits = run.override_limits_with_flags(&args.job, Limits::default())?;
     let mut request = Request::clear(names.into_iter().map(options)).limits(limits);
     request.is_forced = args.force;
-    run.carry_out(&session, &ends, request).await
+    run.run_new_request(&session, &ends, request).await
 }
 
-pub(super) async fn remove(run: &Run, args: &RmArgs) -> Result<Done> {
+pub(super) async fn remove(run: &CommandContext, args: &RmArgs) -> Result<CommandOutcome> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
-    let mut session = run.changing_session()?;
+    let mut session = run.session_for_changes_without_job()?;
     // `rm` has no --resume and no --restart: it always continues an interrupted deletion.
     session.unfinished = Unfinished::Resume;
     run.fail_fast_if_interactive(&mut session);
@@ -95,7 +96,7 @@ pub(super) async fn remove(run: &Run, args: &RmArgs) -> Result<Done> {
         .retry_for(session.policy.patience);
     let mut request = Request::clear(names.into_iter().map(options)).limits(limits);
     request.is_forced = args.force;
-    let mut done = run.carry_out(&session, &ends, request).await?;
+    let mut done = run.run_new_request(&session, &ends, request).await?;
     done.error = done.error.map(|error| match error.kind() {
         Kind::Mismatch => error.with_hint(format!(
             "find the unfinished job with `{}`, then run `{}` or `{}`",
@@ -113,7 +114,7 @@ fn refuse_if_protected(names: &[String], protect: &[String]) -> Result<Vec<Colle
     let check = |name: &String| {
         if is_pattern(name) {
             let message = format!("`{name}` is a pattern, and deletions take only names");
-            return Err(refused(message).with_hint(format!(
+            return Err(usage_error_nothing_changed(message).with_hint(format!(
                 "deletions take no pattern; list the matches with `{}`, then pass their names, or a file with them as @FILE",
                 printed::col_ls().operands([name.clone()])
             )));

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 
 use super::super::config::Purpose;
 use super::ends::{copy, diff, verify};
-use super::{Done, Run, backup, check, clear, restore, restore_all, same_selection};
+use super::{
+    CommandContext, CommandOutcome, backup, check, clear, restore, restore_all, same_selection,
+};
 use crate::cli::flags::collections::{ColCommand, CreateArgs, LsArgs, ShowArgs};
 use crate::cli::render::render_plan;
 use crate::commands;
@@ -16,7 +18,7 @@ use crate::model::is_meant;
 use crate::model::{CollectionName, Definition};
 use crate::storage::Destination;
 
-pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, command: &ColCommand) -> Result<CommandOutcome> {
     match command {
         ColCommand::Ls(args) => list(run, args).await,
         ColCommand::Show(args) => show(run, args).await,
@@ -39,7 +41,7 @@ pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
     }
 }
 
-/// The columns of `col ls -v`, and the members of `col ls --json`.
+/// The columns of `col ls -v`. Without `-v`, only the first four are shown.
 const COLUMNS: [&str; 6] = [
     "collection",
     "objects",
@@ -84,7 +86,7 @@ fn collection_row_cells(details: &commands::CollectionDetails, is_json: bool) ->
     ]
 }
 
-async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
+async fn list(run: &CommandContext, args: &LsArgs) -> Result<CommandOutcome> {
     let connection = run.connect(Purpose::Read)?.connection;
     let session = run.read_only_session()?;
     let (rows, names) =
@@ -108,7 +110,7 @@ async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
         run.print_rows("collection", columns, rows)?;
     }
     match missing {
-        None => Ok(Done::default()),
+        None => Ok(CommandOutcome::default()),
         Some(name) => Err(Error::new(
             Kind::NotFound,
             format!("there is no collection `{name}` at {}", connection.url),
@@ -117,7 +119,7 @@ async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
     }
 }
 
-async fn show(run: &Run, args: &ShowArgs) -> Result<Done> {
+async fn show(run: &CommandContext, args: &ShowArgs) -> Result<CommandOutcome> {
     let connection = run.connect(Purpose::Read)?.connection;
     let session = run.read_only_session()?;
     for name in &args.names {
@@ -137,11 +139,11 @@ async fn show(run: &Run, args: &ShowArgs) -> Result<Done> {
             stderr.line(&render_plan(&summary, stderr.paint()));
         }
     }
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// A definition without properties.
-fn definition_of(name: &CollectionName, args: &CreateArgs) -> Result<Definition> {
+fn definition_from_flags(name: &CollectionName, args: &CreateArgs) -> Result<Definition> {
     let mut definition =
         json!({"class": name.as_str(), "vectorizer": args.vectorizer.as_deref().unwrap_or("none")});
     if let Some(factor) = args.replication_factor {
@@ -153,9 +155,9 @@ fn definition_of(name: &CollectionName, args: &CreateArgs) -> Result<Definition>
     Definition::parse(definition.to_string())
 }
 
-async fn create(run: &Run, args: &CreateArgs) -> Result<Done> {
+async fn create(run: &CommandContext, args: &CreateArgs) -> Result<CommandOutcome> {
     let connection = run.connect(Purpose::Write)?.connection;
-    let session = run.changing_session()?;
+    let session = run.session_for_changes_without_job()?;
     let name = args
         .name
         .as_deref()
@@ -164,14 +166,14 @@ async fn create(run: &Run, args: &CreateArgs) -> Result<Done> {
     if args.file.is_empty()
         && let Some(name) = &name
     {
-        let wanted = definition_of(name, args)?;
+        let wanted = definition_from_flags(name, args)?;
         commands::create_from_schema(&session, &connection, wanted, None).await?;
-        return Ok(Done::default());
+        return Ok(CommandOutcome::default());
     }
     let source = Destination::parse(&args.file)?;
     let word = source.path().display().to_string();
     let found = run.find_archives(&[word], args.from.as_deref()).await?;
     let source = found.first().map_or(source.path(), Path::new);
     commands::create_collection(&session, &connection, source, name).await?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }

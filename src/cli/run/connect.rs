@@ -10,14 +10,16 @@ use super::super::config::{
 };
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
-use crate::cli::flags::{Environment, Globals};
-use crate::cli::usage::refused;
+use crate::cli::flags::{Environment, GlobalConnectionFlags};
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::Result;
 use crate::journal::{Reached, StoreKind};
-use crate::weaviate::{CHECK_GRPC_URL_HINT, Connection, KEY_HINT, PASS_GRPC_URL_HINT, TOKEN_FLAG};
+use crate::weaviate::{
+    CHECK_GRPC_URL_HINT, Connection, KEY_HINT, PASS_GRPC_URL_HINT, TOKEN_FILE_HINT,
+};
 
 /// A connection with the origin of its address.
-pub(super) struct Connected {
+pub(super) struct ResolvedConnection {
     pub connection: Connection,
     /// The origin of the address, as text.
     pub origin: String,
@@ -29,13 +31,13 @@ pub(super) struct Connected {
     pub protect: Vec<String>,
     /// Warnings for the user, one sentence fragment each.
     pub warnings: Vec<String>,
-    /// The words with which hints name the settings of this server, by the usual words that they replace.
+    /// Maps the default wording of a hint to the wording that names the settings of this server.
     pub hints: BTreeMap<&'static str, String>,
 }
 
-impl Connected {
+impl ResolvedConnection {
     /// Lets hints name this profile as the place for the gRPC address.
-    fn advise_grpc_of_profile(&mut self, name: &str) {
+    fn point_grpc_hints_to_profile(&mut self, name: &str) {
         let setting = format!("`grpc_url` in profile `{name}`");
         self.hints
             .insert(PASS_GRPC_URL_HINT, format!("as {setting}"));
@@ -44,10 +46,10 @@ impl Connected {
     }
 
     /// Lets hints name the flags for the second end of a command.
-    fn advise_flags_of_target(&mut self) {
+    fn point_hints_to_target_flags(&mut self) {
         let hints = [
             (KEY_HINT, "pass a valid key with --target-api-key-file"),
-            (TOKEN_FLAG, "a token with --target-token-file"),
+            (TOKEN_FILE_HINT, "a token with --target-token-file"),
             (PASS_GRPC_URL_HINT, "with --target-grpc-url"),
             (CHECK_GRPC_URL_HINT, "check --target-grpc-url"),
         ];
@@ -57,7 +59,7 @@ impl Connected {
 
     /// Lets hints say where to set the gRPC address for one server of a copy that is resumed by its id. The commands of
     /// `jobs` take no address for a job with two servers.
-    pub fn advise_grpc_of_copy(&mut self, recorded: Option<&Reached>, flag: &str) {
+    pub fn set_resumed_copy_grpc_hints(&mut self, recorded: Option<&Reached>, flag: &str) {
         let is_of_profile = |it: &&Reached| {
             it.profile
                 .clone()
@@ -67,7 +69,7 @@ impl Connected {
             .filter(is_of_profile)
             .and_then(|it| it.profile.as_ref())
         {
-            Some(name) => self.advise_grpc_of_profile(name),
+            Some(name) => self.point_grpc_hints_to_profile(name),
             None => {
                 let words =
                     format!("as {flag} when you run `elysiactl col copy` again with --resume");
@@ -79,23 +81,29 @@ impl Connected {
 
 /// The connection for a command with this purpose, which the profile may forbid. `job` is the resumed job, if any.
 pub(super) fn connect(
-    globals: &Globals,
+    globals: &GlobalConnectionFlags,
     environment: &Environment,
     purpose: Purpose,
     job: Option<&OfJob>,
-) -> Result<Connected> {
-    connected(settings(globals, environment, purpose, job)?, environment)
+) -> Result<ResolvedConnection> {
+    connect_with_settings(
+        resolve_settings(globals, environment, purpose, job)?,
+        environment,
+    )
 }
 
 /// The connection for a command that only reads, if it needs no question and no message. A key that comes from a command
 /// may need a passphrase.
-pub(super) fn connect_quietly(globals: &Globals, environment: &Environment) -> Option<Connection> {
-    let settings = settings(globals, environment, Purpose::Read, None).ok()?;
+pub(super) fn connect_without_prompting(
+    globals: &GlobalConnectionFlags,
+    environment: &Environment,
+) -> Option<Connection> {
+    let settings = resolve_settings(globals, environment, Purpose::Read, None).ok()?;
     let key = settings.credential.as_ref().map(|key| &key.value);
     if matches!(key, Some(Credential::Command(_))) {
         return None;
     }
-    connected(settings, environment)
+    connect_with_settings(settings, environment)
         .ok()
         .map(|found| found.connection)
 }
@@ -121,8 +129,11 @@ fn key_hint(settings: &Settings, environment: &Environment) -> String {
     }
 }
 
-fn connected(settings: Settings, environment: &Environment) -> Result<Connected> {
-    Ok(Connected {
+fn connect_with_settings(
+    settings: Settings,
+    environment: &Environment,
+) -> Result<ResolvedConnection> {
+    Ok(ResolvedConnection {
         hints: BTreeMap::from([(KEY_HINT, key_hint(&settings, environment))]),
         reached: settings.reached(),
         connection: settings.connect()?,
@@ -135,7 +146,7 @@ fn connected(settings: Settings, environment: &Environment) -> Result<Connected>
 
 /// The connection to one of two ends. If a profile is given in front of the name, or `--target-url`, it
 /// decides the server and its key; other flags and the environment are about another server and are ignored.
-pub(super) struct NamedServer<'a> {
+pub(super) struct ServerChoice<'a> {
     /// The profile in front of the name.
     pub profile: Option<&'a str>,
     /// The flags about the server of the second end; without any for the first.
@@ -145,8 +156,12 @@ pub(super) struct NamedServer<'a> {
     pub purpose: Purpose,
 }
 
-impl NamedServer<'_> {
-    pub fn connect(&self, globals: &Globals, environment: &Environment) -> Result<Connected> {
+impl ServerChoice<'_> {
+    pub fn connect(
+        &self,
+        globals: &GlobalConnectionFlags,
+        environment: &Environment,
+    ) -> Result<ResolvedConnection> {
         let mut globals = globals.clone();
         let mut environment = environment.clone();
         let target = self.target;
@@ -154,7 +169,7 @@ impl NamedServer<'_> {
             environment = environment
                 .without_server()
                 .without(|name| name == "ELYSIACTL_URL");
-            forget_server(&mut globals);
+            clear_server_flags(&mut globals);
         }
         let args = &mut globals.connection;
         if let Some(profile) = self.profile {
@@ -183,12 +198,12 @@ impl NamedServer<'_> {
         }
         let mut connected = connect(&globals, &environment, self.purpose, None)?;
         if let Some(profile) = self.profile {
-            connected.advise_grpc_of_profile(profile);
+            connected.point_grpc_hints_to_profile(profile);
         } else if target.target_url.is_some() {
-            connected.advise_flags_of_target();
+            connected.point_hints_to_target_flags();
         }
         match (self.profile, connected.is_default) {
-            (Some(profile), true) => Err(refused(format!(
+            (Some(profile), true) => Err(usage_error_nothing_changed(format!(
                 "profile `{profile}` has no `url`, so it names no server"
             ))
             .with_hint(format!(
@@ -212,7 +227,7 @@ const SERVER_FLAGS: [&str; 8] = [
 ];
 
 /// Clears the flags that are about one server, because a key must not be sent to a server that it does not belong to.
-fn forget_server(globals: &mut Globals) {
+fn clear_server_flags(globals: &mut GlobalConnectionFlags) {
     for flag in SERVER_FLAGS {
         globals.variables.remove(flag);
     }
@@ -228,7 +243,7 @@ fn forget_server(globals: &mut Globals) {
 }
 
 /// The first typed flag that is about a server.
-pub(super) fn typed_server_flag(globals: &Globals) -> Option<&'static str> {
+pub(super) fn typed_server_flag(globals: &GlobalConnectionFlags) -> Option<&'static str> {
     let args = &globals.connection;
     let is_given = [
         args.url.is_some(),
@@ -247,8 +262,8 @@ pub(super) fn typed_server_flag(globals: &Globals) -> Option<&'static str> {
     typed.map(|(flag, _)| flag).next()
 }
 
-pub(super) fn settings(
-    globals: &Globals,
+pub(super) fn resolve_settings(
+    globals: &GlobalConnectionFlags,
     environment: &Environment,
     purpose: Purpose,
     job: Option<&OfJob>,
@@ -263,7 +278,10 @@ pub(super) fn settings(
     })
 }
 
-fn state_dir_with_origin(globals: &Globals, environment: &Environment) -> Result<Sourced<PathBuf>> {
+fn state_dir_with_origin(
+    globals: &GlobalConnectionFlags,
+    environment: &Environment,
+) -> Result<Sourced<PathBuf>> {
     let origin = match globals.variables.get("state-dir") {
         Some(variable) => Origin::Environment(variable.clone()),
         None => Origin::Flag("state-dir"),
@@ -272,12 +290,18 @@ fn state_dir_with_origin(globals: &Globals, environment: &Environment) -> Result
 }
 
 /// The state directory.
-pub(super) fn state_dir(globals: &Globals, environment: &Environment) -> Result<PathBuf> {
+pub(super) fn state_dir(
+    globals: &GlobalConnectionFlags,
+    environment: &Environment,
+) -> Result<PathBuf> {
     state_dir_with_origin(globals, environment).map(|found| found.value)
 }
 
 /// The state directory, if a flag or a variable has chosen it. Another shell finds the default by itself.
-pub(super) fn chosen_state_dir(globals: &Globals, environment: &Environment) -> Option<PathBuf> {
+pub(super) fn chosen_state_dir(
+    globals: &GlobalConnectionFlags,
+    environment: &Environment,
+) -> Option<PathBuf> {
     let found = state_dir_with_origin(globals, environment).ok()?;
     (found.origin != Origin::Default)
         .then(|| std::path::absolute(&found.value).unwrap_or(found.value))
@@ -291,12 +315,12 @@ pub(super) fn journal_store(environment: &Environment) -> Result<StoreKind> {
 }
 
 /// Every setting with its value and origin, without secrets.
-pub(super) fn show(
-    globals: &Globals,
+pub(super) fn setting_rows_with_origins(
+    globals: &GlobalConnectionFlags,
     environment: &Environment,
     profile: &ProfileSettings,
 ) -> Result<Vec<Vec<String>>> {
-    let settings = settings(globals, environment, Purpose::Read, None)?;
+    let settings = resolve_settings(globals, environment, Purpose::Read, None)?;
     let mut rows = config::settings_rows(
         &settings,
         state_dir_with_origin(globals, environment).ok().as_ref(),

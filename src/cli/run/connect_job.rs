@@ -11,10 +11,10 @@ use secrecy::SecretString;
 use super::super::config::address::Address;
 use super::super::config::secrets::Header;
 use super::super::config::{KeyScope, OfJob, Purpose};
-use super::connect::{self, Connected};
+use super::connect::{self, ResolvedConnection};
 use crate::cli::flags::globals::HeaderArg;
-use crate::cli::flags::{Environment, Globals};
-use crate::cli::usage::refused;
+use crate::cli::flags::{Environment, GlobalConnectionFlags};
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::Endpoint;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{KeyFrom, Reached};
@@ -33,12 +33,12 @@ const RECORDED_FLAGS: [&str; 9] = [
 ];
 
 pub(super) fn connect(
-    globals: &Globals,
+    globals: &GlobalConnectionFlags,
     environment: &Environment,
     job: &Endpoint,
     purpose: Purpose,
-) -> Result<Connected> {
-    let mut run = Reconnection {
+) -> Result<ResolvedConnection> {
+    let mut run = JobConnectionSettings {
         globals: globals.clone(),
         environment: environment.clone(),
         job: OfJob {
@@ -56,17 +56,17 @@ pub(super) fn connect(
     connect::connect(&run.globals, &run.environment, purpose, Some(&run.job))
 }
 
-struct Reconnection {
-    globals: Globals,
+struct JobConnectionSettings {
+    globals: GlobalConnectionFlags,
     environment: Environment,
     job: OfJob,
 }
 
-impl Reconnection {
+impl JobConnectionSettings {
     fn use_recorded_connection(&mut self, reached: &Reached) -> Result<()> {
         // Checked before the flags from the environment are removed.
         let allowed = KeyScope::at(&self.environment, &reached.url)?;
-        let headers_of_environment = self.forget_variables();
+        let headers_of_environment = self.clear_flags_set_by_environment();
         self.use_recorded_profile(reached)?;
         let is_moved = self.use_recorded_address(reached)?;
         if self.globals.connection.ca_cert.is_none() {
@@ -92,7 +92,7 @@ impl Reconnection {
     }
 
     /// Removes flags that were set by variables. Returns the headers among them.
-    fn forget_variables(&mut self) -> Option<Vec<HeaderArg>> {
+    fn clear_flags_set_by_environment(&mut self) -> Option<Vec<HeaderArg>> {
         let mut headers = None;
         for flag in RECORDED_FLAGS {
             if self.globals.variables.remove(flag).is_none() {
@@ -200,7 +200,7 @@ impl Reconnection {
             None => "which is not set",
             Some(_) => "which now belongs to another server",
         };
-        refused(format!(
+        usage_error_nothing_changed(format!(
             "job {} needs the key in `{name}`, {why}",
             self.job.id
         ))
@@ -235,7 +235,7 @@ impl Reconnection {
             match of_environment.iter().find(named) {
                 Some(header) => known.push(header.clone()),
                 None => {
-                    return Err(refused(format!(
+                    return Err(usage_error_nothing_changed(format!(
                         "job {} needs the header `{}`, whose value is not stored",
                         self.job.id, kept.name
                     ))

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Run;
+use super::CommandContext;
 use crate::cli::config::profile::ProfileSettings;
 use crate::cli::flags::{Environment, env_file};
 use crate::commands::quoted;
@@ -24,13 +24,16 @@ const LONGEST_COMMAND: usize = 998;
 
 /// The crontab lines for the status check and the backup. Both commands are silent when all is well, so cron sends mail
 /// only about problems.
-pub(super) struct Lines {
+pub(super) struct CrontabLines {
     pub status: String,
     pub backup: String,
 }
 
 /// The lines for a backup with this profile every night, and for a check every morning.
-pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
+pub(super) fn build_crontab_lines(
+    run: &CommandContext,
+    profile: &ProfileSettings,
+) -> Result<CrontabLines> {
     let flags = [
         run.profile_flags(),
         run.flags_to_repeat("transport timeout"),
@@ -52,21 +55,21 @@ pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
             "the line is too long for cron; put each of its variables on a line of its own above it",
         );
     }
-    Ok(Lines {
+    Ok(CrontabLines {
         status: format!("30 8 * * * {status}"),
         backup: format!("30 2 * * * {backup}"),
     })
 }
 
 /// Warns that the backup needs something from the variables of this shell.
-pub(super) fn warn_of_shell_dependency(run: &Run, needed: &str) {
+pub(super) fn warn_of_shell_dependency(run: &CommandContext, needed: &str) {
     run.screen.warn(&format!(
         "the scheduled backup needs {needed}, and cron has none of this shell's variables; --env-file reads them from a file"
     ));
 }
 
 /// The `NAME=VALUE` assignments that a crontab line needs, each followed by a space.
-fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
+fn variable_assignments(run: &CommandContext, profile: &ProfileSettings) -> String {
     let environment = &run.environment;
     let of_shell = |name| Some((name, env_file::variable_from_shell(environment, name)?));
     let mut all = Vec::new();
@@ -74,7 +77,7 @@ fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
         all.push((name, value.to_owned()));
     }
     for (name, value) in CERTIFICATE_VARIABLES.into_iter().filter_map(of_shell) {
-        all.push((name, join_path_list(absolute_paths(value))));
+        all.push((name, join_path_list(split_into_absolute_paths(value))));
     }
     for (name, value) in PROXY_VARIABLES.split(' ').filter_map(of_shell) {
         if value.contains('@') {
@@ -96,14 +99,14 @@ fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
     if let Some(folders) = environment.get("PATH")
         && commands.iter().any(|it| it.is_some())
     {
-        all.push(("PATH", join_path_list(absolute_paths(folders))));
+        all.push(("PATH", join_path_list(split_into_absolute_paths(folders))));
     }
     let assignment = |(name, value): (&str, String)| format!("{name}={} ", quoted(&value));
     all.into_iter().map(assignment).collect()
 }
 
 /// The paths of a list with colons, each once.
-fn absolute_paths(list: &str) -> Vec<PathBuf> {
+fn split_into_absolute_paths(list: &str) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for path in list.split(':').flat_map(std::path::absolute) {
         if !paths.contains(&path) {
@@ -125,7 +128,7 @@ fn invoked_program_path(environment: &Environment) -> Result<PathBuf> {
         .doing(|| "cannot find the path of elysiactl".to_owned())?;
     let typed = PathBuf::from(std::env::args_os().next().unwrap_or_default());
     let folders = if typed.parent() == Some(Path::new("")) {
-        absolute_paths(environment.get("PATH").unwrap_or_default())
+        split_into_absolute_paths(environment.get("PATH").unwrap_or_default())
     } else {
         // Only the shell knows the links on the way to the working directory.
         Vec::from_iter(

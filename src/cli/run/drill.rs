@@ -13,9 +13,9 @@ use crate::cli::config::Purpose;
 use crate::cli::flags::backups::{DrillArgs, destination};
 use crate::cli::flags::restore::split_archive_path;
 use crate::cli::numbers;
-use crate::cli::render::narrow_table::NarrowTable;
+use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::run::request::Connections;
-use crate::cli::run::{Done, Run};
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::request::{DrillSettings, Work};
 use crate::commands::{
     self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session,
@@ -26,7 +26,7 @@ use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
-pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<CommandOutcome> {
     let settings = DrillSettings {
         min_recall: args.min_recall,
         same_cluster: args.same_cluster,
@@ -81,21 +81,25 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
             latest(vec![name.to_string()], Vec::new())
         })
     });
-    let work = Work::Drill(groups.await.map_err(|error| match run.jobs() {
-        Ok(jobs) => {
-            let error = commands::mention_job_without_archive(&jobs, error);
-            commands::mention_stopped_drill(&jobs, error)
-        }
-        Err(_) => error,
-    })?);
+    let work = Work::Drill(
+        groups
+            .await
+            .map_err(|error| match run.read_only_state_dir() {
+                Ok(jobs) => {
+                    let error = commands::mention_job_without_archive(&jobs, error);
+                    commands::mention_stopped_drill(&jobs, error)
+                }
+                Err(_) => error,
+            })?,
+    );
     let mut request = Request::new(
         work,
         run.limits_with_tuning(&args.tuning, Limits::default()),
     );
     request.selector = Some(selector);
     let ends = Connections::to(run.connect(Purpose::Write)?);
-    let session = run.session(&args.tuning, &args.resume)?;
-    run.carry_out(&session, &ends, request).await
+    let session = run.session_for_jobs(&args.tuning, &args.resume)?;
+    run.run_new_request(&session, &ends, request).await
 }
 
 /// The error for a drill of another archive than the last complete one. A passed drill vouches for the recovery of a
@@ -110,9 +114,9 @@ fn older_archive_error(path: &Path) -> Error {
     Error::new(Kind::Usage, message).with_hint(format!("to try this archive, run `{restore}`"))
 }
 
-impl Run {
+impl CommandContext {
     /// Prints one row for each collection, and sets its metrics.
-    pub(super) fn show_drilled(&self, results: &[DrillResult]) -> Result<()> {
+    pub(super) fn report_drill_results(&self, results: &[DrillResult]) -> Result<()> {
         if let Some(metrics) = self.screen.metrics() {
             results.iter().for_each(|it| metrics.record_drill(&it.mark));
         }
@@ -135,7 +139,7 @@ impl Run {
             "recall@10",
             "result",
         ];
-        let table = NarrowTable {
+        let table = NarrowTableLayout {
             numbers: &[2, 3, 4],
             names: 1,
             // The name of an archive begins with that of its collection.
@@ -166,7 +170,7 @@ fn result_as_json(result: &DrillResult) -> Value {
     let vectors = result.vectors.iter().map(|it| {
         json!({"name": it.vector, "distance": it.distance, "searches": it.searched.len(), "recall": it.recall})
     });
-    let mut line = mark_as_json(Some(&result.mark));
+    let mut line = drill_record_as_json(Some(&result.mark));
     line["collection"] = result.mark.collection.as_str().into();
     line["objects"] = result.objects.into();
     line["vectors"] = vectors.collect();
@@ -182,7 +186,7 @@ fn result_label(mark: &DrillMark) -> &'static str {
 }
 
 /// A drill in the JSON of any command.
-pub(super) fn mark_as_json(mark: Option<&DrillMark>) -> Value {
+pub(super) fn drill_record_as_json(mark: Option<&DrillMark>) -> Value {
     let members = |mark: &DrillMark| {
         json!({
             "archive": mark.archive,
@@ -196,16 +200,16 @@ pub(super) fn mark_as_json(mark: Option<&DrillMark>) -> Value {
 }
 
 /// A drill in the table of another command, such as `passed 2026-02-01`.
-pub(super) fn mark_cell(mark: Option<&DrillMark>) -> String {
+pub(super) fn drill_record_cell(mark: Option<&DrillMark>) -> String {
     let words = |it: &DrillMark| format!("{} {}", result_label(it), it.time.strftime("%Y-%m-%d"));
     mark.map_or("-".to_owned(), words)
 }
 
 /// The drills at a destination, oldest first.
 #[derive(Default)]
-pub(super) struct Drills(pub Vec<DrillMark>);
+pub(super) struct DrillHistory(pub Vec<DrillMark>);
 
-impl Drills {
+impl DrillHistory {
     pub fn of_archive(&self, Archived { entry, .. }: &Archived) -> Option<&DrillMark> {
         let mut marks = self.0.iter();
         marks.rfind(|it| it.archive == entry.file && it.seal == entry.seal)
@@ -223,36 +227,39 @@ impl Drills {
 }
 
 /// What `--max-drill-age` adds to `backups check`: one column and one condition. Without the flag it adds nothing.
-pub(super) struct RequiredDrills {
+pub(super) struct RecentDrillRequirement {
     max_age: Option<Duration>,
-    drills: Drills,
+    drills: DrillHistory,
 }
 
-impl RequiredDrills {
+impl RecentDrillRequirement {
     pub async fn read(max_age: Option<Duration>, session: &Session, from: &Path) -> Result<Self> {
-        let mut drills = Drills::default();
+        let mut drills = DrillHistory::default();
         if max_age.is_some() {
             let session = session.clone();
             let from = from.to_owned();
             drills.0 =
                 run_on_blocking_thread(move || commands::list_drills(&session, &from)).await?;
         }
-        Ok(RequiredDrills { max_age, drills })
+        Ok(RecentDrillRequirement { max_age, drills })
     }
 
     pub fn column_headings(&self) -> &'static [&'static str] {
         self.max_age.map_or(&[], |_| &["drill"])
     }
 
-    pub fn values(&self, found: &CheckedCollection) -> Vec<Value> {
+    pub fn last_drill_json_values(&self, found: &CheckedCollection) -> Vec<Value> {
         Vec::from_iter(
             self.max_age
-                .map(|_| mark_as_json(self.drills.last_of(found))),
+                .map(|_| drill_record_as_json(self.drills.last_of(found))),
         )
     }
 
-    pub fn cells(&self, found: &CheckedCollection) -> Vec<String> {
-        Vec::from_iter(self.max_age.map(|_| mark_cell(self.drills.last_of(found))))
+    pub fn last_drill_cells(&self, found: &CheckedCollection) -> Vec<String> {
+        Vec::from_iter(
+            self.max_age
+                .map(|_| drill_record_cell(self.drills.last_of(found))),
+        )
     }
 
     /// Fails unless the last drill of every collection has passed, recently enough.

@@ -8,16 +8,16 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use super::Run;
+use super::CommandContext;
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::{BackupTable, RETENTION_KEYS, flag_of};
 use crate::cli::config::profile::ProfileSettings;
-use crate::cli::config::{existing_profile, named_profile, places};
+use crate::cli::config::{find_named_or_default_profile, places, require_profile_if_named};
 use crate::cli::flags::backups::destination;
-use crate::cli::flags::draft::Draft;
+use crate::cli::flags::draft::DraftCommandLine;
 use crate::cli::flags::restore::is_path;
 use crate::cli::flags::{
-    CommandLine, Environment, Refusal, env_file, retention_time, values, variable_of,
+    CommandLine, Environment, Refusal, env_file, retention_time, values, variable_name_for_flag,
 };
 use crate::commands;
 use crate::commands::request::KeptPeriods;
@@ -49,19 +49,20 @@ pub(super) struct ProfileAdditions {
 }
 
 /// Parses the words together with those of the profile.
-pub(super) fn parse(
+pub(super) fn parse_with_profile_flags(
     words: &[OsString],
     environment: &Environment,
     added: &mut ProfileAdditions,
 ) -> Result<CommandLine, Refusal> {
     let as_typed = || CommandLine::parse(words.to_vec(), environment);
     // Without such a table, a command that needs no server does not depend on the file.
-    let text = places::config_file(environment).and_then(|path| environment.read(&path).ok());
+    let text = places::config_file(environment)
+        .and_then(|path| environment.read_settings_file(&path).ok());
     let text = text.filter(|text| mentions_backup_table(text));
-    let Some(mut draft) = text.and_then(|_| Draft::of(words, environment)) else {
+    let Some(mut draft) = text.and_then(|_| DraftCommandLine::of(words, environment)) else {
         return as_typed();
     };
-    let Err(error) = added.complete(&mut draft, environment) else {
+    let Err(error) = added.add_profile_flags(&mut draft, environment) else {
         return CommandLine::parse(draft.into_words(), environment);
     };
     match as_typed() {
@@ -82,26 +83,36 @@ fn mentions_backup_table(text: &str) -> bool {
 }
 
 impl ProfileAdditions {
-    fn complete(&mut self, draft: &mut Draft<'_>, environment: &Environment) -> Result<()> {
+    fn add_profile_flags(
+        &mut self,
+        draft: &mut DraftCommandLine<'_>,
+        environment: &Environment,
+    ) -> Result<()> {
         let path = draft.path.clone();
         let is_concerned = match path.as_str() {
-            BACKUP_COMMAND => draft.value("output").as_deref() != Some("-"),
+            BACKUP_COMMAND => draft.typed_or_environment_value("output").as_deref() != Some("-"),
             STATUS_COMMAND | "jobs prune" => true,
             "col restore" | "col verify" | "col create" => {
-                is_by_collection(draft) || names_ids(draft)
+                chooses_archives_by_collection(draft) || has_only_non_file_arguments(draft)
             }
             "col diff" => {
-                names_latest(draft)
-                    && matches!(named_profile(Some("latest"), environment), Ok(None))
+                has_latest_argument(draft)
+                    && matches!(
+                        find_named_or_default_profile(Some("latest"), environment),
+                        Ok(None)
+                    )
             }
             path => path.starts_with("backups "),
         };
         if !is_concerned {
             return Ok(());
         }
-        let is_complete_backup =
-            path == BACKUP_COMMAND && (draft.is_typed("all") || !draft.names().is_empty());
-        let profile = match existing_profile(draft.value("profile").as_deref(), environment) {
+        let is_complete_backup = path == BACKUP_COMMAND
+            && (draft.is_on_command_line("all") || !draft.positional_arguments().is_empty());
+        let profile = match require_profile_if_named(
+            draft.typed_or_environment_value("profile").as_deref(),
+            environment,
+        ) {
             // It reports the mistake when it connects, and then runs its hooks.
             Err(_) if is_complete_backup => return Ok(()),
             profile => profile?,
@@ -112,7 +123,7 @@ impl ProfileAdditions {
         if [BACKUP_COMMAND, STATUS_COMMAND].contains(&path.as_str())
             && let Some(why) = server_mismatch_message(draft, &profile, environment)?
         {
-            if is_complete_backup || draft.has("from") {
+            if is_complete_backup || draft.is_flag_set("from") {
                 return Ok(());
             }
             return Err(Error::new(Kind::Usage, why).with_hint(if path == STATUS_COMMAND {
@@ -121,7 +132,7 @@ impl ProfileAdditions {
                 "pass the --profile of that server, or name the collections and the destination"
             }));
         }
-        let given = draft.value(if path == BACKUP_COMMAND {
+        let given = draft.typed_or_environment_value(if path == BACKUP_COMMAND {
             "output"
         } else {
             "from"
@@ -138,45 +149,49 @@ impl ProfileAdditions {
         });
         match path.as_str() {
             BACKUP_COMMAND => {
-                self.complete_backup(draft, table, profile.append_only, environment)?
+                self.add_backup_flags(draft, table, profile.append_only, environment)?
             }
             "jobs prune" => add_flags_from_table(draft, table, "keep_jobs"),
-            _ if is_own => complete_archive_command(draft, table),
+            _ if is_own => add_archive_command_flags(draft, table),
             _ => {}
         }
         Ok(())
     }
 
-    fn complete_backup(
+    fn add_backup_flags(
         &mut self,
-        draft: &mut Draft<'_>,
+        draft: &mut DraftCommandLine<'_>,
         table: &BackupTable,
         is_append_only: bool,
         environment: &Environment,
     ) -> Result<()> {
-        if self.table.is_none() && !draft.is_typed("output") {
-            let used = draft.value("output").unwrap_or_default();
+        if self.table.is_none() && !draft.is_on_command_line("output") {
+            let used = draft
+                .typed_or_environment_value("output")
+                .unwrap_or_default();
             let own = table.text("output").unwrap_or_default();
             self.loud_warnings.push(format!(
                 "`ELYSIACTL_OUTPUT` sends this backup to `{used}`, and not to `{own}` as the profile says; \
                  the profile's retention does not apply there"
             ));
         }
-        self.is_output_implied = self.table.is_some() && !draft.is_typed("output");
-        let is_whole = !PARTIAL_BACKUP_FLAGS.split(' ').any(|flag| draft.has(flag));
-        add_tenant_treatment(draft, table);
+        self.is_output_implied = self.table.is_some() && !draft.is_on_command_line("output");
+        let is_whole = !PARTIAL_BACKUP_FLAGS
+            .split(' ')
+            .any(|flag| draft.is_flag_set(flag));
+        add_inactive_tenant_flags(draft, table);
         add_flags_from_table(
             draft,
             table,
             "output cluster_label format verify resume resume_within",
         );
-        if draft.names().is_empty() {
+        if draft.positional_arguments().is_empty() {
             self.are_names_implied = true;
             add_flags_from_table(draft, table, "exclude");
-            match table.words("collections") {
-                [] => draft.add("all", &[true.to_string()]),
-                _ if draft.has("all") => {}
-                names => draft.add_names(names),
+            match table.values_of("collections") {
+                [] => draft.add_flag_unless_overridden("all", &[true.to_string()]),
+                _ if draft.is_flag_set("all") => {}
+                names => draft.add_positional_arguments(names),
             }
             if is_whole {
                 add_flags_from_table(draft, table, "with_access");
@@ -185,27 +200,27 @@ impl ProfileAdditions {
                 add_flags_from_table(draft, table, "metrics_file");
             }
         }
-        if self.table.is_some() && draft.has("keep-last") {
+        if self.table.is_some() && draft.is_flag_set("keep-last") {
             add_kept_tags(draft, table);
         }
         if !is_whole {
             return Ok(());
         }
-        if draft.value("format").as_deref() != Some("json") {
+        if draft.typed_or_environment_value("format").as_deref() != Some("json") {
             add_flags_from_table(draft, table, "differential");
         }
-        if draft.has("differential") {
+        if draft.is_flag_set("differential") {
             add_flags_from_table(draft, table, "full_every");
         }
-        self.keep_jobs = setting(table, "keep_jobs", environment, values::duration)?;
-        if !table.has_retention() || is_append_only || draft.has("append-only") {
+        self.keep_jobs = parse_setting(table, "keep_jobs", environment, values::duration)?;
+        if !table.has_retention() || is_append_only || draft.is_flag_set("append-only") {
             return Ok(());
         }
         let why_not = match &self.table {
             None => return Ok(()),
-            Some(_) if !draft.has("verify") => "the backup is not verified",
+            Some(_) if !draft.is_flag_set("verify") => "the backup is not verified",
             Some(_) => {
-                if !draft.has("keep-last") {
+                if !draft.is_flag_set("keep-last") {
                     add_kept_tags(draft, table);
                 }
                 add_flags_from_table(draft, table, "keep_last");
@@ -223,9 +238,12 @@ impl ProfileAdditions {
     }
 }
 
-impl Run {
+impl CommandContext {
     /// The backup table of the profile, if that profile is for the server of `connection`.
-    pub(super) fn backups_of(&self, connection: &Connection) -> Option<BackupTable> {
+    pub(super) fn backup_settings_for_server(
+        &self,
+        connection: &Connection,
+    ) -> Option<BackupTable> {
         let profile = self.profile().ok()?;
         let used = Address::parse(&connection.address().ok()?).ok()?;
         let is_own = |url: &str| Address::parse(url).is_ok_and(|it| it.is_same_server(&used));
@@ -238,23 +256,25 @@ impl Run {
 }
 
 /// Adds how a backup treats inactive tenants. In the table, `activate_every` wins over the two older keys.
-fn add_tenant_treatment(draft: &mut Draft<'_>, table: &BackupTable) {
+fn add_inactive_tenant_flags(draft: &mut DraftCommandLine<'_>, table: &BackupTable) {
     add_flags_from_table(draft, table, "activate_every");
-    if draft.value("activate-every").is_some() || table.text("activate_every").is_some() {
+    if draft.typed_or_environment_value("activate-every").is_some()
+        || table.text("activate_every").is_some()
+    {
         return;
     }
     // Who asks to skip inactive tenants does not want the profile to activate them.
-    if !draft.has("skip-inactive") || table.is_on("skip_inactive") {
+    if !draft.is_flag_set("skip-inactive") || table.is_on("skip_inactive") {
         add_flags_from_table(draft, table, "activate_tenants");
     }
     add_flags_from_table(draft, table, "skip_inactive");
 }
 
 /// Completes a command that looks for archives.
-fn complete_archive_command(draft: &mut Draft<'_>, table: &BackupTable) {
-    draft.add("from", table.words("output"));
+fn add_archive_command_flags(draft: &mut DraftCommandLine<'_>, table: &BackupTable) {
+    draft.add_flag_unless_overridden("from", table.values_of("output"));
     match draft.path.as_str() {
-        "col restore" if is_by_collection(draft) => {
+        "col restore" if chooses_archives_by_collection(draft) => {
             add_flags_from_table(draft, table, "cluster_label")
         }
         "backups rm" => add_kept_tags(draft, table),
@@ -263,39 +283,45 @@ fn complete_archive_command(draft: &mut Draft<'_>, table: &BackupTable) {
             add_kept_tags(draft, table);
             add_flags_from_table(draft, table, RETENTION_KEYS);
             // What is retired must be typed.
-            if draft.names().is_empty() && !draft.has("retire") {
+            if draft.positional_arguments().is_empty() && !draft.is_flag_set("retire") {
                 add_flags_from_table(draft, table, "exclude");
-                draft.add_names(table.words("collections"));
+                draft.add_positional_arguments(table.values_of("collections"));
             }
         }
         _ => {}
     }
 }
 
-fn add_flags_from_table(draft: &mut Draft<'_>, table: &BackupTable, keys: &str) {
+fn add_flags_from_table(draft: &mut DraftCommandLine<'_>, table: &BackupTable, keys: &str) {
     keys.split(' ')
-        .for_each(|key| draft.add(&flag_of(key), table.words(key)));
+        .for_each(|key| draft.add_flag_unless_overridden(&flag_of(key), table.values_of(key)));
 }
 
-fn add_kept_tags(draft: &mut Draft<'_>, table: &BackupTable) {
-    draft.extend(&flag_of("keep_tags"), table.words("keep_tags"));
+fn add_kept_tags(draft: &mut DraftCommandLine<'_>, table: &BackupTable) {
+    draft.append_flag_values(&flag_of("keep_tags"), table.values_of("keep_tags"));
 }
 
-fn is_by_collection(draft: &Draft<'_>) -> bool {
-    draft.is_typed("all") || ["latest", "run", "at"].iter().any(|flag| draft.has(flag))
+fn chooses_archives_by_collection(draft: &DraftCommandLine<'_>) -> bool {
+    draft.is_on_command_line("all")
+        || ["latest", "run", "at"]
+            .iter()
+            .any(|flag| draft.is_flag_set(flag))
 }
 
 /// True if an end of a comparison is written like `latest:COLLECTION`.
-fn names_latest(draft: &Draft<'_>) -> bool {
-    draft.names().iter().any(|it| it.starts_with("latest:"))
+fn has_latest_argument(draft: &DraftCommandLine<'_>) -> bool {
+    draft
+        .positional_arguments()
+        .iter()
+        .any(|it| it.starts_with("latest:"))
 }
 
 /// True if none of the archives can be meant as a file.
-fn names_ids(draft: &Draft<'_>) -> bool {
+fn has_only_non_file_arguments(draft: &DraftCommandLine<'_>) -> bool {
     let is_file = |word: &String| {
         is_path(word) || word == "-" || word.contains(['*', '?', '@']) || Path::new(word).exists()
     };
-    let names = draft.names();
+    let names = draft.positional_arguments();
     !names.is_empty() && !names.iter().any(is_file)
 }
 
@@ -307,14 +333,14 @@ fn normalised_destination(typed: &str) -> Option<String> {
 
 /// The message that a flag or a variable names another server than the profile; `None` if none does.
 fn server_mismatch_message(
-    draft: &Draft<'_>,
+    draft: &DraftCommandLine<'_>,
     profile: &ProfileSettings,
     environment: &Environment,
 ) -> Result<Option<String>> {
     let set = env_file::ADDRESSES
         .iter()
         .find_map(|name| environment.get(name));
-    let typed = draft.value("url");
+    let typed = draft.typed_or_environment_value("url");
     let Some((own, used)) = profile.url.as_deref().zip(typed.as_deref().or(set)) else {
         return Ok(None);
     };
@@ -327,19 +353,26 @@ fn server_mismatch_message(
 /// The retention periods from the backup table and its variables, so that a scheduled backup keeps what `backups prune`
 /// would keep.
 fn periods_to_keep(table: &BackupTable, environment: &Environment) -> Result<KeptPeriods> {
-    let count =
-        |key| setting(table, key, environment, str::parse::<u32>).map(Option::unwrap_or_default);
+    let count = |key| {
+        parse_setting(table, key, environment, str::parse::<u32>).map(Option::unwrap_or_default)
+    };
     Ok(KeptPeriods {
         daily: count("keep_daily")?,
         weekly: count("keep_weekly")?,
         monthly: count("keep_monthly")?,
         yearly: count("keep_yearly")?,
-        within: setting(table, "keep_within", environment, retention_or_none)?.unwrap_or_default(),
+        within: parse_setting(
+            table,
+            "keep_within",
+            environment,
+            parse_retention_allowing_zero,
+        )?
+        .unwrap_or_default(),
     })
 }
 
 /// Parses `keep_within` and also accepts 0, with which a variable turns the table's rule off.
-fn retention_or_none(text: &str) -> Result<Duration, String> {
+fn parse_retention_allowing_zero(text: &str) -> Result<Duration, String> {
     match values::duration(text)? {
         Duration::ZERO => Ok(Duration::ZERO),
         _ => retention_time::parse(text),
@@ -353,18 +386,18 @@ fn setting_text<'a>(
     environment: &'a Environment,
 ) -> Option<&'a str> {
     environment
-        .get(&variable_of(&flag_of(key)))
+        .get(&variable_name_for_flag(&flag_of(key)))
         .or(table.text(key))
 }
 
 /// Parses a setting of the backup table for which a backup has no flag. Its variable still takes precedence.
-fn setting<T, E>(
+fn parse_setting<T, E>(
     table: &BackupTable,
     key: &str,
     environment: &Environment,
     parse: fn(&str) -> Result<T, E>,
 ) -> Result<Option<T>> {
-    let variable = variable_of(&flag_of(key));
+    let variable = variable_name_for_flag(&flag_of(key));
     let text = setting_text(table, key, environment);
     let invalid = |text| {
         Error::new(

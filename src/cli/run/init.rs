@@ -6,18 +6,18 @@ use std::path::Path;
 use serde_json::json;
 use toml_edit::Array;
 
-use super::{Done, Run, connect, cron};
+use super::{CommandContext, CommandOutcome, connect, cron};
 use crate::archive::encryption::{encrypt_for, keyring};
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::RETENTION_KEYS;
 use crate::cli::config::edit::ProfileEdit;
 use crate::cli::config::profile::ProfileSettings;
-use crate::cli::config::{DEFAULT_PROFILE, Origin, Purpose, Settings, existing_profile};
+use crate::cli::config::{DEFAULT_PROFILE, Origin, Purpose, Settings, require_profile_if_named};
 use crate::cli::confirm::Input;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::InitArgs;
 use crate::cli::flags::{Environment, env_file};
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::{BackupTrial, check_destination_not_vanished, mark_as_backup_destination};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::journal::KeyFrom;
@@ -26,7 +26,7 @@ use crate::weaviate::Connection;
 
 const BACKUP_TABLE: Option<&str> = Some("backup");
 
-pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, args: &InitArgs) -> Result<CommandOutcome> {
     let name = run
         .line
         .globals
@@ -37,7 +37,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let before = run.profile()?;
     if before.backup.is_some() && !args.force {
         let message = format!("profile `{name}` already has backup settings");
-        return Err(refused(message)
+        return Err(usage_error_nothing_changed(message)
             .with_hint("pass --profile with a new name, or --force to change this one"));
     }
     let mut edit = ProfileEdit::open(name, &run.environment)?;
@@ -50,11 +50,13 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
             "profile `{name}` is for {own}, not for {}",
             settings.address()
         );
-        return Err(refused(message).with_hint("pass --profile with a new name"));
+        return Err(
+            usage_error_nothing_changed(message).with_hint("pass --profile with a new name")
+        );
     }
     let output = choose_output(run, args, &before, &input)?;
     set_server(&mut edit, &settings)?;
-    set_keys(&mut edit, run)?;
+    set_encryption_keys(&mut edit, run)?;
     edit.set(BACKUP_TABLE, "output", &output)?;
     let is_append_only = args.append_only || before.append_only;
     if args.append_only {
@@ -65,7 +67,8 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     }
 
     let place = Path::new(&output);
-    let (trial, starts_over) = try_backup(run, args, &settings, place, is_append_only).await?;
+    let (trial, starts_over) =
+        check_backup_prerequisites(run, args, &settings, place, is_append_only).await?;
     if starts_over {
         mark_as_backup_destination(place, false)?;
         run.screen.warn(&format!(
@@ -73,9 +76,9 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         ));
     }
     if before.backup.is_none() {
-        set_safe_settings(&mut edit, trial.reads_access)?;
+        set_recommended_backup_settings(&mut edit, trial.reads_access)?;
     }
-    let written = existing_profile(Some(name), &edit.applied_to(&run.environment))?;
+    let written = require_profile_if_named(Some(name), &edit.applied_to(&run.environment))?;
     edit.save()?;
     if storage::is_remote(place) && run.environment.get(env_file::USED_PATH_VARIABLE).is_none() {
         cron::warn_of_shell_dependency(run, "the credentials of the object store");
@@ -84,13 +87,13 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         run.screen.note("these backups delete nothing; apply the retention with `backups prune`, and with credentials that may delete");
     }
     print_saved_profile(run, name, &edit.path, written)?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// The absolute destination for the archives: that of `--output`, that of the profile as it was `before`, or the user's
 /// answer.
 fn choose_output(
-    run: &Run,
+    run: &CommandContext,
     args: &InitArgs,
     before: &ProfileSettings,
     input: &Input,
@@ -107,16 +110,18 @@ fn choose_output(
         )?,
     };
     if output == "-" {
-        return Err(refused("a profile cannot keep its archives in a pipe")
-            .with_hint("pass a folder with --output"));
+        return Err(
+            usage_error_nothing_changed("a profile cannot keep its archives in a pipe")
+                .with_hint("pass a folder with --output"),
+        );
     }
-    absolute(&destination(&output)?)
+    to_absolute_path_text(&destination(&output)?)
 }
 
 /// Tries the server, the destination and the encryption keys, and prints the findings. Fails if a backup would fail.
 /// Also returns true if the earlier archives at `place` are gone, and the backups start over.
-async fn try_backup(
-    run: &Run,
+async fn check_backup_prerequisites(
+    run: &CommandContext,
     args: &InitArgs,
     settings: &Settings,
     place: &Path,
@@ -142,7 +147,7 @@ async fn try_backup(
     }
     trial.add_finding_for_check(
         "keys",
-        try_keys(run),
+        check_and_describe_encryption(run),
         "make a key pair with `elysiactl key new FILE`",
     );
     session.stop.check()?;
@@ -156,8 +161,13 @@ async fn try_backup(
 }
 
 /// Prints where the profile was saved, its rules of retention, and the lines for `crontab`.
-fn print_saved_profile(run: &Run, name: &str, path: &Path, written: ProfileSettings) -> Result<()> {
-    let cron::Lines { status, backup } = cron::lines(run, &written)?;
+fn print_saved_profile(
+    run: &CommandContext,
+    name: &str,
+    path: &Path,
+    written: ProfileSettings,
+) -> Result<()> {
+    let cron::CrontabLines { status, backup } = cron::build_crontab_lines(run, &written)?;
     let table = written.backup.unwrap_or_default();
     let rules = RETENTION_KEYS
         .split(' ')
@@ -165,7 +175,7 @@ fn print_saved_profile(run: &Run, name: &str, path: &Path, written: ProfileSetti
     let rules = rules.collect::<String>();
     let file = path.display().to_string();
     let text = || {
-        let sentences = run.screen.fitted(&format!(
+        let sentences = run.screen.wrap_to_stdout_width(&format!(
             "\nWrote profile `{name}` to `{file}`{rules}.\n\
              For a check every morning and a backup every night, add these lines with \
              `crontab -e`:"
@@ -182,9 +192,13 @@ fn print_saved_profile(run: &Run, name: &str, path: &Path, written: ProfileSetti
 }
 
 /// Asks for the server if nothing names one.
-fn ask_server_if_unset(run: &Run, environment: &Environment, input: &Input) -> Result<Settings> {
+fn ask_server_if_unset(
+    run: &CommandContext,
+    environment: &Environment,
+    input: &Input,
+) -> Result<Settings> {
     let mut globals = run.line.globals.clone();
-    let settings = connect::settings(&globals, environment, Purpose::Read, None)?;
+    let settings = connect::resolve_settings(&globals, environment, Purpose::Read, None)?;
     if settings.url.origin != Origin::Default {
         return Ok(settings);
     }
@@ -208,24 +222,30 @@ fn ask_server_if_unset(run: &Run, environment: &Environment, input: &Input) -> R
         )?;
         if file != "none" && !Path::new(&file).exists() {
             // The answer may be the key itself.
-            return Err(refused("there is no such file")
+            return Err(usage_error_nothing_changed("there is no such file")
                 .with_hint("write the key into a file, and answer with its path"));
         }
         globals.connection.api_key_file = (file != "none").then(|| file.into());
     }
-    connect::settings(&globals, environment, Purpose::Read, None)
+    connect::resolve_settings(&globals, environment, Purpose::Read, None)
 }
 
-fn ask(run: &Run, input: &Input, flag: &str, question: &str, usual: &str) -> Result<String> {
+fn ask(
+    run: &CommandContext,
+    input: &Input,
+    flag: &str,
+    question: &str,
+    usual: &str,
+) -> Result<String> {
     let missing = || {
-        refused(format!("{flag} is missing"))
+        usage_error_nothing_changed(format!("{flag} is missing"))
             .with_hint("pass --url and --output, or answer at a terminal")
     };
     if run.line.output.no_input || !std::io::stdin().is_terminal() {
         return Err(missing());
     }
     run.screen.stderr().text(&format!("{question} [{usual}]: "));
-    let answer = input.line().ok_or_else(missing)?;
+    let answer = input.read_answer_line().ok_or_else(missing)?;
     Ok(match (answer.trim(), run.environment.get("HOME")) {
         ("", _) => usual.to_owned(),
         (path, Some(home)) if path.starts_with("~/") => path.replacen('~', home, 1),
@@ -234,7 +254,7 @@ fn ask(run: &Run, input: &Input, flag: &str, question: &str, usual: &str) -> Res
 }
 
 /// Makes a path absolute without resolving links: a mounted secret gets another target when it is renewed.
-fn absolute(path: &Path) -> Result<String> {
+fn to_absolute_path_text(path: &Path) -> Result<String> {
     if storage::is_remote(path) {
         return Ok(path.display().to_string());
     }
@@ -259,7 +279,7 @@ fn set_server(edit: &mut ProfileEdit, settings: &Settings) -> Result<()> {
     if let Some((key, other, path)) = key_file {
         edit.remove(other);
         edit.remove("api_key_command");
-        edit.set(None, key, absolute(path)?)?;
+        edit.set(None, key, to_absolute_path_text(path)?)?;
     }
     for (key, path) in [
         ("ca_cert", &settings.ca_cert),
@@ -267,7 +287,7 @@ fn set_server(edit: &mut ProfileEdit, settings: &Settings) -> Result<()> {
         ("client_key", &settings.client_key),
     ] {
         if let Some(path) = path.as_ref().filter(|it| is_new(&it.origin)) {
-            edit.set(None, key, absolute(&path.value)?)?;
+            edit.set(None, key, to_absolute_path_text(&path.value)?)?;
         }
     }
     for header in &reached.headers {
@@ -282,14 +302,18 @@ fn set_server(edit: &mut ProfileEdit, settings: &Settings) -> Result<()> {
     Ok(())
 }
 
-fn set_keys(edit: &mut ProfileEdit, run: &Run) -> Result<()> {
-    let keys = run.line.command.keys().unwrap_or_default();
+fn set_encryption_keys(edit: &mut ProfileEdit, run: &CommandContext) -> Result<()> {
+    let keys = run
+        .line
+        .command
+        .encryption_key_settings()
+        .unwrap_or_default();
     if let Some(path) = &keys.passphrase_file {
         edit.remove("encrypt_to");
-        edit.set(None, "passphrase_file", absolute(path)?)?;
+        edit.set(None, "passphrase_file", to_absolute_path_text(path)?)?;
     }
     let recipient = |text: &String| match text.strip_prefix('@') {
-        Some(path) => absolute(Path::new(path)).map(|path| format!("@{path}")),
+        Some(path) => to_absolute_path_text(Path::new(path)).map(|path| format!("@{path}")),
         None => Ok(text.clone()),
     };
     let recipients = keys
@@ -300,7 +324,7 @@ fn set_keys(edit: &mut ProfileEdit, run: &Run) -> Result<()> {
     let files = keys
         .decrypt_with
         .iter()
-        .map(|it| absolute(it))
+        .map(|it| to_absolute_path_text(it))
         .collect::<Result<Array>>()?;
     for (key, list) in [("encrypt_to", recipients), ("decrypt_with", files)] {
         if !list.is_empty() {
@@ -310,7 +334,7 @@ fn set_keys(edit: &mut ProfileEdit, run: &Run) -> Result<()> {
     Ok(())
 }
 
-fn set_safe_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
+fn set_recommended_backup_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
     edit.set(BACKUP_TABLE, "format", "jsonl")?;
     for key in ["activate_tenants", "verify", "resume"] {
         edit.set(BACKUP_TABLE, key, true)?;
@@ -330,14 +354,14 @@ fn set_safe_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
 
 /// The connection with which a new profile is tried. Refuses a secret that later commands would lack, because the
 /// profile cannot name it.
-fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> {
+fn connection_for_profile(run: &CommandContext, settings: &Settings) -> Result<Connection> {
     for warning in &settings.warnings {
         run.screen.warn(warning);
     }
     let reached = settings.reached();
     if let Some(header) = reached.headers.iter().find(|it| it.file.is_none()) {
         let message = format!("the value of header `{}` is not stored", header.name);
-        return Err(refused(message).with_hint(format!(
+        return Err(usage_error_nothing_changed(message).with_hint(format!(
             "write it into a file, and pass --header '{}=@FILE'",
             header.name
         )));
@@ -348,8 +372,10 @@ fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> 
             .iter()
             .find(|it| run.environment.get(it).is_some())
         else {
-            return Err(refused(format!("the key in `{key}` is not stored"))
-                .with_hint("write it into a file, and pass --api-key-file"));
+            return Err(
+                usage_error_nothing_changed(format!("the key in `{key}` is not stored"))
+                    .with_hint("write it into a file, and pass --api-key-file"),
+            );
         };
         let is_of_shell = |name| env_file::variable_from_shell(&run.environment, name).is_some();
         if is_of_shell(key.as_str()) || is_of_shell(address) {
@@ -359,12 +385,12 @@ fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> 
     settings.connect()
 }
 
-fn try_keys(run: &Run) -> Result<String> {
+fn check_and_describe_encryption(run: &CommandContext) -> Result<String> {
     run.load_keys()?;
     let words = match run.encrypt_to()? {
         None => "archives are not encrypted; --encrypt-to changes that",
         Some(to) if to.keys.is_empty() => "archives are encrypted with the passphrase",
-        Some(to) if keyring::open(&encrypt_for(&to.keys, b"trial")?).is_some() => {
+        Some(to) if keyring::decrypt_with_any_key(&encrypt_for(&to.keys, b"trial")?).is_some() => {
             "archives are encrypted, and the private key opens them"
         }
         Some(_) if run.line.given_values("decrypt_with").is_none() => {
@@ -372,7 +398,8 @@ fn try_keys(run: &Run) -> Result<String> {
         }
         Some(_) => {
             let message = "the private key belongs to none of the recipients";
-            return Err(refused(message).with_hint("pass its public key with --encrypt-to"));
+            return Err(usage_error_nothing_changed(message)
+                .with_hint("pass its public key with --encrypt-to"));
         }
     };
     Ok(words.to_owned())

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::super::config::Purpose;
 use super::request::Connections;
-use super::{Done, Run, connect, connect_job};
+use super::{CommandContext, CommandOutcome, connect, connect_job};
 use crate::api::{Limits, Request};
 use crate::cli::flags::job::ResumeArgs;
 use crate::cli::flags::job_commands::{
@@ -15,10 +15,10 @@ use crate::cli::flags::job_commands::{
 };
 use crate::cli::flags::restore::{RestoreArgs, check_verifiable};
 use crate::cli::numbers::{duration, format_to_minute};
-use crate::cli::render::narrow_table::NarrowTable;
+use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::report::{account, overview};
 use crate::cli::run::replicas::replace_nodes;
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus, named};
 use crate::commands::request::{Task, Work};
 use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand, Servers, Session};
@@ -28,7 +28,7 @@ use crate::event::Plan;
 use crate::journal::{Listed, State, StateDir};
 use crate::printed::{self, Flag, PrintedCommand};
 
-pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, command: &JobsCommand) -> Result<CommandOutcome> {
     match command {
         JobsCommand::Ls(args) => list(run, args),
         JobsCommand::Show(args) => show(run, args),
@@ -36,12 +36,12 @@ pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
         JobsCommand::Resume(args) => resume(run, args).await,
         JobsCommand::Cancel(args) => cancel(run, args).await,
         JobsCommand::Prune(args) => prune(run, args),
-        JobsCommand::Finish(args) => finish(run, args).await,
+        JobsCommand::Finish(args) => finish_partitioned_job(run, args).await,
     }
 }
 
-fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
-    let state = run.jobs_with_shares()?;
+fn list(run: &CommandContext, args: &JobsLsArgs) -> Result<CommandOutcome> {
+    let state = run.state_dir_with_partition_progress()?;
     let all = JobList::all(&state)?.with_latest_counts(&state);
     let mut runs = RunState::all(&state)?;
     let jobs = all.shown(args.unfinished);
@@ -53,7 +53,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
         for it in &runs {
             run.print_plan("run", &commands::describe_run(&state, it, &all)?)?;
         }
-        return Ok(Done::default());
+        return Ok(CommandOutcome::default());
     }
     let terminal = run.screen.table_width();
     let is_narrow = terminal.is_some_and(|it| it < WIDE_TERMINAL);
@@ -69,7 +69,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     for it in &runs {
         rows.push(row_of_run(&state, it, &all)?);
     }
-    let table = NarrowTable {
+    let table = NarrowTableLayout {
         numbers: &[4, 5, 7],
         names: 2,
         // `jobs show` has the duration and the start. Scripts get every column.
@@ -79,7 +79,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
     let heading = run.screen.headings_with_time_zone(&HEADING);
     run.screen
         .table(&table.render(&heading, rows, terminal.unwrap_or(PIPED_WIDTH)))?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// In a pipe, the names of collections are shortened as for a terminal of this width.
@@ -176,14 +176,14 @@ pub(super) fn job_as_json(listed: &Listed) -> Value {
     }
 }
 
-fn show(run: &Run, args: &JobArgs) -> Result<Done> {
-    let state = run.jobs_with_shares()?;
+fn show(run: &CommandContext, args: &JobArgs) -> Result<CommandOutcome> {
+    let state = run.state_dir_with_partition_progress()?;
     let all = JobList::all(&state)?.with_latest_counts(&state);
     let id = match JobOrRun::find(&state, args.id.as_deref().unwrap_or_default())? {
         JobOrRun::Job(id) => id,
         JobOrRun::Run(found) => {
             run.print_plan("run", &commands::describe_run(&state, &found, &all)?)?;
-            return Ok(Done::default());
+            return Ok(CommandOutcome::default());
         }
     };
     let listed = all
@@ -193,13 +193,13 @@ fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     overview::build_job_overview(&mut plan, &state, listed);
     plan.member("job", id.as_str());
     run.print_plan("job", &plan)?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// The connections of a job, as it has recorded them. The source of a copy comes with its purpose. From now on, printed
 /// commands reach the `main` server in the same way.
 fn reconnect(
-    run: &Run,
+    run: &CommandContext,
     main: &Endpoint,
     purpose: Purpose,
     source: Option<(&Endpoint, Purpose)>,
@@ -211,7 +211,7 @@ fn reconnect(
             "--{flag} is ambiguous: job {} is a copy and has two servers",
             main.id
         );
-        return Err(refused(message).with_hint(
+        return Err(usage_error_nothing_changed(message).with_hint(
             "leave the flag out, or run `elysiactl col copy` again with --resume and both servers",
         ));
     }
@@ -219,7 +219,7 @@ fn reconnect(
         |end, purpose| connect_job::connect(&run.line.globals, &run.environment, end, purpose);
     let Some((source, purpose_of_source)) = source else {
         let only = connect(main, purpose)?;
-        run.pass_on_recorded_server(&only.reached);
+        run.set_printed_server_from_job(&only.reached);
         return Ok(Connections::to(run.announce_connection(only)));
     };
     let mut from = connect(source, purpose_of_source)?;
@@ -229,9 +229,9 @@ fn reconnect(
     } else {
         "--target-grpc-url"
     };
-    from.advise_grpc_of_copy(source.reached.as_ref(), "--grpc-url");
-    to.advise_grpc_of_copy(main.reached.as_ref(), flag);
-    run.pass_on_recorded_server(&to.reached);
+    from.set_resumed_copy_grpc_hints(source.reached.as_ref(), "--grpc-url");
+    to.set_resumed_copy_grpc_hints(main.reached.as_ref(), flag);
+    run.set_printed_server_from_job(&to.reached);
     Ok(Connections {
         source: Some(run.announce_connection(from)),
         main: run.announce_connection(to),
@@ -239,7 +239,7 @@ fn reconnect(
 }
 
 /// The connections for a recorded request, if the profiles allow it as they are now.
-fn reconnect_for(run: &Run, recorded: &RecordedCommand) -> Result<Connections> {
+fn reconnect_for(run: &CommandContext, recorded: &RecordedCommand) -> Result<Connections> {
     let RecordedCommand {
         main,
         source,
@@ -252,25 +252,29 @@ fn reconnect_for(run: &Run, recorded: &RecordedCommand) -> Result<Connections> {
     Ok(ends)
 }
 
-fn session_for_later_run(run: &Run, flags: &LaterRunFlags, restart: bool) -> Result<Session> {
+fn session_to_resume_or_restart(
+    run: &CommandContext,
+    flags: &LaterRunFlags,
+    restart: bool,
+) -> Result<Session> {
     let wish = ResumeArgs {
         resume: !restart,
         restart,
         moved: flags.moved,
     };
-    run.session(&flags.job.tuning, &wish)
+    run.session_for_jobs(&flags.job.tuning, &wish)
 }
 
 /// Carries out a recorded request with the limits of this command line.
-async fn run_again(
-    run: &Run,
+async fn run_recorded_command(
+    run: &CommandContext,
     flags: &LaterRunFlags,
     session: &Session,
     ends: &Connections,
     mut recorded: RecordedCommand,
-) -> Result<Done> {
+) -> Result<CommandOutcome> {
     let request = &mut recorded.request;
-    request.limits = run.limits(&flags.job, request.limits.clone())?;
+    request.limits = run.override_limits_with_flags(&flags.job, request.limits.clone())?;
     request.limits.resume_within = flags.resume_within.unwrap_or(request.limits.resume_within);
     let runner = run.runner(session, ends, request)?;
     run.conclude_request(
@@ -280,8 +284,8 @@ async fn run_again(
     )
 }
 
-async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
-    let session = session_for_later_run(run, &args.later, args.restart)?;
+async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOutcome> {
+    let session = session_to_resume_or_restart(run, &args.later, args.restart)?;
     let mut recorded = JobOrRun::find(&session.state, args.id.as_deref().unwrap_or_default())?
         .command_to_resume(&session.state)?;
     let ends = reconnect_for(run, &recorded)?;
@@ -304,7 +308,7 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
         .replacement_archive_paths(&args.use_archive, None)
         .await?;
     if !replacements.is_empty() {
-        let limits = run.limits(&args.later.job, request.limits.clone())?;
+        let limits = run.override_limits_with_flags(&args.later.job, request.limits.clone())?;
         let session = limits.session_with_limits(&session);
         commands::apply_use_archive_flag(&session, &recorded.main.id, request, &replacements)?;
     }
@@ -318,7 +322,7 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     request.is_forced = args.force || request.is_forced && recorded.is_trusted && !args.restart;
     let may_be_bare = matches!(request.work, Work::Restore(_) | Work::Backup(_));
     let restart = printed::jobs_resume(&recorded.main.id).with([Flag::Restart]);
-    let mut done = run_again(run, &args.later, &session, &ends, recorded).await?;
+    let mut done = run_recorded_command(run, &args.later, &session, &ends, recorded).await?;
     if may_be_bare {
         // The typed command may be `--resume` alone, which does not take that flag.
         done.error = done.error.map(|it| with_restart_command(it, &restart));
@@ -339,7 +343,10 @@ fn add_verify(work: &mut Work) -> Result<()> {
                 options.verify = true;
             }
         }
-        _ => return Err(refused("this job cannot be verified").with_hint("leave --verify out")),
+        _ => {
+            return Err(usage_error_nothing_changed("this job cannot be verified")
+                .with_hint("leave --verify out"));
+        }
     }
     Ok(())
 }
@@ -354,8 +361,8 @@ fn with_restart_command(error: Error, command: &PrintedCommand) -> Error {
 }
 
 /// `jobs finish`, with the request and the connection that the tasks have recorded.
-async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
-    let session = session_for_later_run(run, &args.later, false)?;
+async fn finish_partitioned_job(run: &CommandContext, args: &FinishArgs) -> Result<CommandOutcome> {
+    let session = session_to_resume_or_restart(run, &args.later, false)?;
     let Some(job) = named::newest(&session.state)? else {
         let message = format!(
             "no task has started a job with the run id `{}`",
@@ -373,33 +380,39 @@ async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
         .partition
         .iter_mut()
         .for_each(|it| it.task = Task::Finish);
-    run_again(run, &args.later, &session, &ends, recorded).await
+    run_recorded_command(run, &args.later, &session, &ends, recorded).await
 }
 
 /// `col restore --retry-rejects`, with the connection that the earlier job has recorded.
-pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Result<Done> {
-    let session = run.session(&args.job.tuning, &args.resume)?;
+pub(super) async fn retry_rejects(
+    run: &CommandContext,
+    args: &RestoreArgs,
+    id: &str,
+) -> Result<CommandOutcome> {
+    let session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     let id = commands::find_job(&session.state, id)?;
     let options = commands::options_to_resend_rejects(&session, &id, args.definition.force_schema)?;
     let job = commands::state_of_job(&session.state, &id)?;
     let ends = reconnect_for(run, &RecordedCommand::load_from_job(&session.state, &job)?)?;
-    let mut request = Request::restore(options).limits(run.limits(&args.job, Limits::default())?);
+    let mut request = Request::restore(options)
+        .limits(run.override_limits_with_flags(&args.job, Limits::default())?);
     request.limits.skips_index_wait = args.write.no_wait_for_index;
-    run.carry_out(&session, &ends, request).await
+    run.run_new_request(&session, &ends, request).await
 }
 
-async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
+async fn cancel(run: &CommandContext, args: &JobsCancelArgs) -> Result<CommandOutcome> {
     // Without the check for free space: a full disk must not keep a collection blocked.
-    let mut session = run.plain_session(run.jobs()?, Some(Duration::from_secs(20)))?;
+    let mut session =
+        run.plain_session(run.read_only_state_dir()?, Some(Duration::from_secs(20)))?;
     session.is_moved = args.moved;
     let connect = async |job: &State| connect_to_cancel(run, &session, args, job).await;
     commands::cancel_by_id(&session, &args.id, args.remove_target, connect).await?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// Connects to the servers of a job that is to be cancelled, and has the user confirm `--remove-target`.
 async fn connect_to_cancel(
-    run: &Run,
+    run: &CommandContext,
     session: &Session,
     args: &JobsCancelArgs,
     job: &State,
@@ -419,16 +432,16 @@ async fn connect_to_cancel(
         for target in job.spec.identity.targets() {
             let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
             plan.field("server", &ends.main.connection.url);
-            let asker = run.asker(session, args.force, &ends.main.protect);
-            asker.destroy(&plan, target).await?;
+            let asker = run.confirmation_prompter(session, args.force, &ends.main.protect);
+            asker.confirm_deletion_by_name(&plan, target).await?;
         }
     }
     Ok(ends.servers())
 }
 
-fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
+fn prune(run: &CommandContext, args: &JobsPruneArgs) -> Result<CommandOutcome> {
     // Without the check for free space: this command frees it.
-    let state = run.jobs()?;
+    let state = run.read_only_state_dir()?;
     let pruned = commands::prune_jobs(&state, args.older_than, args.dry_run)?;
     if !args.dry_run
         && let Some(checkpoint) = state.checkpoint()
@@ -449,7 +462,7 @@ fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
             .data_of("pruned_job", || id.to_string(), json!({"job": id.as_str()}))?;
     }
     let Some((_, first)) = pruned.refused.first() else {
-        return Ok(Done::default());
+        return Ok(CommandOutcome::default());
     };
     let kind = first.kind();
     for (id, error) in &pruned.refused {

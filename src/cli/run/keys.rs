@@ -6,11 +6,11 @@ use std::path::Path;
 use secrecy::ExposeSecret as _;
 use serde_json::json;
 
-use super::{Done, Run};
+use super::{CommandContext, CommandOutcome};
 use crate::api::Outcomes;
 use crate::archive::encryption::{PrivateKey, Recipients, keyring};
 use crate::cli::flags::backups::{RekeyArgs, destination};
-use crate::cli::flags::keys::KeySettings;
+use crate::cli::flags::keys::EncryptionKeySettings;
 use crate::cli::flags::values::expand_some;
 use crate::commands::request::EncryptTo;
 use crate::commands::{self, Outcome, Scope, run_on_blocking_thread};
@@ -21,7 +21,10 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 
 /// Completes the typed encryption settings with those of the profile. A flag replaces the profile's setting. A typed
 /// passphrase replaces its recipients, too.
-fn with_profile_defaults(mut typed: KeySettings, profile: KeySettings) -> KeySettings {
+fn with_profile_defaults(
+    mut typed: EncryptionKeySettings,
+    profile: EncryptionKeySettings,
+) -> EncryptionKeySettings {
     if typed.encrypt_to.is_empty() && typed.passphrase_file.is_none() {
         typed.encrypt_to = profile.encrypt_to;
     }
@@ -33,29 +36,37 @@ fn with_profile_defaults(mut typed: KeySettings, profile: KeySettings) -> KeySet
     typed
 }
 
-impl Run {
-    fn key_settings(&self) -> Result<KeySettings> {
-        let typed = self.line.command.keys().unwrap_or_default();
+impl CommandContext {
+    fn key_settings(&self) -> Result<EncryptionKeySettings> {
+        let typed = self
+            .line
+            .command
+            .encryption_key_settings()
+            .unwrap_or_default();
         Ok(with_profile_defaults(typed, self.profile()?.keys))
     }
 
     /// Fills the keyring, if the command may open archives.
     pub(super) fn load_keys(&self) -> Result<()> {
-        let Some(typed) = self.line.command.keys() else {
+        let Some(typed) = self.line.command.encryption_key_settings() else {
             return Ok(());
         };
         // A mistake in the profile is reported by a command that connects.
         let settings = with_profile_defaults(typed, self.profile().unwrap_or_default().keys);
-        load(&settings)?;
+        load_into_keyring(&settings)?;
         self.place
-            .use_key(&self.line, settings.index_key.as_deref())
+            .set_checkpoint_key(&self.line, settings.index_key.as_deref())
     }
 
     /// Who can decrypt new archives; `None` if no key is configured.
     pub(super) fn encrypt_to(&self) -> Result<Option<EncryptTo>> {
         let settings = self.key_settings()?;
         let keys = expand_some(&settings.encrypt_to, "recipients")?;
-        let typed = self.line.command.keys().unwrap_or_default();
+        let typed = self
+            .line
+            .command
+            .encryption_key_settings()
+            .unwrap_or_default();
         if !typed.encrypt_to.is_empty() && typed.passphrase_file.is_some() {
             let message =
                 "an archive is encrypted either with --encrypt-to or with --passphrase-file";
@@ -83,7 +94,7 @@ impl Run {
     }
 }
 
-fn load(settings: &KeySettings) -> Result<()> {
+fn load_into_keyring(settings: &EncryptionKeySettings) -> Result<()> {
     let mut files = settings.decrypt_with.iter();
     files.try_for_each(|path| keyring::add_keys(path))?;
     if let Some(path) = &settings.passphrase_file {
@@ -93,7 +104,7 @@ fn load(settings: &KeySettings) -> Result<()> {
     index_key.transpose().map(drop)
 }
 
-pub(super) fn new_key(run: &Run, path: &Path) -> Result<Done> {
+pub(super) fn new_key(run: &CommandContext, path: &Path) -> Result<CommandOutcome> {
     let key = PrivateKey::new();
     let mut file = disk::new_secret(path).map_err(|cause| match cause.kind() {
         std::io::ErrorKind::AlreadyExists => Error::new(
@@ -106,7 +117,7 @@ pub(super) fn new_key(run: &Run, path: &Path) -> Result<Done> {
         }
     })?;
     let folder = std::path::absolute(path).map(|it| it.with_file_name(""));
-    file.write_all(key.file().expose_secret().as_bytes())
+    file.write_all(key.to_key_file_text().expose_secret().as_bytes())
         .and_then(|()| file.sync_with_metadata())
         .and_then(|()| disk::sync_folder(&folder?))
         .doing(|| format!("cannot write `{}`", path.display()))?;
@@ -116,10 +127,10 @@ pub(super) fn new_key(run: &Run, path: &Path) -> Result<Done> {
     ));
     let members = json!({"public_key": key.public(), "file": path.display().to_string()});
     run.screen.data_of("key", || key.public(), members)?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
-pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
+pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<CommandOutcome> {
     let settings = run.key_settings()?;
     let keys = expand_some(&settings.encrypt_to, "recipients")?;
     let recipients = match &settings.passphrase_file {
@@ -178,8 +189,8 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
 /// A key that the profile encrypts for and that is not among the `new` ones, with the name of its setting. Recipients that
 /// cannot be read are left to the next backup to report.
 fn outdated_key(
-    profile: &KeySettings,
-    used: &KeySettings,
+    profile: &EncryptionKeySettings,
+    used: &EncryptionKeySettings,
     new: &Recipients,
 ) -> Option<(String, &'static str)> {
     if profile.encrypt_to.is_empty() {

@@ -10,13 +10,13 @@ use crate::printed;
 
 /// The jobs whose blocked writes and activated tenants a command reports when it exits.
 #[derive(Clone)]
-pub(super) struct Leftovers {
+pub(super) struct PendingCleanupReporter {
     pub state_dir: PathBuf,
     /// True if the jobs are copies from a checkpoint, on which a process of another machine may still work.
     pub is_shared: bool,
 }
 
-impl Leftovers {
+impl PendingCleanupReporter {
     /// Adds a leftover to the hint of the `error` that ends the command, if that error is about its job. Otherwise warns
     /// of it. A command that has failed names those of all jobs, because it may have been refused before it found its own.
     pub fn report(

@@ -45,7 +45,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::config::profile::ProfileSettings;
-use super::config::{Purpose, named_profile};
+use super::config::{Purpose, find_named_or_default_profile};
 use super::exit::ExitCode;
 use super::output::ColorChoice;
 use super::screen::{Screen, Settings, Streams, end_early};
@@ -63,16 +63,16 @@ use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::{Obligation, StateDir};
 use crate::printed;
-use checkpoint::JobPlace;
-use connect::Connected;
+use checkpoint::JobStateLocation;
+use connect::ResolvedConnection;
 use from_profile::ProfileAdditions;
-use leftovers::Leftovers;
-use monitor::Monitor;
-use surroundings::Resumed;
+use leftovers::PendingCleanupReporter;
+use monitor::OutcomeNotifier;
+use surroundings::ResumedJobSettings;
 
 /// The result of a command.
 #[derive(Debug, Default)]
-pub(super) struct Done {
+pub(super) struct CommandOutcome {
     code: ExitCode,
     archives: Vec<String>,
     error: Option<Error>,
@@ -80,12 +80,12 @@ pub(super) struct Done {
     is_step: bool,
 }
 
-impl From<Error> for Done {
+impl From<Error> for CommandOutcome {
     fn from(error: Error) -> Self {
-        Done {
+        CommandOutcome {
             code: (&error).into(),
             error: Some(error),
-            ..Done::default()
+            ..CommandOutcome::default()
         }
     }
 }
@@ -93,8 +93,8 @@ impl From<Error> for Done {
 /// Runs the command line of this process.
 pub fn run() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
-    let mut environment = Environment::of_process().with_files([]);
-    if completion::answer(&words, &environment) {
+    let mut environment = Environment::of_process().with_file_cache([]);
+    if completion::print_completions_if_requested(&words, &environment) {
         return ExitCode::DONE;
     }
     crate::disk::allow_many_files();
@@ -103,14 +103,14 @@ pub fn run() -> ExitCode {
     super::spool::start();
     let mut from_profile = ProfileAdditions::default();
     let parsed = match prepared {
-        Ok(()) => from_profile::parse(&words, &environment, &mut from_profile),
+        Ok(()) => from_profile::parse_with_profile_flags(&words, &environment, &mut from_profile),
         Err(error) => Err(Refusal::Usage(error)),
     };
-    let mut place = JobPlace::default();
+    let mut place = JobStateLocation::default();
     let recalled = parsed.and_then(|line| {
-        place = JobPlace::open(&line, &environment).map_err(Refusal::Usage)?;
+        place = JobStateLocation::open(&line, &environment).map_err(Refusal::Usage)?;
         let (words, line) = unfinished::fill_in_unfinished_job(&words, line, &place, &environment);
-        surroundings::apply_recorded_surroundings(&words, line, &place, &mut environment)
+        surroundings::apply_recorded_flags_and_environment(&words, line, &place, &mut environment)
     });
     let code = match recalled {
         Ok((line, resumed)) => run_line(line, environment, from_profile, resumed, place.clone()),
@@ -145,8 +145,8 @@ fn run_line(
     line: CommandLine,
     environment: Environment,
     from_profile: ProfileAdditions,
-    resumed: Resumed,
-    place: JobPlace,
+    resumed: ResumedJobSettings,
+    place: JobStateLocation,
 ) -> ExitCode {
     let settings = line.output.settings(line.command.is_dry_run());
     let color = settings.color;
@@ -161,7 +161,7 @@ fn run_line(
         Err(error) => return end_early(settings, Streams::of_process(color), &error),
     };
     let state_dir = place.path(&line, &environment).ok();
-    same_command::pass_on_places(&line, &environment, &place);
+    same_command::set_printed_command_locations(&line, &environment, &place);
     print_opening_warnings(&screen, &line, &environment, &from_profile, &resumed);
     // The command reports a mistake in the profile when it needs the profile.
     let profile = read_profile(&line, &environment, &resumed).ok();
@@ -170,10 +170,11 @@ fn run_line(
         Some(profile) if environment.get("ELYSIACTL_HOOK").is_none() => profile.hooks.clone(),
         _ => Default::default(),
     };
-    let monitor = match Monitor::start(&line.command, hooks, &resumed, state_dir, &mut screen) {
-        Ok(monitor) => monitor,
-        Err(error) => return screen.end(&Ending::of(&error)),
-    };
+    let monitor =
+        match OutcomeNotifier::start(&line.command, hooks, &resumed, state_dir, &mut screen) {
+            Ok(monitor) => monitor,
+            Err(error) => return screen.end(&Ending::of(&error)),
+        };
     let screen = Arc::new(screen);
     let runtime = match engine::threads() {
         Ok(runtime) => runtime,
@@ -183,7 +184,7 @@ fn run_line(
             return code;
         }
     };
-    let run = Run {
+    let run = CommandContext {
         line,
         from_profile,
         environment,
@@ -192,12 +193,12 @@ fn run_line(
         place,
     };
     let ticks = screen.clone().start_ticks();
-    let leftovers = run.leftovers();
+    let leftovers = run.pending_cleanup_reporter();
     let mut done = signals::with_signals_announced(&screen, leftovers.clone(), || {
-        let done = runtime.block_on(run.command_or_signal());
+        let done = runtime.block_on(run.execute_until_grace_expires());
         // Everything important is durable by now, so running tasks are dropped.
         crate::sync::shut_down(runtime);
-        done.unwrap_or_else(Done::from)
+        done.unwrap_or_else(CommandOutcome::from)
     });
     done.error = done
         .error
@@ -239,7 +240,7 @@ fn print_opening_warnings(
     line: &CommandLine,
     environment: &Environment,
     from_profile: &ProfileAdditions,
-    resumed: &Resumed,
+    resumed: &ResumedJobSettings,
 ) {
     if let Some(variable) = line.globals.variables.get("dry-run")
         && line.command.is_dry_run()
@@ -263,41 +264,41 @@ fn print_opening_warnings(
 fn read_profile(
     line: &CommandLine,
     environment: &Environment,
-    resumed: &Resumed,
+    resumed: &ResumedJobSettings,
 ) -> Result<ProfileSettings> {
     let name = match (&line.command, &resumed.profile) {
         (Command::Jobs(_), None) => return Ok(ProfileSettings::default()),
         (Command::Jobs(_), recorded) => recorded,
         _ => &line.globals.connection.profile,
     };
-    named_profile(name.as_deref(), environment).map(Option::unwrap_or_default)
+    find_named_or_default_profile(name.as_deref(), environment).map(Option::unwrap_or_default)
 }
 
 /// One run of the program.
-pub(super) struct Run {
+pub(super) struct CommandContext {
     line: CommandLine,
     from_profile: ProfileAdditions,
     environment: Environment,
     screen: Arc<Screen>,
-    resumed: Resumed,
-    place: JobPlace,
+    resumed: ResumedJobSettings,
+    place: JobStateLocation,
 }
 
 /// The time to finish after a signal, for commands without --grace.
 const GRACE: Duration = Duration::from_secs(20);
 
-impl Run {
+impl CommandContext {
     /// Runs the command until it ends, or until the grace period after a signal is over. Requests that take too long
     /// after a signal are dropped. This is like a crash, which every job survives.
-    async fn command_or_signal(&self) -> Result<Done> {
+    async fn execute_until_grace_expires(&self) -> Result<CommandOutcome> {
         tokio::select! {
-            done = self.command() => done,
-            () = signals::grace_ended() => Err(self.grace_expired_error()),
+            done = self.execute_command() => done,
+            () = signals::wait_until_grace_expires() => Err(self.grace_expired_error()),
         }
     }
 
     /// The jobs whose leftovers the exit names; `None` for a command that works on no job.
-    fn leftovers(&self) -> Option<Leftovers> {
+    fn pending_cleanup_reporter(&self) -> Option<PendingCleanupReporter> {
         let command = &self.line.command;
         let has_jobs = command.monitoring().is_some()
             || matches!(
@@ -307,7 +308,7 @@ impl Run {
         if !has_jobs {
             return None;
         }
-        Some(Leftovers {
+        Some(PendingCleanupReporter {
             state_dir: self.state_dir().ok()?,
             is_shared: self.place.0.is_some(),
         })
@@ -320,7 +321,10 @@ impl Run {
         );
         match self.screen.job() {
             Some(job) => {
-                let owed = || self.jobs()?.obligations_of(&JobId::parse(&job)?);
+                let owed = || {
+                    self.read_only_state_dir()?
+                        .obligations_of(&JobId::parse(&job)?)
+                };
                 let mut hint = format!("to continue, run `{}`", printed::jobs_resume(&job));
                 // A cancellation keeps the collections that the job has created. Every exit names blocks and tenants.
                 let is_undone = |it: &&Obligation| {
@@ -345,15 +349,15 @@ impl Run {
         }
     }
 
-    async fn command(&self) -> Result<Done> {
+    async fn execute_command(&self) -> Result<CommandOutcome> {
         // `config init` tries the keys together with everything else.
         if !matches!(self.line.command, Command::Config(_)) {
             self.load_keys()?;
         }
         self.fetch_jobs()?;
-        self.pass_on_command_line();
+        self.set_printed_command_line();
         match &self.line.command {
-            command if command.lacks_job() => unfinished::list(self),
+            command if command.needs_job_lookup() => unfinished::list_candidate_jobs_and_fail(self),
             Command::Col(command) => collections::run(self, command).await,
             Command::Backups(command) => backups::run(self, command).await,
             Command::Jobs(command) => jobs::run(self, command).await,
@@ -373,13 +377,13 @@ impl Run {
         read_profile(&self.line, &self.environment, &self.resumed)
     }
 
-    fn connect(&self, purpose: Purpose) -> Result<Connected> {
+    fn connect(&self, purpose: Purpose) -> Result<ResolvedConnection> {
         let connected = connect::connect(&self.line.globals, &self.environment, purpose, None)?;
         printed::set_server_address(&connected.connection.url);
         Ok(self.announce_connection(connected))
     }
 
-    fn announce_connection(&self, connected: Connected) -> Connected {
+    fn announce_connection(&self, connected: ResolvedConnection) -> ResolvedConnection {
         self.screen.name_origin(&connected.origin);
         self.screen
             .names
@@ -396,9 +400,9 @@ impl Run {
 
     /// Opens the state directory for a job. A dry run only reads it, because it changes nothing, not even on this
     /// machine.
-    fn state(&self) -> Result<StateDir> {
+    fn open_state_dir(&self) -> Result<StateDir> {
         if self.is_dry_run() {
-            self.jobs()
+            self.read_only_state_dir()
         } else {
             let state = StateDir::open(&self.state_dir()?)?.with_checkpoint(self.place.0.clone());
             if let Some(warning) = state.warning() {
@@ -414,8 +418,8 @@ impl Run {
     }
 
     /// A session for jobs. Listens for signals.
-    fn session(&self, tuning: &TuningArgs, resume: &ResumeArgs) -> Result<Session> {
-        let mut session = self.plain_session(self.state()?, Some(tuning.grace))?;
+    fn session_for_jobs(&self, tuning: &TuningArgs, resume: &ResumeArgs) -> Result<Session> {
+        let mut session = self.plain_session(self.open_state_dir()?, Some(tuning.grace))?;
         if tuning.report.is_some() {
             self.screen.record(&session.state);
         }
@@ -440,14 +444,14 @@ impl Run {
     }
 
     /// A session for commands that change something, but have no job to resume.
-    fn changing_session(&self) -> Result<Session> {
-        self.plain_session(self.state()?, Some(GRACE))
+    fn session_for_changes_without_job(&self) -> Result<Session> {
+        self.plain_session(self.open_state_dir()?, Some(GRACE))
     }
 
     /// Creates the basic session that others build on. `grace` is `None` for a session that only reads, and so needs no
     /// time after a signal.
     fn plain_session(&self, state: StateDir, grace: Option<Duration>) -> Result<Session> {
-        let stop = signals::new_stop(grace)?;
+        let stop = signals::register_stop_handle(grace)?;
         let mut session = Session::new(state, self.screen.clone(), stop);
         session.store = connect::journal_store(&self.environment)?;
         session.is_dry_run = self.is_dry_run();

@@ -4,7 +4,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::PathBuf;
 
-use super::{Done, Run};
+use super::{CommandContext, CommandOutcome};
 use crate::commands::Session;
 use crate::commands::pipes::{self, Delivery};
 use crate::commands::run_on_blocking_thread;
@@ -14,13 +14,13 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 /// What messages call the archive on standard input.
 const STDIN_NAME: &str = "standard input";
 
-impl Run {
+impl CommandContext {
     /// Passes a copy of the archive on standard input to `work`. Messages do not name the copy.
     pub(super) async fn with_stdin_archive(
         &self,
-        work: impl AsyncFnOnce(String) -> Result<Done>,
-    ) -> Result<Done> {
-        let path = self.read_input().await?;
+        work: impl AsyncFnOnce(String) -> Result<CommandOutcome>,
+    ) -> Result<CommandOutcome> {
+        let path = self.save_stdin_to_file().await?;
         self.screen
             .names
             .add(&path.display().to_string(), STDIN_NAME);
@@ -30,7 +30,7 @@ impl Run {
             self.screen.warn(&error.to_string());
         }
         match done {
-            Ok(done) => Ok(Done {
+            Ok(done) => Ok(CommandOutcome {
                 error: done.error.map(|error| self.error_for_stdin(error)),
                 ..done
             }),
@@ -52,7 +52,7 @@ impl Run {
     }
 
     /// Copies the archive on standard input into the state directory.
-    async fn read_input(&self) -> Result<PathBuf> {
+    async fn save_stdin_to_file(&self) -> Result<PathBuf> {
         if std::io::stdin().is_terminal() {
             return Err(
                 Error::new(Kind::Usage, "standard input is a terminal, not an archive")

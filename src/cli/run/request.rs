@@ -10,9 +10,9 @@ use crate::cli::confirm::{Confirmer, Input, Policy as Answers};
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::job::{JobFlags, TuningArgs};
 use crate::cli::protect::refuse_protected;
-use crate::cli::run::connect::Connected;
+use crate::cli::run::connect::ResolvedConnection;
 use crate::cli::run::surroundings::Surroundings;
-use crate::cli::run::{Done, Run};
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::cli::screen::{Screen, Slot};
 use crate::commands::request::{Access, RequiredAccess};
 use crate::commands::run::{Caller, CollectionResult};
@@ -35,12 +35,12 @@ impl From<Access> for Purpose {
     }
 }
 
-impl From<Outcomes> for Done {
+impl From<Outcomes> for CommandOutcome {
     fn from(outcomes: Outcomes) -> Self {
         let archives = outcomes
             .finished()
             .filter_map(|(_, it)| it.archive.as_ref());
-        Done {
+        CommandOutcome {
             code: ExitCode(outcomes.exit_code()),
             archives: archives.map(|path| path.display().to_string()).collect(),
             is_step: outcomes.is_step,
@@ -51,18 +51,18 @@ impl From<Outcomes> for Done {
 
 /// The servers of a command, each with its profile.
 pub(super) struct Connections {
-    pub main: Connected,
+    pub main: ResolvedConnection,
     /// The source of a copy.
-    pub source: Option<Connected>,
+    pub source: Option<ResolvedConnection>,
 }
 
 impl Connections {
-    pub fn to(main: Connected) -> Self {
+    pub fn to(main: ResolvedConnection) -> Self {
         Connections { main, source: None }
     }
 
     pub fn servers(&self) -> Servers {
-        let server = |end: &Connected| Server {
+        let server = |end: &ResolvedConnection| Server {
             reached: Some(end.reached.clone()),
             ..Server::from_connection(&end.connection)
         };
@@ -84,9 +84,13 @@ impl Connections {
     }
 }
 
-impl Run {
+impl CommandContext {
     /// Overrides `limits` with those that are typed, set by variables, or recorded as flags.
-    pub(super) fn limits(&self, job: &JobFlags, mut limits: Limits) -> Result<Limits> {
+    pub(super) fn override_limits_with_flags(
+        &self,
+        job: &JobFlags,
+        mut limits: Limits,
+    ) -> Result<Limits> {
         limits.replicas = job.replicas.applied_over(limits.replicas)?;
         Ok(self.limits_with_tuning(&job.tuning, limits))
     }
@@ -111,12 +115,12 @@ impl Run {
     }
 
     /// Carries out a new request from the command line.
-    pub(super) async fn carry_out(
+    pub(super) async fn run_new_request(
         &self,
         session: &Session,
         ends: &Connections,
         mut request: Request,
-    ) -> Result<Done> {
+    ) -> Result<CommandOutcome> {
         ends.check_protected(&request.work.required_access())?;
         request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
@@ -130,12 +134,16 @@ impl Run {
         ends: &Connections,
         request: &mut Request,
     ) -> Result<Runner> {
-        let surroundings =
-            Surroundings::of(&self.line, &self.environment, &self.resumed).at(&self.place);
+        let surroundings = Surroundings::of(&self.line, &self.environment, &self.resumed)
+            .keep_settings_safe_for(&self.place);
         request.caller = serde_json::to_value(surroundings).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the command line").with_cause(cause)
         })?;
-        if let Some(Err(error)) = self.screen.metrics().map(|it| it.expect(&request.work)) {
+        if let Some(Err(error)) = self
+            .screen
+            .metrics()
+            .map(|it| it.record_planned_work(&request.work))
+        {
             self.screen.warn(&error.to_string());
         }
         let screen = self.screen.clone();
@@ -145,7 +153,11 @@ impl Run {
                 ..session.clone()
             },
             servers: ends.servers(),
-            confirm: Arc::new(self.asker(session, request.is_forced, &ends.main.protect)),
+            confirm: Arc::new(self.confirmation_prompter(
+                session,
+                request.is_forced,
+                &ends.main.protect,
+            )),
             slots: Some(Arc::new(move |slot| Arc::new(Slot(screen.clone(), slot)))),
         }))
     }
@@ -156,7 +168,7 @@ impl Run {
         session: &Session,
         request: &Request,
         outcomes: Outcomes,
-    ) -> Result<Done> {
+    ) -> Result<CommandOutcome> {
         let results =
             outcomes.results_by_collection(request, &session.state, &self.screen.started_jobs());
         self.screen.add_results(outcomes.run.as_ref(), results);
@@ -173,7 +185,7 @@ impl Run {
             self.show_temporarily_kept(plan);
             self.show_pruned(pruned, plan.verdicts.len(), false)?;
         }
-        self.show_drilled(&outcomes.drilled)?;
+        self.report_drill_results(&outcomes.drilled)?;
         if let (Some((shares, missing)), true) = (&outcomes.shares, self.line.output.json) {
             let members = serde_json::json!({"shares": shares, "missing": missing});
             self.screen.data_of("shares", String::new, members)?;
@@ -182,7 +194,7 @@ impl Run {
     }
 
     /// Adds a collection to the summary that needs no job, because the earlier `job` has restored it.
-    pub(super) fn add_restored(
+    pub(super) fn report_already_restored(
         &self,
         request: &RestoreOptions,
         job: &JobId,
@@ -192,8 +204,13 @@ impl Run {
         self.screen.add_results(None, vec![result]);
     }
 
-    pub(super) fn asker(&self, session: &Session, force: bool, protect: &[String]) -> Asker {
-        Asker {
+    pub(super) fn confirmation_prompter(
+        &self,
+        session: &Session,
+        force: bool,
+        protect: &[String],
+    ) -> ConfirmationPrompter {
+        ConfirmationPrompter {
             screen: self.screen.clone(),
             stop: session.stop.clone(),
             answers: Answers {
@@ -206,15 +223,15 @@ impl Run {
 }
 
 /// Asks at the terminal. A signal while it waits means no.
-pub(super) struct Asker {
+pub(super) struct ConfirmationPrompter {
     screen: Arc<Screen>,
     stop: Stop,
     answers: Answers,
 }
 
-impl Asker {
+impl ConfirmationPrompter {
     /// Asks for the name of a collection whose data is deleted.
-    pub async fn destroy(&self, plan: &Plan, name: &str) -> Result<()> {
+    pub async fn confirm_deletion_by_name(&self, plan: &Plan, name: &str) -> Result<()> {
         let plan = self.screen.plan_for_prompt(plan);
         let name = name.to_owned();
         self.ask(!self.answers.force, move |confirmer| {
@@ -224,7 +241,12 @@ impl Asker {
     }
 
     /// Asks for a yes; `flag` confirms in advance.
-    pub async fn agree(&self, plan: &Plan, question: String, flag: &'static str) -> Result<()> {
+    pub async fn confirm_yes_or_no(
+        &self,
+        plan: &Plan,
+        question: String,
+        flag: &'static str,
+    ) -> Result<()> {
         let plan = self.screen.plan_for_prompt(plan);
         self.ask(true, move |confirmer| {
             confirmer.agree(&plan, &question, flag)
@@ -232,7 +254,7 @@ impl Asker {
         .await
     }
 
-    async fn agree_to_empty(&self, plan: &Plan, flags: &[String]) -> Result<()> {
+    async fn confirm_restore_without_objects(&self, plan: &Plan, flags: &[String]) -> Result<()> {
         let collections = counted(flags.len() as u64, "collection");
         let question = format!("{collections} will be restored without objects.");
         let hint = format!(
@@ -240,7 +262,7 @@ impl Asker {
             PrintedCommand::same(),
             flags.join(" ")
         );
-        let answer = self.agree(plan, question, "--force").await;
+        let answer = self.confirm_yes_or_no(plan, question, "--force").await;
         answer.map_err(|error| error.with_hint(hint))
     }
 
@@ -274,13 +296,19 @@ impl Asker {
     }
 }
 
-impl Confirm for Asker {
+impl Confirm for ConfirmationPrompter {
     fn confirm<'a>(&'a self, Question { plan, risk }: &'a Question) -> OperationFuture<'a, ()> {
         match risk {
-            Risk::DataLoss(name) => Box::pin(self.destroy(plan, name.as_str())),
-            Risk::Cost(cost) => Box::pin(self.agree(plan, format!("{cost}."), "--revectorize")),
-            Risk::FlatObjects(text) => Box::pin(self.agree(plan, format!("{text}."), "--flat")),
-            Risk::EmptyArchives(flags) => Box::pin(self.agree_to_empty(plan, flags)),
+            Risk::DataLoss(name) => Box::pin(self.confirm_deletion_by_name(plan, name.as_str())),
+            Risk::Cost(cost) => {
+                Box::pin(self.confirm_yes_or_no(plan, format!("{cost}."), "--revectorize"))
+            }
+            Risk::FlatObjects(text) => {
+                Box::pin(self.confirm_yes_or_no(plan, format!("{text}."), "--flat"))
+            }
+            Risk::EmptyArchives(flags) => {
+                Box::pin(self.confirm_restore_without_objects(plan, flags))
+            }
         }
     }
 

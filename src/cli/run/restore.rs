@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use super::super::config::Purpose;
 use super::super::protect::refuse_protected;
 use super::request::Connections;
-use super::{Done, Run, jobs, same_selection};
+use super::{CommandContext, CommandOutcome, jobs, same_selection};
 use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::Reading;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::receiver::DefinitionFlags;
-use crate::cli::flags::restore::{RestoreArgs, is_latest, renames};
+use crate::cli::flags::restore::{RestoreArgs, is_latest, parse_renames};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
-use crate::cli::run::access::{refuse_piped_access, restore_if_access_only};
-use crate::cli::run::clear::BackupFirst;
-use crate::cli::usage::refused;
+use crate::cli::run::access::{refuse_access_flag_with_pipe, restore_if_access_only};
+use crate::cli::run::clear::BackupBeforeDeletion;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::LeftOut;
 use crate::commands::{
     self, ChosenArchives, CommonRestoreOptions, OpenedArchives, Reshape, Session,
@@ -28,7 +28,7 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::read_small_text;
 
 /// Restores archives, or the one on standard input.
-pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<CommandOutcome> {
     if let Some(job) = &args.retry_rejects {
         return jobs::retry_rejects(run, args, job).await;
     }
@@ -38,7 +38,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if args.files != ["-"] {
         return restore_chosen_archives(run, args).await;
     }
-    refuse_piped_access(args.access.with_access)?;
+    refuse_access_flag_with_pipe(args.access.with_access)?;
     run.refuse_pipe_with_checkpoint()?;
     run.with_stdin_archive(async |file| {
         let args = RestoreArgs {
@@ -50,7 +50,10 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     .await
 }
 
-async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> {
+async fn restore_chosen_archives(
+    run: &CommandContext,
+    args: &RestoreArgs,
+) -> Result<CommandOutcome> {
     let asks = args.changes_existing();
     let connect = || -> Result<(Connections, Session)> {
         let purpose = if asks {
@@ -59,7 +62,7 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
             Purpose::Write
         };
         let ends = Connections::to(run.connect(purpose)?);
-        let mut session = run.session(&args.job.tuning, &args.resume)?;
+        let mut session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
         run.fail_fast_if_interactive(&mut session);
         Ok((ends, session))
     };
@@ -73,11 +76,11 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
         of_job = same_selection::archives_of_job(run, args, session, ends, earlier).await?;
     }
     let is_continued = of_job.is_some();
-    let options = options_of(run, args)?;
+    let options = options_from_flags(run, args)?;
     let (mut chosen, left_out) = of_job.unwrap_or_default();
     match &args.choice.from {
         _ if is_continued => {}
-        Some(from) if args.choice.is_by_collection() => {
+        Some(from) if args.choice.selects_by_collection_name() => {
             chosen = run.choose_archives(args, &options, from).await?;
         }
         _ => chosen = named_archives(run, args).await?,
@@ -87,7 +90,7 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
         return Err(error.with_kept("nothing was changed"));
     }
     args.check_names(chosen.paths.len())?;
-    backup_first(run, args)?;
+    backup_before_deletion_settings(run, args)?;
     let (ends, session) = connected.map_or_else(connect, Ok)?;
     // A job must not be given an archive that this command is going to refuse.
     let is_refused = args.replace && !chosen.older_copies.is_empty();
@@ -97,13 +100,13 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
     {
         commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
-    let mut opened = requests_for(run, &session, &ends, args, options, &chosen)?;
+    let mut opened = open_chosen_archives(run, &session, &ends, args, options, &chosen)?;
     Box::pin(opened.match_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
     if is_continued {
         opened.left_out.extend(left_out);
-    } else if !args.choice.is_by_collection() {
+    } else if !args.choice.selects_by_collection_name() {
         opened.warn_of_shrunk_archives(&session).await?;
     } else {
         if args.replace && args.choice.all {
@@ -119,11 +122,11 @@ async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> 
             opened.mark_archives_emptied_by_loss(&chosen);
         }
     }
-    run.warn_of_omitted_access(&session, args, &opened.requests)
+    run.warn_of_omitted_roles(&session, args, &opened.requests)
         .await?;
     let creation = hint_to_create_first(args, &opened.requests);
-    let request = request_of(run, args, opened.requests, opened.left_out)?;
-    let mut done = run.carry_out(&session, &ends, request).await?;
+    let request = build_restore_request(run, args, opened.requests, opened.left_out)?;
+    let mut done = run.run_new_request(&session, &ends, request).await?;
     if let Some(hint) = creation {
         done.error = done.error.map(|error| match error.remedy() {
             Some(Remedy::UseOptions(all)) if all.contains(&AdvisedOption::SkipReferences) => {
@@ -158,8 +161,8 @@ fn hint_to_create_first(args: &RestoreArgs, requests: &[RestoreOptions]) -> Opti
     ))
 }
 
-pub(super) fn request_of(
-    run: &Run,
+pub(super) fn build_restore_request(
+    run: &CommandContext,
     args: &RestoreArgs,
     mut requests: Vec<RestoreOptions>,
     left_out: Vec<LeftOut>,
@@ -169,7 +172,8 @@ pub(super) fn request_of(
     if args.choice.from.is_some() {
         requests.iter().for_each(|it| announce_archive(run, it));
     }
-    let mut request = Request::restore(requests).limits(run.limits(&args.job, Limits::default())?);
+    let mut request = Request::restore(requests)
+        .limits(run.override_limits_with_flags(&args.job, Limits::default())?);
     request.is_forced = args.force;
     request.left_out = left_out;
     request.access = args.access.options()?;
@@ -179,17 +183,20 @@ pub(super) fn request_of(
 
 /// Prints which archive is restored and when it was made. Prints nothing for a file of another program, which has no
 /// such time.
-fn announce_archive(run: &Run, request: &RestoreOptions) {
+fn announce_archive(run: &CommandContext, request: &RestoreOptions) {
     if let Some(archive) = request.opened.as_ref().filter(|it| it.is_ours()) {
         let path = request.archive.display();
-        let time = numbers::time(archive.header().started);
+        let time = numbers::format_utc_time(archive.header().started);
         run.screen
             .note(&format!("using `{path}`, the backup of {time}"));
     }
 }
 
 /// The options that depend on neither an archive nor the server.
-pub(super) fn options_of(run: &Run, args: &RestoreArgs) -> Result<RestoreOptions> {
+pub(super) fn options_from_flags(
+    run: &CommandContext,
+    args: &RestoreArgs,
+) -> Result<RestoreOptions> {
     let definitions = match &args.schema {
         Some(file) => commands::definitions_in(&run.session_for_selection()?, file)?,
         None => Vec::new(),
@@ -213,9 +220,9 @@ pub(super) fn options_of(run: &Run, args: &RestoreArgs) -> Result<RestoreOptions
     })
 }
 
-/// The requests for the `chosen` archives, with the `options` of [`options_of`].
-pub(super) fn requests_for(
-    run: &Run,
+/// The requests for the `chosen` archives, with the `options` of [`options_from_flags`].
+pub(super) fn open_chosen_archives(
+    run: &CommandContext,
     session: &Session,
     ends: &Connections,
     args: &RestoreArgs,
@@ -223,8 +230,10 @@ pub(super) fn requests_for(
     chosen: &ChosenArchives,
 ) -> Result<OpenedArchives> {
     args.check_names(chosen.paths.len())?;
-    let first = backup_first(run, args)?;
-    let backups = run.backups_of(&ends.main.connection).unwrap_or_default();
+    let first = backup_before_deletion_settings(run, args)?;
+    let backups = run
+        .backup_settings_for_server(&ends.main.connection)
+        .unwrap_or_default();
     let options = RestoreOptions {
         backup_to: first.backup_to,
         encrypt_to: first.encrypt_to,
@@ -236,7 +245,7 @@ pub(super) fn requests_for(
     let protect = &ends.main.protect;
     let wishes = CommonRestoreOptions {
         options,
-        names: renames(&args.names),
+        names: parse_renames(&args.names),
         name_suffix: args.name_suffix.as_deref(),
         switch_aliases: &args.switch_alias,
         check_target: &|name| refuse_protected(name.as_str(), protect),
@@ -244,7 +253,10 @@ pub(super) fn requests_for(
     wishes.open_chosen_archives(session, chosen)
 }
 
-fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
+fn backup_before_deletion_settings(
+    run: &CommandContext,
+    args: &RestoreArgs,
+) -> Result<BackupBeforeDeletion> {
     // The variable protects what is deleted, and other restores delete nothing.
     let applies = args.replace || !run.line.globals.variables.contains_key("backup-to");
     let folder = match args.backup_to.as_deref() {
@@ -257,13 +269,15 @@ fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
         && commands::absolute_path(folder)? == commands::absolute_path(&destination(from)?)?
     {
         let message = "the archive of --backup-to would become the latest one at --from";
-        return Err(refused(message).with_hint("pass another folder to --backup-to"));
+        return Err(
+            usage_error_nothing_changed(message).with_hint("pass another folder to --backup-to")
+        );
     }
-    BackupFirst::of(run, folder, args.append_only)
+    BackupBeforeDeletion::of(run, folder, args.append_only)
 }
 
 /// The archives that are named one by one. Only `latest` and `--use-archive` mean a restore point.
-async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives> {
+async fn named_archives(run: &CommandContext, args: &RestoreArgs) -> Result<ChosenArchives> {
     let words = &args.files;
     let flags = &args.choice;
     let from = flags.from.as_deref();
@@ -319,7 +333,7 @@ async fn named_archives(run: &Run, args: &RestoreArgs) -> Result<ChosenArchives>
 
 /// How a file of another program is to be read.
 fn foreign_file_options(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> {
-    let renames = renames(&args.names).into_iter();
+    let renames = parse_renames(&args.names).into_iter();
     let named = renames.map(|(old, new)| CollectionName::parse(&old.unwrap_or(new)));
     let foreign = &args.foreign;
     Ok(Reading {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::access::omitted_access_command;
+use super::access::command_to_restore_omitted_roles;
 use super::request::Connections;
-use super::restore::{options_of, request_of, requests_for};
-use super::{Done, Run, same_selection};
+use super::restore::{build_restore_request, open_chosen_archives, options_from_flags};
+use super::{CommandContext, CommandOutcome, same_selection};
 use crate::api::RestoreOptions;
 use crate::cli::config::Purpose;
 use crate::cli::exit::ExitCode;
@@ -21,19 +21,19 @@ use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
 use crate::printed;
 
-pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<CommandOutcome> {
     let from = args.choice.from.as_deref().unwrap_or_default();
     let ends = Connections::to(run.connect(Purpose::Write)?);
-    let mut session = run.session(&args.job.tuning, &args.resume)?;
+    let mut session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     let everything = build_restore_all_request(run, args, from)?;
     let mut earlier = EarlierRestore::find_unfinished(&session, &everything)?;
     if args.resume.resume
         && let Some(earlier) = &earlier
     {
-        same_selection::take_up_job(run, args, &mut session, &ends, earlier).await?;
+        same_selection::continue_or_restart_job(run, args, &mut session, &ends, earlier).await?;
     }
     let restarted = earlier.take_if(|_| session.unfinished == Unfinished::Restart);
-    let options = options_of(run, args)?;
+    let options = options_from_flags(run, args)?;
     let chosen = match &earlier {
         Some(earlier) => archives_of_unfinished_job(run, args, &options, from, earlier).await?,
         None => run.choose_archives(args, &options, from).await?,
@@ -41,12 +41,11 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let mut requests = Vec::new();
     let mut left_out = Vec::new();
     if !chosen.paths.is_empty() {
-        let mut opened = requests_for(run, &session, &ends, args, options, &chosen)?;
+        let mut opened = open_chosen_archives(run, &session, &ends, args, options, &chosen)?;
         Box::pin(opened.match_tenant_patterns(&session, earlier.is_some())).await?;
         OpenedArchives { requests, left_out } = opened;
     }
-    run.warn_of_omitted_access(&session, args, &requests)
-        .await?;
+    run.warn_of_omitted_roles(&session, args, &requests).await?;
     for request in &mut requests {
         request.everything = Some(everything.clone());
     }
@@ -64,7 +63,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
             .iter()
             .map(|(name, error)| LeftOut::from_error(name, error))
             .collect();
-        (requests, is_incomplete) = triage(
+        (requests, is_incomplete) = select_restores_to_run(
             run,
             &session,
             &ends,
@@ -77,10 +76,10 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         // The last error is that of the command, and should be a cause.
         left_out.extend(held.into_iter().rev());
     }
-    let mut done = Done::default();
+    let mut done = CommandOutcome::default();
     if !requests.is_empty() || !left_out.is_empty() {
-        let request = request_of(run, args, requests, left_out)?;
-        done = run.carry_out(&session, &ends, request).await?;
+        let request = build_restore_request(run, args, requests, left_out)?;
+        done = run.run_new_request(&session, &ends, request).await?;
     } else if !is_incomplete {
         run.screen.note("everything is restored; nothing to do");
     }
@@ -91,7 +90,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
 }
 
 fn build_restore_all_request(
-    run: &Run,
+    run: &CommandContext,
     args: &RestoreArgs,
     from: &str,
 ) -> Result<RestoreAllRequest> {
@@ -114,7 +113,7 @@ fn build_restore_all_request(
 
 /// The archives of the unfinished job. Only a damaged one is chosen again.
 async fn archives_of_unfinished_job(
-    run: &Run,
+    run: &CommandContext,
     args: &RestoreArgs,
     options: &RestoreOptions,
     from: &str,
@@ -150,13 +149,13 @@ async fn archives_of_unfinished_job(
                 printed::jobs_resume(&id)
             ))
         })?;
-    Ok(same_selection::choice_of_job(earlier, &paths))
+    Ok(same_selection::recorded_archive_choice(earlier, &paths))
 }
 
 /// Sorts out which requests the job carries out. Also returns whether a collection that is already restored lacks
 /// tenants, has a flawed archive or is not wholly verified. Adds the collections that need a decision to `held`.
-async fn triage(
-    run: &Run,
+async fn select_restores_to_run(
+    run: &CommandContext,
     session: &Session,
     ends: &Connections,
     args: &RestoreArgs,
@@ -195,7 +194,7 @@ async fn triage(
             Triage::Done(earlier, verdict) => {
                 is_incomplete |= verdict == Some(Verdict::Incomplete);
                 let id = &earlier.job.job;
-                run.add_restored(&request, id, verdict);
+                run.report_already_restored(&request, id, verdict);
                 run.screen
                     .note(&format!("job {id} has already restored `{name}`"));
                 if !earlier.has_access {
@@ -219,7 +218,7 @@ async fn triage(
             Kind::Mismatch,
             "the collections are restored already, but without roles and users",
         );
-        let hint = match omitted_access_command(session, args, without_access).await? {
+        let hint = match command_to_restore_omitted_roles(session, args, without_access).await? {
             Some(restore) => format!("to add these, run `{restore}`"),
             None => "the backups have no roles and users, so leave --with-access out".to_owned(),
         };

@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use super::super::render::{render_fields, render_table};
-use super::Run;
+use super::CommandContext;
 use crate::count::grouped;
 use crate::error::Result;
 use crate::event::Plan;
 
-impl Run {
+impl CommandContext {
     /// Prints names and values on standard output; with `--json`, one line of this type.
     pub(super) fn print_plan(&self, kind: &str, plan: &Plan) -> Result<()> {
         let mut plan = plan.clone();

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::catalog::RunMember;
 use crate::cli::numbers::format_to_minute;
-use crate::cli::render::narrow_table::{NarrowTable, uniform_columns};
-use crate::cli::run::{Done, Run};
+use crate::cli::render::narrow_table::{NarrowTableLayout, uniform_columns};
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::{self, ArchiveFate, ListedRun, Scope, run_on_blocking_thread};
 use crate::count::{grouped, some_of};
 use crate::error::Result;
@@ -23,7 +23,11 @@ const HEADING: [&str; 8] = [
     "lacks",
 ];
 
-pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done> {
+pub(super) async fn list(
+    run: &CommandContext,
+    from: PathBuf,
+    scope: Scope,
+) -> Result<CommandOutcome> {
     let session = run.read_only_session()?;
     let all = run_on_blocking_thread(move || commands::list_runs(&session, &from, &scope)).await?;
     if run.line.output.json {
@@ -34,7 +38,7 @@ pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done>
     } else {
         let rows = Vec::from_iter(all.iter().map(run_row_cells));
         let optional = uniform_columns(&rows, &[6]);
-        let table = NarrowTable {
+        let table = NarrowTableLayout {
             numbers: &[3, 4],
             names: 2,
             optional: &optional,
@@ -47,7 +51,7 @@ pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done>
             width,
         ))?;
     }
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 fn run_row_cells(listed: &ListedRun) -> Vec<String> {

@@ -4,14 +4,18 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::{Command, CommandLine, Environment, env_file};
-use crate::cli::run::checkpoint::JobPlace;
-use crate::cli::run::{Run, connect};
+use crate::cli::run::checkpoint::JobStateLocation;
+use crate::cli::run::{CommandContext, connect};
 use crate::commands::any_job_awaits_other_archive;
 use crate::journal::{KeyFrom, Reached, StateDir};
 use crate::printed::{self, Flag, PlaceFlags, ServerFlags, quoted};
 
 /// Lets printed commands find the jobs and the archives of the command `line`, whose jobs are at `place`.
-pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, place: &JobPlace) {
+pub(super) fn set_printed_command_locations(
+    line: &CommandLine,
+    environment: &Environment,
+    place: &JobStateLocation,
+) {
     let shown = |path: &Path| path.to_string_lossy().into_owned();
     let given = |id: &str| {
         let values = line.given_values(id).into_iter().flatten();
@@ -61,15 +65,15 @@ fn env_file_flag(environment: &Environment) -> Option<Flag> {
     Some(Flag::Repeated("env-file".to_owned(), file.to_owned()))
 }
 
-impl Run {
+impl CommandContext {
     /// Lets printed commands repeat this one, and reach its server.
-    pub(super) fn pass_on_command_line(&self) {
-        printed::set_typed_words(self.typed_words());
-        printed::set_server_flags(self.typed_server());
+    pub(super) fn set_printed_command_line(&self) {
+        printed::set_typed_words(self.arguments_to_repeat());
+        printed::set_server_flags(self.server_flags_to_repeat());
     }
 
     /// Lets printed commands reach the server as a resumed job has recorded it, whatever the environment says.
-    pub(super) fn pass_on_recorded_server(&self, reached: &Reached) {
+    pub(super) fn set_printed_server_from_job(&self, reached: &Reached) {
         let shown = |path: &PathBuf| path.display().to_string();
         let key = match &reached.key {
             KeyFrom::TokenFile(path) => ("token-file", Some(shown(path))),
@@ -95,13 +99,13 @@ impl Run {
                     .filter_map(flag)
                     .chain(self.insecure_flag()),
             ),
-            ..self.typed_server()
+            ..self.server_flags_to_repeat()
         });
         printed::set_server_address(&reached.url);
     }
 
     /// The typed arguments. A restore gets --resume if there is a job that it may finish.
-    fn typed_words(&self) -> Vec<String> {
+    fn arguments_to_repeat(&self) -> Vec<String> {
         let typed = std::env::args_os().skip(1);
         let mut words = without_secrets(typed.map(|word| word.to_string_lossy().into_owned()));
         // The program has started itself again without this flag.
@@ -119,7 +123,7 @@ impl Run {
         words
     }
 
-    fn typed_server(&self) -> ServerFlags {
+    fn server_flags_to_repeat(&self) -> ServerFlags {
         let files =
             self.path_flags_to_repeat("api_key_file token_file ca_cert client_cert client_key");
         let of_target =

@@ -8,7 +8,7 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
 use crate::cli::run::surroundings::{Surroundings, selection_hash};
-use crate::cli::run::{Run, unfinished};
+use crate::cli::run::{CommandContext, unfinished};
 use crate::commands::request::LeftOut;
 use crate::commands::{
     self, ChosenArchives, EarlierRestore, RepeatedRestore, Session, run_on_blocking_thread,
@@ -17,8 +17,8 @@ use crate::error::{Error, Result};
 use crate::event::Silent;
 
 /// Prepares `col restore --all --resume` for its `earlier` job. If that cannot continue, the `session` restarts it.
-pub(super) async fn take_up_job(
-    run: &Run,
+pub(super) async fn continue_or_restart_job(
+    run: &CommandContext,
     args: &RestoreArgs,
     session: &mut Session,
     ends: &Connections,
@@ -31,14 +31,14 @@ pub(super) async fn take_up_job(
         note: &|note| run.screen.note(note),
     };
     if repeated.continue_or_restart(session).await? {
-        Box::pin(mention_newer(run, args, earlier)).await;
+        Box::pin(mention_unused_newer_archives(run, args, earlier)).await;
     }
     Ok(())
 }
 
 /// Adds to the `error` about a missing archive how to proceed with the unfinished job that needs the archive.
-pub(super) fn mention_job_without_archive(run: &Run, error: Error) -> Error {
-    match run.jobs() {
+pub(super) fn mention_job_without_archive(run: &CommandContext, error: Error) -> Error {
+    match run.read_only_state_dir() {
         Ok(jobs) => commands::mention_job_without_archive(&jobs, error),
         Err(_) => error,
     }
@@ -46,7 +46,7 @@ pub(super) fn mention_job_without_archive(run: &Run, error: Error) -> Error {
 
 /// The archives of the `earlier` job and what it has left out, if `--resume` continues it.
 pub(super) async fn archives_of_job(
-    run: &Run,
+    run: &CommandContext,
     args: &RestoreArgs,
     session: &Session,
     ends: &Connections,
@@ -61,16 +61,19 @@ pub(super) async fn archives_of_job(
     if !repeated.continue_or_cancel(session).await? {
         return Ok(None);
     }
-    Box::pin(mention_newer(run, args, earlier)).await;
+    Box::pin(mention_unused_newer_archives(run, args, earlier)).await;
     let paths = Vec::from_iter(earlier.options.iter().map(|it| it.archive.clone()));
     Ok(Some((
-        choice_of_job(earlier, &paths),
+        recorded_archive_choice(earlier, &paths),
         earlier.left_out.clone(),
     )))
 }
 
 /// What was known about the archives of the `earlier` job when they were chosen. They are now at these `paths`.
-pub(super) fn choice_of_job(earlier: &EarlierRestore, paths: &[PathBuf]) -> ChosenArchives {
+pub(super) fn recorded_archive_choice(
+    earlier: &EarlierRestore,
+    paths: &[PathBuf],
+) -> ChosenArchives {
     let mut chosen = ChosenArchives::default();
     for (path, options) in paths.iter().zip(&earlier.options) {
         chosen.paths.push(path.clone());
@@ -109,8 +112,12 @@ fn keeps_older_archive(earlier: &EarlierRestore, path: &Path) -> bool {
 
 /// Names the newer archives that a new job would take in the place of those of the unfinished one. That job does not
 /// depend on them, so a failure is ignored.
-async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) {
-    let today = choose_silently(run, args, earlier)
+async fn mention_unused_newer_archives(
+    run: &CommandContext,
+    args: &RestoreArgs,
+    earlier: &EarlierRestore,
+) {
+    let today = choose_archives_silently(run, args, earlier)
         .await
         .unwrap_or_default();
     for path in &today {
@@ -129,7 +136,10 @@ async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) 
 
 /// The unfinished job that has the selection and the server of this command, if the command has `--resume` or
 /// `--restart`.
-pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore>> {
+pub(super) fn unfinished_job(
+    run: &CommandContext,
+    args: &RestoreArgs,
+) -> Result<Option<EarlierRestore>> {
     let is_decided = args.resume.resume || args.resume.restart;
     if !is_decided {
         return Ok(None);
@@ -137,8 +147,8 @@ pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<Ear
     let Some(selection) = selection_hash(&run.line) else {
         return Ok(None);
     };
-    let jobs = run.jobs()?;
-    let server = unfinished::server(&run.line, &run.environment)?;
+    let jobs = run.read_only_state_dir()?;
+    let server = unfinished::configured_server_address(&run.line, &run.environment)?;
     commands::find_restore_by_selection(&jobs, &selection, &server, |caller| {
         serde_json::from_value::<Surroundings>(caller)
             .ok()?
@@ -146,16 +156,16 @@ pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<Ear
     })
 }
 
-async fn choose_silently(
-    run: &Run,
+async fn choose_archives_silently(
+    run: &CommandContext,
     args: &RestoreArgs,
     earlier: &EarlierRestore,
 ) -> Result<Vec<PathBuf>> {
     let from = args.choice.from.as_deref().unwrap_or_default();
     let mut session = run.read_only_session()?;
     session.reporter = Arc::new(Silent);
-    if !args.choice.is_by_collection() {
-        let found = run.find_archives_in(|| Ok(session), &args.files, Some(from));
+    if !args.choice.selects_by_collection_name() {
+        let found = run.find_archives_with_lazy_session(|| Ok(session), &args.files, Some(from));
         return Ok(found.await?.into_iter().map(PathBuf::from).collect());
     }
     let choice = run.archive_choice(&args.files, &args.choice, from).await?;

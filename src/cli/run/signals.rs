@@ -15,7 +15,7 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
-use super::leftovers::Leftovers;
+use super::leftovers::PendingCleanupReporter;
 use crate::cli::exit::ExitCode;
 use crate::cli::screen::Screen;
 use crate::cli::spool;
@@ -32,7 +32,7 @@ const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 const EXTRA_TIME_AFTER_GRACE: Duration = Duration::from_secs(1);
 
 /// What the signals of this process act on. A second signal keeps the lock until the process has exited.
-static SIGNALS: Mutex<Signals> = Mutex::new(Signals {
+static SIGNALS: Mutex<SignalHandlerState> = Mutex::new(SignalHandlerState {
     is_listening: false,
     first: None,
     grace: Duration::ZERO,
@@ -46,7 +46,7 @@ static STOPPED: Notify = Notify::const_new();
 /// Wakes the hook or the ping that is running when a first SIGINT or SIGTERM arrives.
 static INTERRUPTED: Notify = Notify::const_new();
 
-struct Signals {
+struct SignalHandlerState {
     is_listening: bool,
     /// When the first signal took effect.
     first: Option<Instant>,
@@ -54,12 +54,12 @@ struct Signals {
     stops: Vec<Stop>,
     /// Set while the command runs.
     screen: Option<Arc<Screen>>,
-    leftovers: Option<Leftovers>,
+    leftovers: Option<PendingCleanupReporter>,
     /// The process group of the running hook.
     hook: Option<Pid>,
 }
 
-impl Signals {
+impl SignalHandlerState {
     /// Starts the thread, unless it runs. SIGHUP stays ignored if it was at the start, for example under `nohup`.
     fn listen(&mut self) -> Result<()> {
         if self.is_listening {
@@ -70,7 +70,7 @@ impl Signals {
         numbers.extend((!is_ignored(Number::HUP)).then_some(Number::HUP));
         let (ready, wait) = mpsc::channel();
         let count = move || {
-            let Err(error) = count_signals(&numbers, || _ = ready.send(Ok(())));
+            let Err(error) = receive_signals_forever(&numbers, || _ = ready.send(Ok(())));
             let _ = ready.send(Err(error));
         };
         let thread = std::thread::Builder::new().name("signals".to_owned());
@@ -109,7 +109,7 @@ impl Signals {
             let (done, wait) = mpsc::channel();
             let say_last_words = move || {
                 leftovers.inspect(|it| _ = it.report(&screen, None, true));
-                screen.abandon_history(code);
+                screen.record_forced_exit(code);
                 screen.clear();
                 done.send(())
             };
@@ -123,7 +123,10 @@ impl Signals {
 }
 
 /// Receives these signals for the rest of the process. Calls `ready` once none can be missed.
-fn count_signals(numbers: &[Number], ready: impl FnOnce()) -> Result<std::convert::Infallible> {
+fn receive_signals_forever(
+    numbers: &[Number],
+    ready: impl FnOnce(),
+) -> Result<std::convert::Infallible> {
     let runtime = Builder::new_current_thread().enable_io().build();
     let runtime = runtime.doing(|| "cannot listen for signals".to_owned())?;
     runtime.block_on(async {
@@ -151,7 +154,7 @@ fn second_signal_code(number: Number, since_first: Duration) -> Option<ExitCode>
 /// Runs a `command` during which signals are announced on the `screen`.
 pub(super) fn with_signals_announced<T>(
     screen: &Arc<Screen>,
-    leftovers: Option<Leftovers>,
+    leftovers: Option<PendingCleanupReporter>,
     command: impl FnOnce() -> T,
 ) -> T {
     SIGNALS.lock().leftovers = leftovers;
@@ -163,7 +166,7 @@ pub(super) fn with_signals_announced<T>(
 
 /// Returns the handle through which a signal stops a new session. Without a `grace` of its own, the session leaves the
 /// grace period of an earlier one in force, because the job of that session may still run.
-pub(super) fn new_stop(grace: Option<Duration>) -> Result<Stop> {
+pub(super) fn register_stop_handle(grace: Option<Duration>) -> Result<Stop> {
     let mut signals = SIGNALS.lock();
     signals.listen()?;
     let stop = Stop::new(grace.unwrap_or_default());
@@ -176,14 +179,14 @@ pub(super) fn new_stop(grace: Option<Duration>) -> Result<Stop> {
 }
 
 /// Returns when a signal has arrived and the command has had its time to stop.
-pub(super) async fn grace_ended() {
+pub(super) async fn wait_until_grace_expires() {
     STOPPED.notified().await;
     let grace = SIGNALS.lock().grace;
     tokio::time::sleep(grace.saturating_add(EXTRA_TIME_AFTER_GRACE)).await;
 }
 
 /// Returns when the first signal arrives from now on, unless it is SIGHUP: a hook or a ping needs no terminal.
-pub(super) async fn interruption() {
+pub(super) async fn wait_for_interrupt() {
     let arrival = INTERRUPTED.notified();
     // If the system does not allow to listen, the signal ends the process.
     let _ = SIGNALS.lock().listen();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::{Done, Run};
+use super::{CommandContext, CommandOutcome};
 use crate::cli::config::Purpose;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::StatusArgs;
@@ -20,10 +20,10 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 /// The number of problems, and of facts, that each topic has on the screen.
 const MAX_FINDINGS_PER_TOPIC: usize = 2;
 
-pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
+pub(super) async fn run(run: &CommandContext, args: &StatusArgs) -> Result<CommandOutcome> {
     let connected = run.connect(Purpose::Read)?;
     let mut session = run.read_only_session()?;
-    session.state = run.jobs()?;
+    session.state = run.read_only_state_dir()?;
     let from = commands::absolute_path(&destination(&args.scope.from)?)?;
     let selector = Selector {
         names: args.scope.collections.clone(),
@@ -52,7 +52,7 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
         commands::collect_status_findings(&session, &connected.connection, &request).await?;
     run.print_findings(&findings)?;
     match findings.iter().filter(|it| it.is_problem).count() {
-        0 => Ok(Done::default()),
+        0 => Ok(CommandOutcome::default()),
         count => Err(Error::new(
             Kind::Difference,
             format!("found {}", counted(count as u64, "problem")),
@@ -61,23 +61,29 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
 }
 
 /// True if the selection is not that of the profile.
-fn selection_differs_from_profile(run: &Run, selector: &Selector) -> bool {
+fn selection_differs_from_profile(run: &CommandContext, selector: &Selector) -> bool {
     let table = run.from_profile.table.clone().unwrap_or_default();
-    selector.names != table.words("collections") || selector.exclude != table.words("exclude")
+    selector.names != table.values_of("collections")
+        || selector.exclude != table.values_of("exclude")
 }
 
 /// The flags for the commands that `status` suggests, without those that the profile already sets.
-fn remedy_flags(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -> RemedyFlags {
+fn remedy_flags(
+    run: &CommandContext,
+    args: &StatusArgs,
+    selector: &Selector,
+    from: &str,
+) -> RemedyFlags {
     let table = run.from_profile.table.clone().unwrap_or_default();
     let place = run.from_profile.table.is_none().then(|| from.to_owned());
     let mut backup = PrintedCommand::new(Verb::Backup);
     if selector.all && place.is_some() {
         backup = backup.with([Flag::All]);
     }
-    if selector.names != table.words("collections") {
+    if selector.names != table.values_of("collections") {
         backup = backup.operands([selector.names.join(",")]);
     }
-    if !selector.exclude.is_empty() && selector.exclude != table.words("exclude") {
+    if !selector.exclude.is_empty() && selector.exclude != table.values_of("exclude") {
         backup = backup.with([Flag::Exclude(selector.exclude.join(","))]);
     }
     let skips_offloaded = table.is_on("skip_inactive") || table.text("activate_every").is_some();
@@ -109,7 +115,7 @@ fn remedy_flags(run: &Run, args: &StatusArgs, selector: &Selector, from: &str) -
     }
 }
 
-impl Run {
+impl CommandContext {
     pub(super) fn print_findings(&self, all: &[Finding]) -> Result<()> {
         let shows_all = self.line.output.json || self.line.output.verbose > 0;
         let mut shown = BTreeMap::new();
@@ -134,7 +140,7 @@ impl Run {
             above.push(finding.clone());
             finding.remedy = reference.or(finding.remedy);
             self.screen
-                .data_of("finding", || lines(&finding, width), data)?;
+                .data_of("finding", || format_finding(&finding, width), data)?;
         }
         if hidden.is_empty() {
             return Ok(());
@@ -163,7 +169,7 @@ fn reference_to_same_fix(finding: &Finding, above: &[Finding]) -> Option<String>
 }
 
 /// The text of a finding. `terminal_width` is `None` for a pipe or a file.
-fn lines(finding: &Finding, terminal_width: Option<usize>) -> String {
+fn format_finding(finding: &Finding, terminal_width: Option<usize>) -> String {
     let mark = match (finding.is_problem, finding.is_note) {
         (true, _) => "PROBLEM",
         (false, true) => "note",
@@ -214,9 +220,9 @@ mod tests {
     fn the_commands_of_a_fix_begin_in_one_column_of_a_terminal() {
         let remedy = "run `elysiactl jobs resume 7f`; or `elysiactl jobs cancel 7f`";
         let finding = Finding::problem("jobs", "a job is unfinished", remedy);
-        let text = wrapped(&lines(&finding, Some(80)), 80);
+        let text = wrapped(&format_finding(&finding, Some(80)), 80);
         let columns: Vec<usize> = text.lines().filter_map(|it| it.find("elysiactl")).collect();
         assert_eq!(columns, [26, 26], "{text}");
-        assert_eq!(lines(&finding, None).lines().count(), 3);
+        assert_eq!(format_finding(&finding, None).lines().count(), 3);
     }
 }

@@ -18,7 +18,7 @@ use crate::cli::flags::job::TuningArgs;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::restore::is_latest;
 use crate::cli::flags::{Command, CommandLine, Environment, Refusal, env_file};
-use crate::cli::run::checkpoint::JobPlace;
+use crate::cli::run::checkpoint::JobStateLocation;
 use crate::commands::{JobOrRun, RecordedCommand, absolute_path};
 use crate::error::Result;
 use crate::journal::StateDir;
@@ -32,7 +32,8 @@ const KEY_FILE_FLAGS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key
 const PATH_FLAGS: [&str; 2] = ["log_file", "metrics_file"];
 const HOOK_FLAGS: [&str; 2] = ["on_success", "on_failure"];
 /// With the paths of keys, the only flags that a checkpoint has. The request has the limits.
-const CHECKPOINT_FLAGS: [&str; 5] = ["timeout", "transport", "wait_for_server", "grace", "report"];
+const FLAGS_RECORDED_IN_CHECKPOINT: [&str; 5] =
+    ["timeout", "transport", "wait_for_server", "grace", "report"];
 /// The flag `--ping-url`, whose value is not recorded, because the path of the URL is a secret.
 const PING_FLAG: &str = "ping_url";
 
@@ -57,7 +58,7 @@ pub(super) struct Surroundings {
 
 /// What a command has learned from the job that it names. Empty for other commands.
 #[derive(Debug, Default)]
-pub(super) struct Resumed {
+pub(super) struct ResumedJobSettings {
     pub profile: Option<String>,
     /// Where the recorded hooks run.
     pub directory: Option<PathBuf>,
@@ -69,7 +70,7 @@ pub(super) struct Resumed {
 }
 
 impl Surroundings {
-    pub fn of(line: &CommandLine, environment: &Environment, resumed: &Resumed) -> Self {
+    pub fn of(line: &CommandLine, environment: &Environment, resumed: &ResumedJobSettings) -> Self {
         let tuning = TuningArgs::augment_args(clap::Command::new(""));
         let of_tuning = tuning.get_arguments().map(|arg| arg.get_id().as_str());
         let ids = of_tuning
@@ -98,8 +99,12 @@ impl Surroundings {
         let config = places::config_file(environment);
         let is_text = |path: &PathBuf| path.to_str().is_some();
         let flags: BTreeMap<String, Vec<String>> = ids.filter_map(values).collect();
-        let variable =
-            |id: &String| Some((id.clone(), line.globals.variables.get(&flag(id))?.clone()));
+        let variable = |id: &String| {
+            Some((
+                id.clone(),
+                line.globals.variables.get(&flag_name_from_id(id))?.clone(),
+            ))
+        };
         Surroundings {
             variables: flags.keys().filter_map(variable).collect(),
             flags,
@@ -119,11 +124,12 @@ impl Surroundings {
 
     /// Keeps only the settings that may be recorded at `place` and trusted when read back. Nothing in a checkpoint
     /// starts a program or chooses a file to write.
-    pub fn at(mut self, place: &JobPlace) -> Self {
+    pub fn keep_settings_safe_for(mut self, place: &JobStateLocation) -> Self {
         if place.0.is_none() {
             return self;
         }
-        let is_harmless = |id: &str| CHECKPOINT_FLAGS.contains(&id) || KEY_FILE_FLAGS.contains(&id);
+        let is_harmless =
+            |id: &str| FLAGS_RECORDED_IN_CHECKPOINT.contains(&id) || KEY_FILE_FLAGS.contains(&id);
         self.flags.retain(|id, _| is_harmless(id));
         Surroundings {
             flags: self.flags,
@@ -136,26 +142,26 @@ impl Surroundings {
 
 /// The command line and the environment with what the named job has recorded. Starts the program again if that is an
 /// environment file. If the job cannot be read, nothing is added, and the command itself reports it.
-pub(super) fn apply_recorded_surroundings(
+pub(super) fn apply_recorded_flags_and_environment(
     words: &[OsString],
     line: CommandLine,
-    place: &JobPlace,
+    place: &JobStateLocation,
     environment: &mut Environment,
-) -> Result<(CommandLine, Resumed), Refusal> {
-    let is_resume = line.command.later_run_flags().is_some();
-    let Ok(Some(recorded)) = named_job(&line, place, environment) else {
-        return Ok((line, Resumed::default()));
+) -> Result<(CommandLine, ResumedJobSettings), Refusal> {
+    let is_resume = line.command.resume_or_finish_flags().is_some();
+    let Ok(Some(recorded)) = recorded_command_of_named_job(&line, place, environment) else {
+        return Ok((line, ResumedJobSettings::default()));
     };
-    let mut resumed = Resumed {
+    let mut resumed = ResumedJobSettings {
         profile: recorded.main.reached.and_then(|reached| reached.profile),
         is_parallel: recorded.request.limits.parallel_collections.get() > 1,
-        ..Resumed::default()
+        ..ResumedJobSettings::default()
     };
     let Ok(found) = serde_json::from_value::<Surroundings>(recorded.request.caller) else {
         return Ok((line, resumed));
     };
     let id = &recorded.main.id;
-    let found = found.at(place);
+    let found = found.keep_settings_safe_for(place);
     resumed.selection.clone_from(&found.selection);
     if !recorded.is_trusted {
         resumed.warnings.push(format!(
@@ -165,7 +171,7 @@ pub(super) fn apply_recorded_surroundings(
         }) {
             resumed.warnings.push(format!(
                 "the hook --{} of job {id} is skipped; pass it again to run it",
-                flag(hook)
+                flag_name_from_id(hook)
             ));
         }
         return Ok((line, resumed));
@@ -193,8 +199,8 @@ pub(super) fn apply_recorded_surroundings(
     match unread_file {
         Some(path) if path.exists() => {
             let words = with_flags(words, vec![format!("--env-file={}", path.display())]);
-            let bare = line.command.bare_resume().to_variable();
-            env_file::apply_with_variables(&words, environment, bare).map_err(Refusal::Usage)?;
+            let bare = line.command.resume_without_names().to_variable();
+            env_file::restart_with_env_file(&words, environment, bare).map_err(Refusal::Usage)?;
         }
         Some(path) => resumed.warnings.push(format!(
             "job {id} was started with --env-file `{}`, which is missing",
@@ -209,7 +215,8 @@ pub(super) fn apply_recorded_surroundings(
             .with("XDG_CONFIG_HOME", &home.to_string_lossy());
     }
     let is_typed = |id: &str| {
-        line.given_values(id).is_some() && !line.globals.variables.contains_key(&flag(id))
+        line.given_values(id).is_some()
+            && !line.globals.variables.contains_key(&flag_name_from_id(id))
     };
     let mut flags = Vec::new();
     for (id, values) in &found.flags {
@@ -225,8 +232,8 @@ pub(super) fn apply_recorded_surroundings(
             continue;
         }
         flags.extend(values.iter().map(|value| match value.as_str() {
-            "true" if !HOOK_FLAGS.contains(&id.as_str()) => format!("--{}", flag(id)),
-            value => format!("--{}={value}", flag(id)),
+            "true" if !HOOK_FLAGS.contains(&id.as_str()) => format!("--{}", flag_name_from_id(id)),
+            value => format!("--{}={value}", flag_name_from_id(id)),
         }));
     }
     resumed.directory = if HOOK_FLAGS.into_iter().any(is_typed) {
@@ -243,22 +250,22 @@ pub(super) fn apply_recorded_surroundings(
     let mut completed = CommandLine::parse(with_flags(words, flags), environment)?;
     completed
         .command
-        .set_bare_resume(line.command.bare_resume());
+        .set_resume_without_names(line.command.resume_without_names());
     Ok((completed, resumed))
 }
 
-fn flag(id: &str) -> String {
+fn flag_name_from_id(id: &str) -> String {
     id.replace('_', "-")
 }
 
-/// The request of the job that `jobs resume` or `jobs cancel` names.
-fn named_job(
+/// The request of the job that `jobs resume`, `jobs finish` or `jobs cancel` names.
+fn recorded_command_of_named_job(
     line: &CommandLine,
-    place: &JobPlace,
+    place: &JobStateLocation,
     environment: &Environment,
 ) -> Result<Option<RecordedCommand>> {
     let jobs = || {
-        place.fetch_early(line)?;
+        place.fetch_jobs_before_screen_opens(line)?;
         place
             .path(line, environment)
             .map(|path| StateDir::look(&path))
@@ -293,7 +300,7 @@ pub(super) fn selection_hash(line: &CommandLine) -> Option<String> {
         return None;
     };
     let choice = &args.choice;
-    if !choice.is_by_collection() && !args.files.iter().any(|it| is_latest(it)) {
+    if !choice.selects_by_collection_name() && !args.files.iter().any(|it| is_latest(it)) {
         return None;
     }
     let place = absolute_path(&destination(choice.from.as_ref()?).ok()?).ok()?;

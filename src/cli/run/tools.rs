@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use super::super::config::Purpose;
-use super::{Done, Run, connect};
+use super::{CommandContext, CommandOutcome, connect};
 use crate::cli::flags::pages;
 use crate::cli::flags::tools::{CompletionsArgs, DemoArgs, ManArgs, SandboxArgs};
 use crate::commands;
@@ -16,41 +16,42 @@ use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::sandbox::{Sandbox, Settings};
 
-pub(super) async fn health(run: &Run) -> Result<Done> {
+pub(super) async fn health(run: &CommandContext) -> Result<CommandOutcome> {
     let connected = run.connect(Purpose::Read)?;
     let session = run.read_only_session()?;
     let plan = commands::health(&session, &connected.connection).await?;
     let plan = run.screen.with_origin(&plan);
     run.print_plan("health", &plan)?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
-pub(super) fn show_config(run: &Run) -> Result<Done> {
-    let rows = connect::show(&run.line.globals, &run.environment, &run.profile()?)?;
+pub(super) fn show_config(run: &CommandContext) -> Result<CommandOutcome> {
+    let rows =
+        connect::setting_rows_with_origins(&run.line.globals, &run.environment, &run.profile()?)?;
     let rows = rows
         .into_iter()
         .map(|row| row.into_iter().map(Value::from).collect())
         .collect();
     run.print_rows("setting", &["setting", "value", "origin"], rows)?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
-pub(super) fn completions(run: &Run, args: &CompletionsArgs) -> Result<Done> {
+pub(super) fn completions(run: &CommandContext, args: &CompletionsArgs) -> Result<CommandOutcome> {
     print_document(run, &pages::completions(args.shell)?)
 }
 
 /// Prints a script or a manual page.
-fn print_document(run: &Run, bytes: &[u8]) -> Result<Done> {
+fn print_document(run: &CommandContext, bytes: &[u8]) -> Result<CommandOutcome> {
     print_text(run, String::from_utf8_lossy(bytes).trim_end())?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
-fn print_text(run: &Run, text: &str) -> Result<()> {
+fn print_text(run: &CommandContext, text: &str) -> Result<()> {
     run.screen
         .data_of("text", || text.to_owned(), json!({"text": text}))
 }
 
-pub(super) fn manual(run: &Run, args: &ManArgs) -> Result<Done> {
+pub(super) fn manual(run: &CommandContext, args: &ManArgs) -> Result<CommandOutcome> {
     if let Some(folder) = &args.output_dir {
         let count = pages::write_manuals(folder)?;
         run.screen.note(&format!(
@@ -58,14 +59,14 @@ pub(super) fn manual(run: &Run, args: &ManArgs) -> Result<Done> {
             counted(count as u64, "manual page"),
             folder.display()
         ));
-        return Ok(Done::default());
+        return Ok(CommandOutcome::default());
     }
     print_document(run, &pages::manual(&args.command)?)
 }
 
 /// Runs the sandbox until a signal arrives.
-pub(super) async fn sandbox(run: &Run, args: &SandboxArgs) -> Result<Done> {
-    let stop = super::signals::new_stop(Some(std::time::Duration::ZERO))?;
+pub(super) async fn sandbox(run: &CommandContext, args: &SandboxArgs) -> Result<CommandOutcome> {
+    let stop = super::signals::register_stop_handle(Some(std::time::Duration::ZERO))?;
     let grpc_port = args.grpc_port.unwrap_or(match args.port {
         0 => 0,
         _ => 50051,
@@ -90,7 +91,7 @@ pub(super) async fn sandbox(run: &Run, args: &SandboxArgs) -> Result<Done> {
     )?;
     stop.asked().await;
     sandbox.stop().await;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// The path of a temporary folder that nobody can guess.
@@ -102,7 +103,7 @@ fn temporary_folder() -> PathBuf {
 /// The minimum number of objects in the demo. With fewer, its backup could end before it is killed.
 const FEWEST_DEMO_OBJECTS: usize = 10_000;
 
-pub(super) async fn demo(run: &Run, args: &DemoArgs) -> Result<Done> {
+pub(super) async fn demo(run: &CommandContext, args: &DemoArgs) -> Result<CommandOutcome> {
     // A debug build is much slower, so by default it takes as few objects as it can.
     let objects = if cfg!(debug_assertions) && run.line.given_values("objects").is_none() {
         FEWEST_DEMO_OBJECTS
@@ -135,5 +136,5 @@ pub(super) async fn demo(run: &Run, args: &DemoArgs) -> Result<Done> {
         std::fs::remove_dir_all(&folder)
             .doing(|| format!("cannot remove `{}`", folder.display()))?;
     }
-    outcome.map(|()| Done::default())
+    outcome.map(|()| CommandOutcome::default())
 }

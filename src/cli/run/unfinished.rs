@@ -8,14 +8,14 @@ use std::io::IsTerminal as _;
 use crate::cli::config::Purpose;
 use crate::cli::config::address::Address;
 use crate::cli::flags::backups::destination;
-use crate::cli::flags::draft::Draft;
-use crate::cli::flags::job_commands::{BareResume, JobsCommand};
+use crate::cli::flags::draft::DraftCommandLine;
+use crate::cli::flags::job_commands::{JobsCommand, ResumeWithoutNames};
 use crate::cli::flags::{self, Command, CommandLine, Environment};
 use crate::cli::numbers;
 use crate::cli::output::{Out, Paint};
 use crate::cli::render::clean;
-use crate::cli::run::checkpoint::JobPlace;
-use crate::cli::run::{Done, Run, connect, jobs};
+use crate::cli::run::checkpoint::JobStateLocation;
+use crate::cli::run::{CommandContext, CommandOutcome, connect, jobs};
 use crate::commands::recorded::continued::{NeedsId, NotContinued};
 use crate::commands::recorded::{
     ExactKind, JobList, RecordedJob, RunState, continued, named, unfinished,
@@ -32,19 +32,22 @@ use crate::printed::{self, PrintedCommand, Verb};
 pub(super) fn fill_in_unfinished_job(
     words: &[OsString],
     mut line: CommandLine,
-    place: &JobPlace,
+    place: &JobStateLocation,
     environment: &Environment,
 ) -> (Vec<OsString>, CommandLine) {
-    let earlier = BareResume::from_variable(environment.get(BareResume::VARIABLE));
-    line.command.set_bare_resume(earlier);
-    let is_bare = line.command.lacks_job() && !line.command.is_dry_run();
+    let earlier = ResumeWithoutNames::from_variable(environment.get(ResumeWithoutNames::VARIABLE));
+    line.command.set_resume_without_names(earlier);
+    let is_bare = line.command.needs_job_lookup() && !line.command.is_dry_run();
     // If the jobs cannot be read, the list reports it.
     let completed = || {
         let is_show = matches!(line.command, Command::Jobs(JobsCommand::Show(_)));
         if matches!(line.command, Command::Jobs(_)) && !may_guess_job(&line) {
             return None;
         }
-        place.fetch_early(&line).ok().filter(Vec::is_empty)?;
+        place
+            .fetch_jobs_before_screen_opens(&line)
+            .ok()
+            .filter(Vec::is_empty)?;
         let jobs = StateDir::look(&place.path(&line, environment).ok()?);
         let (id, job) = if is_show {
             (named::job_to_show(&jobs).ok()??, None)
@@ -59,16 +62,18 @@ pub(super) fn fill_in_unfinished_job(
             verb.into(),
             id.as_str().into(),
         ];
-        let flags = Draft::of(words, environment)?.flags_without(
+        let flags = DraftCommandLine::of(words, environment)?.flags_without(
             job.as_ref()
                 .map_or(&[], |it| flags_implied_by_resume(&line, it)),
         );
         let words = [&start[..], &flags].concat();
         let mut completed = CommandLine::parse(words.clone(), environment).ok()?;
-        completed.command.set_bare_resume(BareResume {
-            is_typed: !matches!(line.command, Command::Jobs(_)),
-            adds_verify: line.given_values("verify").is_some(),
-        });
+        completed
+            .command
+            .set_resume_without_names(ResumeWithoutNames {
+                is_typed: !matches!(line.command, Command::Jobs(_)),
+                adds_verify: line.given_values("verify").is_some(),
+            });
         Some((job, words, completed))
     };
     let Some((resumed, words, completed)) = is_bare.then(completed).flatten() else {
@@ -97,13 +102,13 @@ fn job_to_resume(
     line: &CommandLine,
     environment: &Environment,
 ) -> Result<Result<State, String>> {
-    let server = server(line, environment)?;
+    let server = configured_server_address(line, environment)?;
     let kind = line.command.kind_to_resume();
     let found = continued::without_arguments(jobs, kind, &server, read_first_command)?;
-    Ok(found.map_err(|why| explain(why, kind, &server)))
+    Ok(found.map_err(|why| explain_no_job_to_resume(why, kind, &server)))
 }
 
-fn explain(why: NotContinued, kind: Option<JobKind>, server: &Address) -> String {
+fn explain_no_job_to_resume(why: NotContinued, kind: Option<JobKind>, server: &Address) -> String {
     let noun = kind.map_or("job".to_owned(), |kind| kind.to_string());
     match why {
         NotContinued::NoneAnywhere => format!("there is no unfinished {noun}"),
@@ -135,11 +140,11 @@ fn explain(why: NotContinued, kind: Option<JobKind>, server: &Address) -> String
 /// Names the unfinished backups of this server that a backup with `--resume` has not continued, such as those into
 /// another folder. `failed_at` is its destination if it has failed: its error speaks for the jobs there.
 pub(super) fn mention_other_backups(
-    run: &Run,
+    run: &CommandContext,
     address: &str,
     failed_at: Option<&str>,
 ) -> Result<()> {
-    let jobs = run.jobs()?;
+    let jobs = run.read_only_state_dir()?;
     for job in unfinished::resumable_backups(&jobs, &Address::parse(address)?)? {
         let identity = &job.spec.identity;
         if failed_at != Some(identity.target.as_str()) {
@@ -167,7 +172,7 @@ fn flags_implied_by_resume(line: &CommandLine, job: &State) -> &'static [&'stati
 }
 
 /// A flag of this backup or restore that `jobs resume` does not have.
-fn flag_beyond_bare_resume(line: &CommandLine, job: &State) -> Option<String> {
+fn flag_unsupported_by_jobs_resume(line: &CommandLine, job: &State) -> Option<String> {
     let program = flags::command();
     let resume = program.find_subcommand("jobs")?.find_subcommand("resume")?;
     let typed = program
@@ -187,9 +192,12 @@ fn flag_beyond_bare_resume(line: &CommandLine, job: &State) -> Option<String> {
 }
 
 /// The address that the flags, the environment and the profile name.
-pub(super) fn server(line: &CommandLine, environment: &Environment) -> Result<Address> {
+pub(super) fn configured_server_address(
+    line: &CommandLine,
+    environment: &Environment,
+) -> Result<Address> {
     Address::parse(
-        &connect::settings(&line.globals, environment, Purpose::Read, None)?
+        &connect::resolve_settings(&line.globals, environment, Purpose::Read, None)?
             .reached()
             .url,
     )
@@ -212,14 +220,14 @@ fn describe(job: &State) -> String {
     text.extend(
         RecordedJob::of(job)
             .updated_at()
-            .map(|it| format!(", last changed {}", numbers::time(it))),
+            .map(|it| format!(", last changed {}", numbers::format_utc_time(it))),
     );
     text
 }
 
 /// Lists the jobs that the command may mean. It has not done what it was asked to, so it ends with a usage error.
-pub(super) fn list(run: &Run) -> Result<Done> {
-    let jobs = run.jobs_with_shares()?;
+pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<CommandOutcome> {
+    let jobs = run.state_dir_with_partition_progress()?;
     let command = &run.line.command;
     let kind = command.kind_to_resume();
     let mut offered = Vec::new();
@@ -287,12 +295,12 @@ pub(super) fn list(run: &Run) -> Result<Done> {
     Err(Error::new(Kind::Usage, error).with_hint(hint))
 }
 
-fn why_not_continued(run: &Run, jobs: &StateDir) -> Result<String> {
+fn why_not_continued(run: &CommandContext, jobs: &StateDir) -> Result<String> {
     let job = match job_to_resume(jobs, &run.line, &run.environment)? {
         Ok(job) => job,
         Err(why) => return Ok(why),
     };
-    Ok(match flag_beyond_bare_resume(&run.line, &job) {
+    Ok(match flag_unsupported_by_jobs_resume(&run.line, &job) {
         Some(flag) => format!(
             "job {} is not continued, because --{flag} needs the whole first command; `jobs resume` continues it without that flag",
             job.job

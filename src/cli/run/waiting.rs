@@ -5,7 +5,7 @@
 
 use std::io::IsTerminal as _;
 
-use super::Run;
+use super::CommandContext;
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::job::TuningArgs;
 use crate::cli::flags::{Command, CommandLine};
@@ -29,7 +29,7 @@ fn will_prompt(line: &CommandLine) -> bool {
 }
 
 /// The limits of the command's job, if they apply from its first request on.
-pub(super) fn tuning_before_job(line: &CommandLine) -> Option<&TuningArgs> {
+pub(super) fn tuning_if_unattended(line: &CommandLine) -> Option<&TuningArgs> {
     let is_watched = line.command.is_dry_run() || will_prompt(line);
     if is_watched {
         None
@@ -38,11 +38,11 @@ pub(super) fn tuning_before_job(line: &CommandLine) -> Option<&TuningArgs> {
     }
 }
 
-impl Run {
+impl CommandContext {
     /// A session for listing and choosing the archives of the command; a signal stops it at once.
     pub(super) fn session_for_selection(&self) -> Result<Session> {
         let mut session = self.read_only_session()?;
-        if let Some(tuning) = tuning_before_job(&self.line) {
+        if let Some(tuning) = tuning_if_unattended(&self.line) {
             session.policy.patience = tuning.patience();
         }
         Ok(session)

@@ -5,33 +5,36 @@ use std::io::{Result, stderr};
 use indicatif::{ProgressDrawTarget, TermLike};
 use rustix::termios::tcgetwinsize;
 
-use crate::cli::spool::Spool;
+use crate::cli::spool::BackgroundOutputQueue;
 use crate::sync::Mutex;
 
-const PICTURES_PER_SECOND: u8 = 20;
+const FRAMES_PER_SECOND: u8 = 20;
 
 /// The place where the progress bar of this process is drawn.
 pub(super) fn on_stderr() -> ProgressDrawTarget {
     let direct = ProgressDrawTarget::stderr();
-    if direct.is_hidden() || Spool::of(stderr()).is_none() {
+    if direct.is_hidden() || BackgroundOutputQueue::of(stderr()).is_none() {
         return direct;
     }
-    ProgressDrawTarget::term_like_with_hz(Box::<Canvas>::default(), PICTURES_PER_SECOND)
+    ProgressDrawTarget::term_like_with_hz(
+        Box::<SpooledProgressTerminal>::default(),
+        FRAMES_PER_SECOND,
+    )
 }
 
 /// Collects one picture at a time: indicatif erases the last picture, writes the text of the next, and flushes.
 #[derive(Debug, Default)]
-struct Canvas(Mutex<Picture>);
+struct SpooledProgressTerminal(Mutex<ProgressBarFrame>);
 
 #[derive(Debug, Default)]
-struct Picture {
+struct ProgressBarFrame {
     /// The codes that erase the last picture that was not skipped.
     erasure: String,
     text: String,
     follows_skipped: bool,
 }
 
-impl Canvas {
+impl SpooledProgressTerminal {
     fn erase(&self, code: &str, times: usize) -> Result<()> {
         let mut picture = self.0.lock();
         if !picture.follows_skipped {
@@ -41,7 +44,7 @@ impl Canvas {
     }
 }
 
-impl TermLike for Canvas {
+impl TermLike for SpooledProgressTerminal {
     fn width(&self) -> u16 {
         let columns = tcgetwinsize(stderr()).ok().map(|it| it.ws_col);
         columns.filter(|it| *it > 0).unwrap_or(80)
@@ -80,7 +83,8 @@ impl TermLike for Canvas {
         let mut picture = self.0.lock();
         let text = std::mem::take(&mut picture.text);
         // An empty picture makes room for other lines, so it is never skipped.
-        let spool = Spool::of(stderr()).filter(|it| text.is_empty() || it.backlog() == 0);
+        let spool =
+            BackgroundOutputQueue::of(stderr()).filter(|it| text.is_empty() || it.backlog() == 0);
         picture.follows_skipped = spool.is_none();
         if let Some(spool) = spool {
             let all = std::mem::take(&mut picture.erasure) + &text;

@@ -4,16 +4,16 @@ use crate::error::{Error, Kind};
 
 /// The collections that have failed one after the other for one reason, and were not reported yet.
 #[derive(Default)]
-pub(super) struct Failures {
+pub(super) struct FailureWarningGrouper {
     names: Vec<String>,
     /// The error message of the first collection in `names`.
     reason: String,
 }
 
-impl Failures {
+impl FailureWarningGrouper {
     /// Takes a warning, and returns the one to print now, if any. Failures of collections are held back to group them
     /// by reason.
-    pub fn add(&mut self, warning: &str) -> Option<String> {
+    pub fn hold_back_or_pass_warning(&mut self, warning: &str) -> Option<String> {
         let parts = warning.strip_prefix('`');
         let parts = parts.and_then(|it| it.split_once("` failed: "));
         let Some((name, reason)) = parts.filter(|(name, _)| !name.contains('`')) else {
@@ -23,17 +23,17 @@ impl Failures {
             self.names.push(name.to_owned());
             return None;
         }
-        let earlier = self.end(None);
+        let earlier = self.take_grouped_warning(None);
         self.names = vec![name.to_owned()];
         self.reason = reason.to_owned();
         earlier
     }
 
-    /// Like [`Failures::end`], for a command that has started no job. If it is refused, the `error` says it all.
-    pub fn end_without_job(&mut self, error: Option<&Error>) -> Option<String> {
+    /// Like [`FailureWarningGrouper::take_grouped_warning`], for a command that has started no job. If it is refused, the `error` says it all.
+    pub fn take_warning_unless_redundant(&mut self, error: Option<&Error>) -> Option<String> {
         let refusal = error.filter(|it| it.kind() == Kind::Usage);
         let is_said = self.is_repeated_by(refusal);
-        let warning = self.end(error);
+        let warning = self.take_grouped_warning(error);
         if is_said { None } else { warning }
     }
 
@@ -46,16 +46,19 @@ impl Failures {
 
     /// The warning about the failed collections that were not reported yet. The `error` of the run is printed right
     /// after it.
-    pub fn end(&mut self, error: Option<&Error>) -> Option<String> {
+    pub fn take_grouped_warning(&mut self, error: Option<&Error>) -> Option<String> {
         let is_repeated = self.is_repeated_by(error);
-        let Failures { names, reason } = std::mem::take(self);
+        let FailureWarningGrouper { names, reason } = std::mem::take(self);
         Some(match names.as_slice() {
             [] => return None,
-            all if is_repeated => format!("{} failed, too, for the reason below", listed(all)),
+            all if is_repeated => format!(
+                "{} failed, too, for the reason below",
+                join_quoted_names(all)
+            ),
             [only] => format!("`{only}` failed: {reason}"),
             [first, others @ ..] => format!(
                 "`{first}` failed: {reason}; {} failed for the same reason",
-                listed(others)
+                join_quoted_names(others)
             ),
         })
     }
@@ -70,7 +73,7 @@ impl Failures {
     }
 }
 
-fn listed(names: &[String]) -> String {
+fn join_quoted_names(names: &[String]) -> String {
     let quoted = Vec::from_iter(names.iter().map(|it| format!("`{it}`")));
     quoted.join(", ")
 }
@@ -81,21 +84,38 @@ mod tests {
 
     #[test]
     fn a_reason_is_printed_once_and_another_reason_is_not_hidden() {
-        let mut failures = Failures::default();
-        assert_eq!(failures.add("`A` failed: `A` exists"), None);
-        assert_eq!(failures.add("careful").unwrap(), "careful");
-        assert_eq!(failures.add("`B` failed: `B` exists"), None);
+        let mut failures = FailureWarningGrouper::default();
         assert_eq!(
-            failures.add("`C` failed: `C` is damaged").unwrap(),
+            failures.hold_back_or_pass_warning("`A` failed: `A` exists"),
+            None
+        );
+        assert_eq!(
+            failures.hold_back_or_pass_warning("careful").unwrap(),
+            "careful"
+        );
+        assert_eq!(
+            failures.hold_back_or_pass_warning("`B` failed: `B` exists"),
+            None
+        );
+        assert_eq!(
+            failures
+                .hold_back_or_pass_warning("`C` failed: `C` is damaged")
+                .unwrap(),
             "`A` failed: `A` exists; `B` failed for the same reason"
         );
         let last = Error::new(Kind::Failed, "`D` is damaged");
         assert_eq!(
-            failures.end(Some(&last)).unwrap(),
+            failures.take_grouped_warning(Some(&last)).unwrap(),
             "`C` failed, too, for the reason below"
         );
-        assert_eq!(failures.add("`E` failed: no space"), None);
-        assert_eq!(failures.end(Some(&last)).unwrap(), "`E` failed: no space");
-        assert_eq!(failures.end(None), None);
+        assert_eq!(
+            failures.hold_back_or_pass_warning("`E` failed: no space"),
+            None
+        );
+        assert_eq!(
+            failures.take_grouped_warning(Some(&last)).unwrap(),
+            "`E` failed: no space"
+        );
+        assert_eq!(failures.take_grouped_warning(None), None);
     }
 }

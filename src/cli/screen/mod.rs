@@ -23,7 +23,7 @@ use crate::cli::listeners::{
 };
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::{clean, print_archive, render_error};
-use crate::cli::report::{Recorder, write_page};
+use crate::cli::report::{JobHistoryRecorder, write_page};
 use crate::cli::wrap::fold_table_to_width;
 use crate::commands::run::CollectionResult;
 use crate::error::{Error, Result};
@@ -31,7 +31,7 @@ use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::{JobId, Summary};
 use crate::journal::StateDir;
 use crate::sync::{Heartbeat, Mutex};
-use failures::Failures;
+use failures::FailureWarningGrouper;
 use names::Names;
 use plans::{is_shown_in_prompt, render_plans};
 pub use streams::{Settings, Streams};
@@ -60,12 +60,12 @@ pub struct Screen {
     origins: Mutex<BTreeMap<String, String>>,
     /// The warnings so far.
     warnings: Mutex<BTreeSet<String>>,
-    failures: Mutex<Failures>,
+    failures: Mutex<FailureWarningGrouper>,
     /// The plans of a dry run that were not printed yet.
     plans: Mutex<Vec<Plan>>,
     /// True while a question has no answer.
     is_asking: AtomicBool,
-    recorder: Mutex<Recorder>,
+    recorder: Mutex<JobHistoryRecorder>,
     /// The state directory of the jobs that get an HTML report; set by `--report`.
     reported: OnceLock<StateDir>,
     /// What is printed instead of the paths of some files.
@@ -112,7 +112,7 @@ impl Screen {
             failures: Mutex::default(),
             plans: Mutex::default(),
             is_asking: AtomicBool::new(false),
-            recorder: Mutex::new(Recorder::new(clock)),
+            recorder: Mutex::new(JobHistoryRecorder::new(clock)),
             reported: OnceLock::new(),
             names: Names::default(),
         })
@@ -153,7 +153,7 @@ impl Screen {
     }
 
     /// Calls `hear` with the history recorder, and then announces the recorder's news.
-    fn with_recorder(&self, hear: impl FnOnce(&mut Recorder)) {
+    fn with_recorder(&self, hear: impl FnOnce(&mut JobHistoryRecorder)) {
         let mut recorder = self.recorder.lock();
         hear(&mut recorder);
         for news in recorder.take_news() {
@@ -165,7 +165,7 @@ impl Screen {
     /// Keeps the histories and the progress bar current while no event arrives, until the result is dropped.
     pub(crate) fn start_ticks(self: Arc<Self>) -> Option<Heartbeat> {
         let tick = move || {
-            self.with_recorder(Recorder::tick);
+            self.with_recorder(JobHistoryRecorder::save_open_attempts);
             self.people.notice(Notice::Silence(crate::retry::silence()));
             ControlFlow::Continue(())
         };
@@ -173,13 +173,13 @@ impl Screen {
     }
 
     /// Records that a second signal ends the process.
-    pub(crate) fn abandon_history(&self, code: ExitCode) {
-        self.recorder.lock().abandon(code.0);
+    pub(crate) fn record_forced_exit(&self, code: ExitCode) {
+        self.recorder.lock().record_forced_exit(code.0);
     }
 
     /// Ends the attempts that are still open, and tells the end of their outage unless `error` says that it lasts.
     pub(crate) fn end_attempts(&self, error: Option<&Error>) {
-        self.with_recorder(|it| it.end(error));
+        self.with_recorder(|it| it.end_open_attempts(error));
     }
 
     /// Writes the reports, if they were recorded, and returns their paths. `error` has ended the run.
@@ -315,8 +315,8 @@ impl Screen {
     }
 
     /// Wraps text to the width of standard output, if that is a terminal.
-    pub(crate) fn fitted(&self, text: &str) -> String {
-        self.stdout.fitted(text)
+    pub(crate) fn wrap_to_stdout_width(&self, text: &str) -> String {
+        self.stdout.wrap_to_terminal_width(text)
     }
 
     /// Prints data on standard output: `text`, or with `--json` a line of this type with these members.
@@ -329,7 +329,7 @@ impl Screen {
                 serde_json::Map::from_iter([("value".to_owned(), value)]),
             ),
             (None, _) if PROSE_DATA_TYPES.contains(&kind) => {
-                self.stdout.data(&self.fitted(&text()))
+                self.stdout.data(&self.wrap_to_stdout_width(&text()))
             }
             (None, _) => self.stdout.data(&text()),
         }
@@ -388,9 +388,11 @@ impl Screen {
         }
         let has_started = !self.recorder.lock().started.is_empty();
         let failed = if has_started {
-            self.failures.lock().end(ending.error)
+            self.failures.lock().take_grouped_warning(ending.error)
         } else {
-            self.failures.lock().end_without_job(ending.error)
+            self.failures
+                .lock()
+                .take_warning_unless_redundant(ending.error)
         };
         if let Some(warning) = failed {
             self.people.event(&Event::Warning(&warning));
@@ -398,7 +400,7 @@ impl Screen {
         // Neither can fail: both are best effort.
         let _ = self.people.end(ending);
         let _ = self.log.as_ref().map(|log| log.end(ending));
-        match self.deliver(ending) {
+        match self.print_summary_or_archive_paths(ending) {
             Ok(()) => ending.code,
             Err(error) => {
                 self.stderr.line(&render_error(&error, self.stderr.paint()));
@@ -422,7 +424,7 @@ impl Screen {
         }
     }
 
-    fn deliver(&self, ending: &Ending<'_>) -> Result<()> {
+    fn print_summary_or_archive_paths(&self, ending: &Ending<'_>) -> Result<()> {
         if let Some(machine) = &self.machine {
             return machine.end(ending);
         }
@@ -461,7 +463,7 @@ fn listener_for_people(
 pub struct Slot(pub Arc<Screen>, pub usize);
 
 impl Slot {
-    fn tell(&self, tell: impl FnOnce(&Screen)) {
+    fn with_own_slot_selected(&self, tell: impl FnOnce(&Screen)) {
         let Slot(screen, slot) = self;
         let mut current = screen.slot.lock();
         if std::mem::replace(&mut *current, *slot) != *slot {
@@ -473,11 +475,11 @@ impl Slot {
 
 impl Reporter for Slot {
     fn event(&self, event: &Event<'_>) {
-        self.tell(|screen| screen.event(event));
+        self.with_own_slot_selected(|screen| screen.event(event));
     }
 
     fn notice(&self, notice: Notice<'_>) {
-        self.tell(|screen| screen.notice(notice));
+        self.with_own_slot_selected(|screen| screen.notice(notice));
     }
 }
 
@@ -494,7 +496,7 @@ impl Reporter for Screen {
         {
             self.warn_despite_quiet(&self.names.in_text(text));
         }
-        self.with_recorder(|it| it.notice(notice));
+        self.with_recorder(|it| it.record_notice(notice));
         self.people.notice(notice);
         self.log.iter().for_each(|it| it.notice(notice));
         self.machine.iter().for_each(|it| it.notice(notice));
@@ -503,7 +505,7 @@ impl Reporter for Screen {
 
     fn event(&self, event: &Event<'_>) {
         self.note_job(event);
-        self.with_recorder(|it| it.event(event));
+        self.with_recorder(|it| it.record_event(event));
         match event {
             Event::Planned(plan) => self.tell_plan(&self.with_origin(plan)),
             Event::Warning(message) => {
@@ -513,7 +515,9 @@ impl Reporter for Screen {
                     self.tell_warning(&self.names.in_text(message));
                 }
             }
-            Event::Note(message) => self.tell(&Event::Note(&self.names.in_text(message))),
+            Event::Note(message) => {
+                self.send_to_all_listeners(&Event::Note(&self.names.in_text(message)))
+            }
             Event::Finished { job, summary } => {
                 let notes = summary
                     .notes
@@ -523,10 +527,12 @@ impl Reporter for Screen {
                     notes: notes.collect(),
                     ..**summary
                 };
-                self.tell(&Event::Finished { job, summary });
+                self.send_to_all_listeners(&Event::Finished { job, summary });
             }
-            Event::Stopping if self.is_asking.load(Ordering::SeqCst) => self.tell_machines(event),
-            event => self.tell(event),
+            Event::Stopping if self.is_asking.load(Ordering::SeqCst) => {
+                self.send_to_machine_listeners(event)
+            }
+            event => self.send_to_all_listeners(event),
         }
     }
 }
@@ -534,7 +540,7 @@ impl Reporter for Screen {
 impl Screen {
     fn tell_plan(&self, plan: &Plan) {
         if !self.settings.prints_plan {
-            return self.tell(&Event::Planned(plan));
+            return self.send_to_all_listeners(&Event::Planned(plan));
         }
         // The plan is the result of a dry run and is printed once.
         if self.machine.is_none() {
@@ -543,23 +549,23 @@ impl Screen {
                 self.clear();
             }
         }
-        self.tell_machines(&Event::Planned(plan));
+        self.send_to_machine_listeners(&Event::Planned(plan));
     }
 
     fn tell_warning(&self, warning: &str) {
-        let now = self.failures.lock().add(warning);
+        let now = self.failures.lock().hold_back_or_pass_warning(warning);
         if let Some(warning) = now {
             self.people.event(&Event::Warning(&warning));
         }
-        self.tell_machines(&Event::Warning(warning));
+        self.send_to_machine_listeners(&Event::Warning(warning));
     }
 
-    fn tell(&self, event: &Event<'_>) {
+    fn send_to_all_listeners(&self, event: &Event<'_>) {
         self.people.event(event);
-        self.tell_machines(event);
+        self.send_to_machine_listeners(event);
     }
 
-    fn tell_machines(&self, event: &Event<'_>) {
+    fn send_to_machine_listeners(&self, event: &Event<'_>) {
         if let Some(log) = &self.log {
             log.event(event);
         }

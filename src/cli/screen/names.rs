@@ -12,15 +12,15 @@ use crate::sync::Mutex;
 use crate::weaviate::Connection;
 
 /// Replacements in the hints about one server: the default wording, and the wording for this server.
-type Hints = BTreeMap<&'static str, String>;
+type HintReplacements = BTreeMap<&'static str, String>;
 
 struct ServerHints {
     address: String,
     grpc_address: Option<String>,
-    hints: Hints,
+    hints: HintReplacements,
 }
 
-/// Names that are printed instead of paths.
+/// Rewrites messages: replaces temporary paths by names that the user knows, and adapts hints to their server.
 #[derive(Default)]
 pub struct Names {
     paths: Mutex<Vec<(String, String)>>,
@@ -37,7 +37,7 @@ impl Names {
     }
 
     /// Prints these words from now on in the hints about this server.
-    pub(crate) fn set_hints(&self, connection: &Connection, hints: &Hints) {
+    pub(crate) fn set_hints(&self, connection: &Connection, hints: &HintReplacements) {
         self.servers.lock().push(ServerHints {
             address: connection.address().unwrap_or_default(),
             grpc_address: connection.grpc_url.clone(),
@@ -47,18 +47,21 @@ impl Names {
 
     /// Replaces the temporary paths in `text` by the names that the user knows, and adapts its hints to the server.
     pub fn in_text<'a>(&self, text: &'a str) -> Cow<'a, str> {
-        self.in_text_about(text, text)
+        self.rewrite_for_mentioned_server(text, text)
     }
 
     /// Replaces the temporary paths in `error` by the names that the user knows, and adapts its hints to the server.
     pub fn in_error(&self, error: Error) -> Error {
         let message = error.message().to_owned();
-        error.map_texts(|text| self.in_text_about(text, &message).into_owned())
+        error.map_texts(|text| {
+            self.rewrite_for_mentioned_server(text, &message)
+                .into_owned()
+        })
     }
 
     /// Replaces the paths in `text` by their names, and adapts its hints to the server whose address is in `message`,
     /// or else to the first server.
-    fn in_text_about<'a>(&self, text: &'a str, message: &str) -> Cow<'a, str> {
+    fn rewrite_for_mentioned_server<'a>(&self, text: &'a str, message: &str) -> Cow<'a, str> {
         let servers = self.servers.lock();
         let paths = self.paths.lock();
         // Two servers may have been given the same gRPC address, so that counts last.
@@ -81,7 +84,7 @@ impl Names {
         text
     }
 
-    /// Replaces the paths in a plan.
+    /// Replaces the temporary paths in `plan` by the names that the user knows, and adapts its hints to the server.
     pub fn in_plan(&self, plan: &mut Plan) {
         let texts = plan.fields.iter_mut().map(|(_, text)| text);
         let members = plan.members.values_mut();

@@ -57,7 +57,7 @@ pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
     lines
 }
 
-fn is_listed_field(name: &str) -> bool {
+fn is_listed_in_short_plan(name: &str) -> bool {
     name != OBJECTS_FIELD && name != SIZE_FIELD && !DETAIL_FIELDS.contains(&name)
 }
 
@@ -66,7 +66,7 @@ fn common_fields(plans: &[Plan]) -> Vec<Field> {
     let mut counts: BTreeMap<&Field, usize> = BTreeMap::new();
     let mut usual = Vec::new();
     let fields = plans.iter().flat_map(|it| &it.fields);
-    for field in fields.filter(|(name, _)| is_listed_field(name)) {
+    for field in fields.filter(|(name, _)| is_listed_in_short_plan(name)) {
         let count = counts.entry(field).or_default();
         *count += 1;
         if *count == plans.len() / 2 + 1 && plans.iter().all(|it| value(it, &field.0).is_some()) {
@@ -96,7 +96,10 @@ fn shortened(plan: &Plan, usual: &[Field]) -> Plan {
     } else {
         format!("{}: {}", plan.title, amounts.join(", "))
     });
-    let own = plan.fields.iter().filter(|(name, _)| is_listed_field(name));
+    let own = plan
+        .fields
+        .iter()
+        .filter(|(name, _)| is_listed_in_short_plan(name));
     short.fields = own.filter(|it| !usual.contains(it)).cloned().collect();
     short
 }

@@ -89,6 +89,6 @@ impl Screen {
         }
         let label = self.stderr.paint().doubtful("warning:");
         self.stderr.line(&format!("{label} {}", clean(text)));
-        self.tell_machines(&Event::Warning(text));
+        self.send_to_machine_listeners(&Event::Warning(text));
     }
 }

@@ -6,7 +6,7 @@
 use super::visible_width;
 
 /// The beginnings of the commands that messages tell the user to run.
-const PROGRAMS: [&str; 4] = ["elysiactl ", "curl ", "cat ", "rm "];
+const COMMAND_PREFIXES: [&str; 4] = ["elysiactl ", "curl ", "cat ", "rm "];
 
 /// The indentation of a command that is too long to stay in the column of its message.
 const NARROW_INDENT: usize = 6;
@@ -23,7 +23,7 @@ pub(super) struct CommandInText<'a> {
 
 impl CommandInText<'_> {
     /// True if the sentence only names a subcommand, as in "`elysiactl col diff` finds them".
-    fn is_mere_name(&self) -> bool {
+    fn only_mentions_subcommand(&self) -> bool {
         let Some(words) = self.command.strip_prefix("elysiactl ") else {
             return false;
         };
@@ -44,7 +44,7 @@ impl CommandInText<'_> {
 pub(super) fn first_command(line: &str) -> Option<CommandInText<'_>> {
     line.match_indices('`').find_map(|(start, _)| {
         let rest = &line[start + 1..];
-        if !PROGRAMS.iter().any(|it| rest.starts_with(it)) {
+        if !COMMAND_PREFIXES.iter().any(|it| rest.starts_with(it)) {
             return None;
         }
         let (command, after) = rest.split_once(matches_outside_quotes('`'))?;
@@ -53,13 +53,13 @@ pub(super) fn first_command(line: &str) -> Option<CommandInText<'_>> {
             command,
             after,
         };
-        (!found.is_mere_name()).then_some(found)
+        (!found.only_mentions_subcommand()).then_some(found)
     })
 }
 
 /// The lines of a command, continued as in a shell if one line of `width` columns is too short. A longer word stays
 /// whole.
-pub(super) fn lay_out(command: &str, indent: usize, width: usize) -> String {
+pub(super) fn wrap_shell_command(command: &str, indent: usize, width: usize) -> String {
     for indent in [indent, NARROW_INDENT] {
         if indent + visible_width(command) <= width {
             return format!("{:indent$}{command}", "");
@@ -67,7 +67,7 @@ pub(super) fn lay_out(command: &str, indent: usize, width: usize) -> String {
     }
     let mut lines: Vec<String> = Vec::new();
     let room = width - CONTINUATION.len();
-    for argument in arguments(command, room - NARROW_INDENT - 2) {
+    for argument in split_keeping_flags_with_values(command, room - NARROW_INDENT - 2) {
         match lines.last_mut() {
             Some(line) if visible_width(line) + visible_width(&argument) < room => {
                 line.push(' ');
@@ -81,7 +81,7 @@ pub(super) fn lay_out(command: &str, indent: usize, width: usize) -> String {
 }
 
 /// The words of a command. A flag and its value are one item, if they fit into `room` columns.
-fn arguments(command: &str, room: usize) -> Vec<String> {
+fn split_keeping_flags_with_values(command: &str, room: usize) -> Vec<String> {
     let mut arguments: Vec<String> = Vec::new();
     for word in command.split(matches_outside_quotes(' ')) {
         if let Some(flag) = arguments.last_mut()

@@ -48,7 +48,11 @@ pub(in crate::commands) fn write_rules_of_run(
         let mut keys = keys.clone();
         for saved in run.collections.iter().filter_map(|it| it.archive.as_ref()) {
             let archive = Archive::find_ours(storage, &saved.file)?;
-            keys.extend(archive.and_then(|it| Some(it.outline().features.encryption?.key)));
+            keys.extend(
+                archive.and_then(|it| {
+                    Some(it.summary_readable_without_key().features.encryption?.key)
+                }),
+            );
         }
         recipients = Recipients::of_keys(&keys)?;
     }
@@ -140,9 +144,12 @@ pub(in crate::commands) fn access_summary_of_run(
 
 /// Reads the roles and users that `run` has stored, and decrypts them if necessary.
 pub(super) fn read_rules_of_run(run: &RunRecord, storage: &dyn Storage) -> Result<AccessRules> {
-    let locked = || keyring::locked().within(format_args!("the roles and users of run {}", run.id));
+    let locked = || {
+        keyring::no_matching_key_error()
+            .within(format_args!("the roles and users of run {}", run.id))
+    };
     let bytes = match run.read_attachment(storage, ENCRYPTED)? {
-        Some(stored) => Some(keyring::open(&stored).ok_or_else(locked)?),
+        Some(stored) => Some(keyring::decrypt_with_any_key(&stored).ok_or_else(locked)?),
         None => run.read_attachment(storage, FILE)?,
     };
     parse_access_file(&bytes.unwrap_or_default(), &run.id)

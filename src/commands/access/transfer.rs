@@ -180,7 +180,7 @@ impl<'a> Transfer<'a> {
         let actions = Vec::from_iter(actions);
         let lacking = session
             .server_handle(client)
-            .lacking_actions("*", &actions)
+            .actions_denied_to_key("*", &actions)
             .await?;
         if lacking.is_empty() {
             return Ok(());
@@ -298,7 +298,7 @@ impl<'a> Transfer<'a> {
             (AccessItem::Permission(role, it), _) => {
                 policy.run(doing, || client.add_permission(role, it)).await
             }
-            (AccessItem::Assignment(it), _) => policy.run(doing, || client.assign(it)).await,
+            (AccessItem::Assignment(it), _) => policy.run(doing, || client.assign_role(it)).await,
             (AccessItem::User(name, user), Some(keys)) => {
                 self.create_user_and_store_key(name, *user, keys).await
             }

@@ -20,7 +20,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::journal::JobFolder;
-use crate::storage::{Storage, is_cold};
+use crate::storage::{Storage, is_cold_storage_error};
 
 const FILE: &str = "lineage";
 
@@ -153,14 +153,14 @@ impl Lineage {
             Err(why) => return Ok(Err(why)),
         };
         let copy = self.local_base_index_path(session, &**storage)?;
-        match archive.index(&copy) {
+        match archive.load_base_index(&copy) {
             Err(error) if error.kind() == Kind::Unauthorised && archive.is_encrypted() => {
                 Ok(Err(format!(
                     "the index of `{}` is encrypted, and the state directory has no copy of it; keep that directory, or pass --index-key",
                     base.name
                 )))
             }
-            Err(error) if is_cold(&error) => Ok(Err(error.to_string())),
+            Err(error) if is_cold_storage_error(&error) => Ok(Err(error.to_string())),
             index => index.map(Ok),
         }
     }
@@ -228,7 +228,7 @@ fn choose_recipients(
     };
     if let Some((file, last, key_files)) = last
         && last.recipients != new
-        && !key_files.contains(&new.key_file())
+        && !key_files.contains(&new.key_file_name())
     {
         let old = last.recipients;
         let what = new.to_string();
@@ -248,8 +248,8 @@ fn passphrase_opens_key_file(storage: &Arc<dyn Storage>, file: &str) -> Result<b
     let archive = Archive::find_ours(storage, file)?;
     match archive
         .as_ref()
-        .and_then(Archive::envelope)
-        .map(|it| it.key())
+        .and_then(Archive::locked_archive)
+        .map(|it| it.unlock_private_key())
     {
         Some(Err(error)) if error.kind() == Kind::Exhausted => Err(error),
         key => Ok(matches!(key, Some(Ok(_)))),
@@ -352,7 +352,9 @@ fn try_open_as_base(
         if !then.is_empty() && !origin.shards.is_empty() && !then.iter().any(is_shared) {
             return Err("the collection was created again".to_owned());
         }
-        let files = archive.envelope().map_or(0, |it| it.files().len() as u64);
+        let files = archive
+            .locked_archive()
+            .map_or(0, |it| it.files().len() as u64);
         Ok(Base { files, ..base })
     }))
 }

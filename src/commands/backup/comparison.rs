@@ -212,7 +212,7 @@ impl Backup<'_> {
                     Compared::Hashes(_) => check_stored()?,
                     // What earlier attempts have decoded may have been damaged since.
                     Compared::Objects(Ok(found))
-                        if found.is_resumed && archive.has_objects(&found.one.tenants) =>
+                        if found.is_resumed && archive.matches_tallies(&found.one.tenants) =>
                     {
                         check_stored()?
                     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 
-use crate::archive::Assurance;
+use crate::archive::ReplicaReadGuarantee;
 use crate::commands::backup::FILLER;
 use crate::commands::backup::facts::{BackupFacts, Compared, FinalInspection, IdDifferences};
 use crate::commands::backup::job::Backup;
@@ -201,7 +201,9 @@ impl Backup<'_> {
             StaleReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
                 .with_tenant_tracker(presence)
                 .with_recorded_read_start(progress.clone());
-        if facts.created_archive()?.counted != at_end.counted || !self.client.counts_majority() {
+        if facts.created_archive()?.counted != at_end.counted
+            || !self.client.counts_by_replica_majority()
+        {
             check.await_replica_repair_round().await?;
         }
         loop {
@@ -214,11 +216,14 @@ impl Backup<'_> {
                 self.repeat_if_objects_lost(census.lost)?;
                 // An object that was rewritten during the backup counts as added. So an added object may have
                 // existed before, and have been missing on the replica that was read.
-                let may_lack =
-                    census.lost > 0 || census.added > 0 && !self.client.lists_each_node();
-                record.record_and_warn_if_unproven(
-                    assurance.map(|it| if may_lack { Assurance::Unproven } else { it }),
-                )?;
+                let may_lack = census.lost > 0 || census.added > 0 && !self.client.has_node_urls();
+                record.record_and_warn_if_unproven(assurance.map(|it| {
+                    if may_lack {
+                        ReplicaReadGuarantee::Unproven
+                    } else {
+                        it
+                    }
+                }))?;
                 return Ok(Compared {
                     census,
                     unlisted: 0,

@@ -143,5 +143,5 @@ fn has_signs_of_backups(folder: &Local) -> Result<bool> {
         || folder
             .list("")?
             .iter()
-            .any(|(name, _)| Local::is_sign_of_backups(name)))
+            .any(|(name, _)| Local::name_indicates_backup_folder(name)))
 }

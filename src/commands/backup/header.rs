@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use crate::archive::encryption::Encryption;
 use crate::archive::{
-    Contents, Ending, Entries, Features, Format, Header, Opening, Options, SinkOptions, Training,
-    UnfinishedArchive,
+    Contents, Ending, Features, Format, Header, Opening, Options, QuantizerTrainingStates,
+    SinkOptions, SortedIndexEntries, UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff};
 use crate::commands::backup::base_and_keys::{archive_workspace_of_job, open_base};
@@ -79,7 +79,7 @@ impl Backup<'_> {
         let chosen = ARCHIVE.of(&state)?;
         let last = match chosen {
             Some(_) => 0,
-            None => draft.last_number_in_second()?.min(MOST_IN_A_SECOND),
+            None => draft.highest_existing_name_number()?.min(MOST_IN_A_SECOND),
         };
         let first = self.lease.as_ref().map_or(1, |lease| lease.first_number);
         let first = first.max(last + 1);
@@ -137,14 +137,15 @@ impl Backup<'_> {
     /// Returns the unfinished archive of version 2.0 that begins with the header, features and keys in `opening`.
     fn unfinished_archive_from_opening(&self, opening: Opening) -> Result<UnfinishedArchive> {
         let workspace = Some(archive_workspace_of_job(&self.folder));
-        UnfinishedArchive::of_opening(self.storage.clone(), opening, workspace)
+        UnfinishedArchive::new_version_2(self.storage.clone(), opening, workspace)
     }
 
     /// Returns the index of an archive of version 2.0: the key, update time and hash of every object that the archive
     /// restores, including the unchanged objects of a differential's base.
-    pub(super) fn archive_index_entries(&self, job: &Job) -> Result<Entries> {
+    pub(super) fn archive_index_entries(&self, job: &Job) -> Result<SortedIndexEntries> {
         let is_differential = self.change_counts_if_differential()?.is_some();
-        archive_workspace_of_job(&self.folder).state(&job.receipts_in_order(), is_differential)
+        archive_workspace_of_job(&self.folder)
+            .all_index_entries(&job.receipts_in_order(), is_differential)
     }
 
     /// The schema of the collection as the job has recorded it at its start.
@@ -208,7 +209,7 @@ impl Backup<'_> {
         }
         let created = facts.created_archive()?;
         if self.lineage.needs_archive_version_2() {
-            let opening = archive_workspace_of_job(&self.folder).require(OPENING)?;
+            let opening = archive_workspace_of_job(&self.folder).load_required(OPENING)?;
             return self
                 .unfinished_archive_from_opening(opening)?
                 .resume_as(&created.archive);
@@ -231,7 +232,7 @@ impl Backup<'_> {
             .iter()
             .try_for_each(|it| it.record_archive_name(archive.name()))?;
         archive.create(self.sink_options())?;
-        if let Some(held) = archive.clone().held() {
+        if let Some(held) = archive.clone().keep_if_sole_remote_writer() {
             self.held.get_or_init(|| held);
         }
         Ok(Created {
@@ -271,7 +272,7 @@ impl Backup<'_> {
             &self.seen.live.name,
             &self.seen.chosen,
         )?;
-        notes.extend(Training::of(states).notes());
+        notes.extend(QuantizerTrainingStates::of(states).notes());
         notes.extend(self.all_members_declared_note()?);
         notes.extend(assurance);
         let tenants = facts
@@ -359,10 +360,10 @@ impl Backup<'_> {
     /// report, and the local copy of its index, for later differentials.
     fn save_trailer_and_index(&self) -> Result<()> {
         let workspace = archive_workspace_of_job(&self.folder);
-        let mut state = workspace.sealed_state()?;
+        let mut state = workspace.load_sealed_trailer()?;
         state.integrity.frames.clear();
         SEALED_STATE.in_folder(&self.folder).save(&state)?;
-        let index = workspace.index_copy();
+        let index = workspace.index_copy_path();
         let kept = self
             .lineage
             .local_base_index_path(self.session, &*self.storage)?;

@@ -208,9 +208,13 @@ impl FinishedBackup<'_> {
         account.trailer = sealed.as_ref().or(account.trailer);
         let Outline {
             features, changes, ..
-        } = archive.outline();
+        } = archive.summary_readable_without_key();
         if let Some((base, changes)) = features.base.zip(changes) {
-            report::add_to_report(self.folder, "differential", base.members(&changes))?;
+            report::add_to_report(
+                self.folder,
+                "differential",
+                base.differential_as_json(&changes),
+            )?;
         }
         report::add_archive_details(self.folder, &account)
     }

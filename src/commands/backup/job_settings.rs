@@ -20,7 +20,7 @@ use crate::error::Result;
 use crate::job::{Identity, JobKind};
 use crate::journal::State;
 use crate::retry::Policy;
-use crate::storage::{self, Storage, Writing};
+use crate::storage::{self, Storage, StorageWriteOptions};
 
 const DIFFERENTIAL: &str = "differential";
 const ENCRYPTION: &str = "encrypted for";
@@ -95,7 +95,7 @@ pub(super) fn open_job_destination(
     policy: &Policy,
 ) -> Result<Arc<dyn Storage>> {
     let settings = JobSettings::of(identity);
-    let writing = Writing {
+    let writing = StorageWriteOptions {
         is_group_readable: settings.is_group_readable(),
         is_append_only: settings.is_append_only(),
     };

@@ -115,7 +115,7 @@ impl Backup<'_> {
             decided => return Ok(decided.is_some()),
         };
         let is_counted = self.client.replication(&self.request.collection).is_none()
-            || self.client.counts_majority();
+            || self.client.counts_by_replica_majority();
         let Some(roster) = TenantRoster::load_from_job(&self.folder)? else {
             return Ok(false);
         };

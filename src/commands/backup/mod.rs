@@ -56,7 +56,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Identity, JobId};
 use crate::journal::{Flag, JobFolder, Note, State};
 use crate::pipe::Selection;
-use crate::storage::{Places, Storage, Writing};
+use crate::storage::{OpenStorageCache, Storage, StorageWriteOptions};
 use crate::weaviate::{Client, Role};
 use base_and_keys::Lineage;
 pub(crate) use destination::{
@@ -111,7 +111,7 @@ impl BackupOptions {
 
     /// Opens the destination of the backup as a storage.
     pub(super) fn open_destination_storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
-        self.open_destination_reusing_connections(session, &Places::default())
+        self.open_destination_reusing_connections(session, &OpenStorageCache::default())
     }
 
     /// Opens the destination of the backup as a storage, and reuses the connections that earlier jobs have left in
@@ -119,9 +119,9 @@ impl BackupOptions {
     pub(super) fn open_destination_reusing_connections(
         &self,
         session: &Session,
-        places: &Places,
+        places: &OpenStorageCache,
     ) -> Result<Arc<dyn Storage>> {
-        let writing = Writing {
+        let writing = StorageWriteOptions {
             is_group_readable: self.is_group_readable,
             is_append_only: self.is_append_only,
         };

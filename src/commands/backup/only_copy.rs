@@ -58,7 +58,9 @@ pub(super) fn is_only_copy(
         return Ok(false);
     }
     let listing = Listing::read_for_collection(storage, header.collection.as_str(), &[])?;
-    let has_shards = traits.iter().any(|it| !it.starts_with(Options::HASH_SIGN));
+    let has_shards = traits
+        .iter()
+        .any(|it| !it.starts_with(Options::NON_SHARD_ENTRY_PREFIX));
     let is_of_collection = |Archived { entry, .. }: &Archived| {
         if has_shards {
             return shares_trait(listing.source_shard_names(entry));

@@ -50,7 +50,7 @@ impl BackupOptions {
         let mut options = Options::default();
         self.copy_selection_to_header(&mut options);
         if self.encrypt_to.is_some() {
-            options = options.as_shown_encrypted();
+            options = options.with_selection_hashed();
         }
         describe_backup_filters(&options)
     }
@@ -219,7 +219,7 @@ fn is_holder_usable(
         .outline_of_archive(&stock.listing.archives[place]);
     let has_recipients = match (&outline.features.encryption, &lineage.recipients) {
         (Some(theirs), Some(ours)) => {
-            theirs.recipients == *ours || outline.key_files.contains(&ours.key_file())
+            theirs.recipients == *ours || outline.key_files.contains(&ours.key_file_name())
         }
         (theirs, ours) => theirs.is_none() && ours.is_none(),
     };

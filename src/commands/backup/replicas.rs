@@ -1,7 +1,7 @@
 //! What a backup does about the replicas of its collection: it waits for stale ones where it cannot read twice, and
 //! records whether its read is proven.
 
-use crate::archive::Assurance;
+use crate::archive::ReplicaReadGuarantee;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::{AssuranceRecord, list_until_replicas_agree};
@@ -112,26 +112,26 @@ impl Backup<'_> {
             return Ok(());
         }
         if CHECKED.of(&self.folder.state()?)? != Some(true) {
-            return record.record_and_warn_if_unproven(Some(Assurance::OneReplica));
+            return record.record_and_warn_if_unproven(Some(ReplicaReadGuarantee::OneReplica));
         }
         let has_listed_all = Box::pin(self.attempt_listed_all_ids(counted, read)).await?;
-        let evidence = client.evidence(name);
+        let evidence = client.replica_evidence(name);
         let misses_a_node = counted.is_some_and(|count| evidence.misses_a_node(read, count));
         let has_all_ids = !evidence.needs_count && has_listed_all && !misses_a_node;
         let is_old = self.request.block_writes.is_some()
             || self.resumed == 0 && evidence.newest < self.server_millis_at_start()?;
         let is_counted = counted == Some(read)
             && is_old
-            && client.counts_majority()
+            && client.counts_by_replica_majority()
             && evidence.lacking.is_none();
         if !evidence.is_unchecked && (has_all_ids || is_counted) {
-            return record.record_and_warn_if_unproven(Some(Assurance::Proven));
+            return record.record_and_warn_if_unproven(Some(ReplicaReadGuarantee::Proven));
         }
         if self.request.block_writes.is_none() {
             return Ok(());
         }
         self.repeat_if_objects_lost(counted.map_or(1, |counted| counted.abs_diff(read).max(1)))?;
-        record.record_and_warn_if_unproven(Some(Assurance::Unproven))
+        record.record_and_warn_if_unproven(Some(ReplicaReadGuarantee::Unproven))
     }
 
     /// Returns a sentence that says that the archive is not proven to have the objects of all replicas. Returns `None`

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::archive::{Archive, Assurance, Format};
+use crate::archive::{Archive, Format, ReplicaReadGuarantee};
 use crate::commands::backup::safety_archive::SafetyArchive;
 use crate::commands::backup::{FollowUpBackup, back_up, map_destination_error};
 use crate::commands::driver::Driver;
@@ -79,8 +79,8 @@ impl SafetyBackup {
         let archive = Archive::open_by(proof.path(), &policy).map_err(unsaved)?;
         let kept = SafetyArchive::protect_new(session, proof).map_err(unsaved)?;
         if archive
-            .assurance()
-            .is_some_and(|it| it != Assurance::Proven)
+            .replica_assurance()
+            .is_some_and(|it| it != ReplicaReadGuarantee::Proven)
         {
             let message = format!("it is not proven that {path} has the objects of all replicas");
             return Err(unsaved(Error::new(Kind::Difference, message).with_hint(

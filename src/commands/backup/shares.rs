@@ -2,7 +2,7 @@
 //!
 //! An inactive tenant is never cut, because one share would deactivate it while another reads it.
 
-use crate::archive::List;
+use crate::archive::DifferentialListKind;
 use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::handle::Fields;
@@ -53,7 +53,7 @@ impl Backup<'_> {
         let mut cuts = Vec::new();
         for (at, entry) in (0..).zip(
             archive_workspace_of_job(&self.folder)
-                .list(List::Wanted)?
+                .load_list(DifferentialListKind::Wanted)?
                 .after(None),
         ) {
             let mut key = entry?.key;

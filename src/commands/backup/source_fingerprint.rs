@@ -80,7 +80,7 @@ fn hash_and_keep_lowest(texts: impl Iterator<Item = String>) -> Vec<String> {
     let hash = |text: String| {
         format!(
             "{}{}",
-            Options::HASH_SIGN,
+            Options::NON_SHARD_ENTRY_PREFIX,
             &tenants_hash([text.as_str()])[..8]
         )
     };

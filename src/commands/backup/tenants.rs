@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::{self, SKIPPED};
+use crate::archive::{self, SKIPPED_TENANT_STATUS};
 use crate::commands::backup::facts::ArchivedTenants;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::point_start::PointStart;
@@ -198,7 +198,7 @@ impl Backup<'_> {
                 {
                     match (objects, why) {
                         (0, TenantStatus::Cold) if self.request.inactive == Inactive::Skip => {
-                            SKIPPED.clone_into(&mut state.status)
+                            SKIPPED_TENANT_STATUS.clone_into(&mut state.status)
                         }
                         (1.., _) | (_, TenantStatus::Cold) => unfinished.push(name.as_str()),
                         (0, offloaded) => state = self.state_of_unread_tenant(name, offloaded),
@@ -267,7 +267,7 @@ impl Backup<'_> {
             && !self.is_before_clear
             && !matches!(status, TenantStatus::Hot | TenantStatus::Cold)
         {
-            SKIPPED.clone_into(&mut state.status);
+            SKIPPED_TENANT_STATUS.clone_into(&mut state.status);
         }
         state
     }
@@ -346,7 +346,7 @@ impl Backup<'_> {
         skipped += tenants
             .states
             .iter()
-            .filter(|it| it.status == SKIPPED)
+            .filter(|it| it.status == SKIPPED_TENANT_STATUS)
             .count();
         notes.extend(
             (skipped > 0)
@@ -355,7 +355,7 @@ impl Backup<'_> {
         let offloaded = tenants
             .states
             .iter()
-            .filter(|it| !["HOT", "COLD", SKIPPED].contains(&it.status.as_str()));
+            .filter(|it| !["HOT", "COLD", SKIPPED_TENANT_STATUS].contains(&it.status.as_str()));
         let offloaded = Vec::from_iter(offloaded.map(|it| it.name.as_str()));
         if !self.request.schema_only && !offloaded.is_empty() {
             let count = counted(offloaded.len() as u64, "offloaded tenant");

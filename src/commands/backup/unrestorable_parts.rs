@@ -12,7 +12,7 @@ use crate::commands::backup::job::Backup;
 use crate::commands::session::shares::{SHARE, SHARES};
 use crate::error::Result;
 use crate::event::{Event, Reporter};
-use crate::format::{Declared, Tallies, undeclared_members};
+use crate::format::{DeclaredPropertiesAndVectors, Tallies, undeclared_member_paths};
 use crate::job::Job;
 use crate::journal::{JobFolder, Note, State};
 use crate::model::{Definition, Key, Times};
@@ -79,7 +79,7 @@ impl Walk for WatchedObjects {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         self.0.walk(&mut MemberWatchVisitor {
             watch: &self.1,
-            declared: Declared::of(&self.1.definition)?,
+            declared: DeclaredPropertiesAndVectors::of(&self.1.definition)?,
             visit,
         })
     }
@@ -88,7 +88,7 @@ impl Walk for WatchedObjects {
 /// The visitor with which a [`MemberWatch`] sees each property and vector on its way to the visitor `visit`.
 struct MemberWatchVisitor<'a> {
     watch: &'a MemberWatch,
-    declared: Declared,
+    declared: DeclaredPropertiesAndVectors,
     visit: &'a mut dyn Visit,
 }
 
@@ -100,7 +100,7 @@ impl Visit for MemberWatchVisitor<'_> {
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         match self.declared.property(name) {
             Some(property) => {
-                let mut paths = undeclared_members(property, json).into_iter();
+                let mut paths = undeclared_member_paths(property, json).into_iter();
                 paths.try_for_each(|path| self.watch.record_undeclared_member(path))?;
             }
             None => self.watch.record_undeclared_member(name.to_owned())?,
@@ -150,7 +150,7 @@ impl Backup<'_> {
             && !SHARES.is_in(&state)
             && self.change_counts_if_differential()?.is_none();
         let has_none = UNDECLARED.of(&state)?.is_some_and(|it| it.is_empty());
-        Ok((has_seen_all && has_none).then(|| Trailer::ONLY_DECLARED.to_owned()))
+        Ok((has_seen_all && has_none).then(|| Trailer::ONLY_DECLARED_PROPERTIES_NOTE.to_owned()))
     }
 
     /// Warns of the undeclared properties and vectors, and of the vectors with mixed dimensions, that a restore of the
@@ -160,7 +160,7 @@ impl Backup<'_> {
         job: &Job,
         definition: &Definition,
     ) -> Result<()> {
-        let declared = Declared::of(definition)?;
+        let declared = DeclaredPropertiesAndVectors::of(definition)?;
         let is_undeclared = |member: &&str| match member.strip_prefix(VECTOR) {
             Some(name) => !declared.has_vector(name),
             None => !declared.has_path(member),

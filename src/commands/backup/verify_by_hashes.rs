@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::archive::Indexed;
+use crate::archive::ObjectIndexEntry;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::versions::LiveVersion;
 use crate::commands::compare::diff::{Change, LATE, LackingPart, SinceBackup};
@@ -67,7 +67,7 @@ impl ComparedHashes {
     fn compare_and_count_object(
         &mut self,
         key: &Key,
-        pair: &Pair<Indexed, LiveVersion>,
+        pair: &Pair<ObjectIndexEntry, LiveVersion>,
         since: &SinceBackup,
     ) {
         let (archived, live, change) = match pair {

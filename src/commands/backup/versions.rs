@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::archive::{Entries, Hashing, Indexed};
+use crate::archive::{DigestAndIndexVisitor, ObjectIndexEntry, SortedIndexEntries};
 use crate::commands::backup::blocked_writes::watch::BlockWatchedSource;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::key_merge::{KeyStream, Next};
@@ -20,11 +20,11 @@ use crate::pipe::{Budget, Page};
 
 const PAGE: Budget = Budget::of(2_000, 4 << 20);
 
-impl KeyStream for Entries {
-    type Value = Indexed;
+impl KeyStream for SortedIndexEntries {
+    type Value = ObjectIndexEntry;
     type Error = Error;
 
-    async fn next(&mut self) -> Next<Indexed, Error> {
+    async fn next(&mut self) -> Next<ObjectIndexEntry, Error> {
         let entry = Iterator::next(self).transpose()?;
         Ok(entry.map(|entry| (entry.key.clone(), entry)))
     }
@@ -85,11 +85,11 @@ impl Backup<'_> {
 }
 
 /// The readable objects of a page with their hashes.
-pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexed>> {
+pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<ObjectIndexEntry>> {
     let mut digester = Digester::new(shape.clone());
     let mut entries = Vec::new();
     page.objects
-        .walk(&mut Hashing(&mut digester, &mut entries))?;
+        .walk(&mut DigestAndIndexVisitor(&mut digester, &mut entries))?;
     Ok(entries)
 }
 

@@ -17,7 +17,7 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::indexes::{
     CheckGaps, RepairRounds, RewrittenObjects, UNSTABLE_INDEX_MESSAGE, has_nudges_to_undo,
-    mender_with_recorded_doubts, undo_nudges,
+    reindexer_with_recorded_doubts, undo_nudges,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
@@ -228,7 +228,7 @@ impl Operation for RepairOperation<'_> {
         let session = self.session;
         let folder = claimed.folder.clone();
         let mending = Mending {
-            mender: mender_with_recorded_doubts(&self.client, &folder, &plan.definition)?,
+            reindexer: reindexer_with_recorded_doubts(&self.client, &folder, &plan.definition)?,
             folder: folder.clone(),
             rewritten: RewrittenObjects::new(&folder, 0),
             standby: self.standby.take(),
@@ -347,7 +347,7 @@ fn repair_summary(report: &CheckReport, mending: &Mending<'_>) -> Result<Summary
     )];
     notes.extend(mending.rewritten.note(0)?);
     if report.repairable > 0 {
-        let advice = if mending.mender.has_length_mismatch() {
+        let advice = if mending.reindexer.has_vector_length_mismatch() {
             "the vectors differ in length, and an index takes only one length; a backup and a \
              restore under a new name keep the objects with the most common length"
         } else {

@@ -11,12 +11,12 @@ use crate::commands::session::OperationFuture;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::{Key, Tenant};
-use crate::weaviate::Mender;
+use crate::weaviate::Reindexer;
 
 /// The state with which one attempt of a repair has the server index objects again.
 pub(super) struct Mending<'a> {
     pub folder: Arc<JobFolder>,
-    pub mender: Arc<Mender>,
+    pub reindexer: Arc<Reindexer>,
     pub rewritten: Arc<RewrittenObjects>,
     pub standby: Option<RepairedStandby<'a>>,
     /// True if an earlier attempt may have ended after it had objects indexed again, and before it flushed the indexes.
@@ -51,9 +51,9 @@ impl Mending<'_> {
         let record = |keys: Vec<Key>| -> OperationFuture<'_, ()> {
             Box::pin(async move { self.record_intents_if_standby(&keys).await })
         };
-        let misses = Box::pin(check.repair_islands(&self.mender, misses, &record)).await?;
+        let misses = Box::pin(check.repair_islands(&self.reindexer, misses, &record)).await?;
         check
-            .reindex_until_found(&self.mender, misses, is_first)
+            .reindex_until_found(&self.reindexer, misses, is_first)
             .await?;
         self.repair_doubted_writes(check, &tenants).await?;
         check.await_queue_and_flush(&tenants).await?;
@@ -66,10 +66,12 @@ impl Mending<'_> {
         check: &IndexCheck<'_>,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<bool> {
-        let mut keys = self.mender.doubted();
+        let mut keys = self.reindexer.keys_needing_repair();
         keys.retain(|key| tenants.contains(&key.tenant));
         self.record_intents_if_standby(&keys).await?;
-        check.repair_interrupted_writes(&self.mender, &keys).await?;
+        check
+            .repair_interrupted_writes(&self.reindexer, &keys)
+            .await?;
         Ok(!keys.is_empty())
     }
 

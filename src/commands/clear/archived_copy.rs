@@ -97,7 +97,7 @@ impl ArchivedCopy {
         if client.checks_replicas(name) && folder.obligations()?.iter().any(is_write_block) {
             let shards = client.shard_states(name).await?;
             if !shards.iter().any(|shard| shard.status.accepts_writes()) {
-                client.note_blocked(name);
+                client.note_writes_blocked(name);
             }
         }
         let archive = Archive::open_by(Path::new(&self.path), &policy);

@@ -7,13 +7,15 @@ use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::quantizers::{fetch_training_states, manual_training_hint};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
-use crate::weaviate::{self, Creatable, Quantizers, creatable_as_it_is};
+use crate::weaviate::{
+    self, Creatable, TrainableQuantizers, creation_requests_with_final_settings,
+};
 
 /// Returns the requests that re-create a collection with this schema. A collection with vector compression gets its
 /// settings for tenants in the first request, because applications may have written by the time of a later update.
 pub(super) fn requests_to_recreate_collection(definition: &Definition) -> Result<Creatable> {
-    match Quantizers::of(definition)? {
-        Some(_) => creatable_as_it_is(definition),
+    match TrainableQuantizers::of(definition)? {
+        Some(_) => creation_requests_with_final_settings(definition),
         None => weaviate::creatable(definition),
     }
 }
@@ -21,7 +23,7 @@ pub(super) fn requests_to_recreate_collection(definition: &Definition) -> Result
 /// Returns a warning that re-creating the collection loses its trained vector compression; `None` if it is known to
 /// have none.
 pub(super) async fn lost_compression_warning(live: &CollectionHandle) -> Result<Option<String>> {
-    let Some(quantizers) = Quantizers::of(&live.definition)? else {
+    let Some(quantizers) = TrainableQuantizers::of(&live.definition)? else {
         return Ok(None);
     };
     let name = &live.name;

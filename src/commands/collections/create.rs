@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::archive::{Archive, FileOptions};
+use crate::archive::{Archive, ForeignFileOptions};
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition;
 use crate::commands::receiver::{
@@ -22,8 +22,8 @@ use crate::model::{CollectionName, DataType, Definition};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::hurried;
 use crate::weaviate::{
-    Client, Collection, Connection, Role, SettingDifference, creatable_as_it_is, definition_holds,
-    with_name,
+    Client, Collection, Connection, Role, SettingDifference, creation_requests_with_final_settings,
+    definition_holds, with_name,
 };
 
 /// Creates a collection from a definition file or an archive. Without a `name`, all collections of the file are created,
@@ -139,7 +139,7 @@ async fn check_modules_and_nodes(
 fn hint_to_use_restore(file: &Path, flag: Flag) -> Option<String> {
     let is_readable = match Archive::open(file) {
         Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
-        Err(_) => Archive::collections_at(file, &hurried(), &FileOptions::default())
+        Err(_) => Archive::collections_at(file, &hurried(), &ForeignFileOptions::default())
             .is_ok_and(|all| !all.is_empty()),
     };
     let restore = PrintedCommand::of(Verb::Restore, file.to_str()?).with([Flag::SkipData, flag]);
@@ -227,7 +227,7 @@ pub(crate) async fn create_from_schema(
     if session.is_dry_run {
         return Ok(wanted);
     }
-    let creatable = creatable_as_it_is(&wanted)?;
+    let creatable = creation_requests_with_final_settings(&wanted)?;
     creatable
         .left_out
         .iter()
@@ -237,7 +237,7 @@ pub(crate) async fn create_from_schema(
         session.server_handle(&client).update(&name, update).await?;
     }
     let mut differences = definition_holds(&wanted, &made)?;
-    if let Some(dropped) = SettingDifference::take_dropped_tuning(&mut differences) {
+    if let Some(dropped) = SettingDifference::take_dropped_tuning_as_warning(&mut differences) {
         session.warn(&format!("collection `{name}`: {dropped}"));
     }
     if !differences.is_empty() {

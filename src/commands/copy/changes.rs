@@ -17,7 +17,7 @@ use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::receiver::{ContentHasher, Contents};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::format::{Conversion, Shape};
+use crate::format::{ObjectConversion, Shape};
 use crate::job::{Bounds, ConflictPolicy};
 use crate::journal::KeyWalk;
 use crate::model::{Definition, Key, Renames, Tenant, Times};
@@ -172,7 +172,7 @@ impl End {
     fn with_conversion(
         self,
         moved: Option<TenantMove>,
-        conversion: Option<Arc<Conversion>>,
+        conversion: Option<Arc<ObjectConversion>>,
     ) -> Self {
         End {
             keys: self.keys.with_tenant_renamed(moved.clone()),
@@ -199,7 +199,7 @@ impl End {
 /// Returns the property types and vectors that the source's objects have once they are written to a target with this
 /// schema.
 pub(super) fn object_shape_in_target(target: &Definition, renames: &Renames) -> Result<Arc<Shape>> {
-    Shape::stored(&with_names(target, &renames.reversed())?, renames.clone())
+    Shape::as_stored_by_server(&with_names(target, &renames.reversed())?, renames.clone())
 }
 
 /// Returns the names of the vectors that the target's server may compute itself. There are none without
@@ -399,7 +399,7 @@ impl Comparison {
     /// Returns how many objects are read and compared in one request, within the limits of their size and of `--rate`.
     pub fn objects_per_request(&self) -> usize {
         let most = self.source.live.rate.max_objects_per_request().min(GROUP);
-        self.source.objects.ids_at_once().min(most)
+        self.source.objects.ids_per_request().min(most)
     }
 
     /// Decides from its times whether an object that only the source has was lost by the copy or added since its start.

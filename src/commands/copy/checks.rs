@@ -310,7 +310,7 @@ impl CollectionCopy<'_> {
         let progress = StageProgress::unrecorded();
         let mut check =
             StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec());
-        if !self.source.counts_majority() {
+        if !self.source.counts_by_replica_majority() {
             check.await_replica_repair_round().await?;
         }
         loop {

@@ -30,7 +30,7 @@ use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Result};
-use crate::format::Conversion;
+use crate::format::ObjectConversion;
 use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
@@ -103,7 +103,7 @@ pub(super) struct CollectionCopy<'a> {
     pub selection: Selection,
     /// The conversion of the selected objects to the target's schema, as both schemas were at the start of this
     /// attempt; `None` if none is needed.
-    pub conversion: Option<Arc<Conversion>>,
+    pub conversion: Option<Arc<ObjectConversion>>,
 
     /// True if an earlier sync has created and filled the target.
     pub is_standby: bool,

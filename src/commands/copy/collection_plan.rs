@@ -23,7 +23,9 @@ use crate::error::{Error, Kind, Result};
 use crate::job;
 use crate::model::{Definition, Renames, Tenant};
 use crate::pipe::Selection;
-use crate::weaviate::{Client, Collection, Role, with_names, with_tenants, without_references};
+use crate::weaviate::{
+    Client, Collection, Role, with_multi_tenancy_enabled, with_names, without_references,
+};
 
 /// The clients of the source's and the target's server, and the source collection that was found.
 #[derive(Clone)]
@@ -471,7 +473,7 @@ fn derive_wanted_schema(
         definition = request.subset.schema_with_selected_properties(definition)?;
     }
     if request.tenant_for_all.is_some() {
-        definition = with_tenants(definition)?;
+        definition = with_multi_tenancy_enabled(definition)?;
     }
     let mut wanted = reshape.derive_target_schema(&definition, &request.name, renames)?;
     if is_by_name {

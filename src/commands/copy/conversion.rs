@@ -16,7 +16,7 @@ use crate::commands::request::CopyOptions;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
-use crate::format::Conversion;
+use crate::format::ObjectConversion;
 use crate::job::Bounds;
 use crate::model::{Definition, Key, ObjectId, Times};
 use crate::pipe::{Budget, HINT_FOR_TYPES, Vector, Visit};
@@ -30,7 +30,7 @@ impl CopyOptions {
         &self,
         source: &Definition,
         target: &Definition,
-    ) -> Result<Option<Arc<Conversion>>> {
+    ) -> Result<Option<Arc<ObjectConversion>>> {
         self.reshape
             .derive_object_conversion(source, target, self.coerce_dates)
     }
@@ -120,7 +120,7 @@ impl CollectionPlan {
 
     /// Fails if the source has a vector for which the target's schema has no counterpart, unless `--skip-vectors` is
     /// given.
-    fn check_vectors_have_counterparts(&self, conversion: Option<&Conversion>) -> Result<()> {
+    fn check_vectors_have_counterparts(&self, conversion: Option<&ObjectConversion>) -> Result<()> {
         let source = &self.ends.found.definition;
         let target = &self.target.wanted.definition;
         let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));
@@ -148,7 +148,7 @@ impl CollectionPlan {
 
     async fn collect_conversion_findings(
         &self,
-        conversion: Option<Arc<Conversion>>,
+        conversion: Option<Arc<ObjectConversion>>,
         look: &mut ConversionFindings,
         reads_all: bool,
     ) -> Result<()> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
-use crate::archive::Training;
+use crate::archive::QuantizerTrainingStates;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::first_sync_writes::SentObjects;
@@ -146,7 +146,7 @@ impl IndexStageJob for CopiedObjects<'_> {
         self.facts.cut_over_result().is_none() && self.facts.is_alias_switched().is_none()
     }
 
-    fn source_training_state(&self) -> Result<Option<Training>> {
+    fn source_training_state(&self) -> Result<Option<QuantizerTrainingStates>> {
         if !self.is_only_writer_of_target() {
             return Ok(None);
         }

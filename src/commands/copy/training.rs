@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::archive::Training;
+use crate::archive::QuantizerTrainingStates;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::live::indexes::{FillProgress, SourceTraining};
@@ -34,7 +34,7 @@ impl CollectionCopy<'_> {
         Ok(Box::new(move || {
             let states = quantizers::recorded_training_states(&folder, &name, &tenants)?;
             let states = in_target.iter().cloned().zip(states.into_values());
-            Ok(meaning.applicable_training_state(Training::of(states.collect())))
+            Ok(meaning.applicable_training_state(QuantizerTrainingStates::of(states.collect())))
         }))
     }
 
@@ -81,7 +81,7 @@ impl CollectionCopy<'_> {
         let states: BTreeMap<Tenant, Option<bool>> = states.await?;
         let source = self
             .compare_quantizers_with_source()?
-            .applicable_training_state(Training::of(states));
+            .applicable_training_state(QuantizerTrainingStates::of(states));
         let outcome =
             trainer.train_compression_where_due(&source, Some(&tenants), FillProgress::Earlier);
         for note in Box::pin(outcome).await?.notes {

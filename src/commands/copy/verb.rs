@@ -299,7 +299,9 @@ impl Verb for Copy<'_> {
                 .iter()
                 .map(|(member, _)| member.source_object_count())
                 .sum();
-            let is_far = open.iter().any(|(member, _)| member.target.client.is_far());
+            let is_far = open
+                .iter()
+                .any(|(member, _)| member.target.client.has_high_latency());
             return Ok(Ends::new(sources, sinks)
                 .expecting(expected)
                 .with_vectorizer(self.receiver.targets().any(|it| it.has_vectorizer()))

@@ -29,10 +29,10 @@ impl Cipher for IndexKeyCipher {
     }
 
     fn decrypt(&self, KeyName { public, file }: &KeyName, stored: &[u8]) -> Result<Vec<u8>> {
-        let key = keyring::known(public).or_else(|| {
+        let key = keyring::find_by_public_key(public).or_else(|| {
             let file = Some(Path::new(file)).filter(|it| it.is_file())?;
             keyring::add_index_key(file).ok()?;
-            keyring::known(public)
+            keyring::find_by_public_key(public)
         });
         let key = key.ok_or_else(|| {
             Error::new(

@@ -125,7 +125,7 @@ impl<'a> PartitionedJobShares<'a> {
     /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
     /// the end of the job reads. The log of the whole job must be in focus.
     pub fn snapshot_whole_job(&self) -> JobSnapshot {
-        let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
+        let skipped = Workspace::file_prefixes_read_at_end().map(|name| format!("archive/{name}"));
         self.checkpoint.snapshot_job_for_shares(&skipped)
     }
 

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::archive::{Archive, Assurance, Contents, Options, Trailer, short_name, tenants_hash};
+use crate::archive::{
+    Archive, Contents, Options, ReplicaReadGuarantee, Trailer, short_name, tenants_hash,
+};
 use crate::catalog::{
     AliasesAndReferences, Entry, HALF_FILLED_TAG, Verification, describe_left_out_tenants,
 };
@@ -114,7 +116,9 @@ pub(super) fn entry_from_archive(archive: &Archive) -> Entry {
     let header = archive.header();
     let (_, name) = archive.place();
     let options = &header.options;
-    let mark = archive.assurance().and_then(Assurance::tag);
+    let mark = archive
+        .replica_assurance()
+        .and_then(ReplicaReadGuarantee::tag);
     let is_half_filled = options
         .tags
         .iter()
@@ -203,9 +207,10 @@ fn describe_archive_scope(archive: &Archive) -> String {
         parts.push(describe_left_out_tenants(
             left_out.len(),
             &hash,
-            archive
-                .trailer()
-                .is_some_and(|it| it.note_after(Trailer::LEFT_OUT).is_some()),
+            archive.trailer().is_some_and(|it| {
+                it.note_text_after_prefix(Trailer::LEFT_OUT_TENANTS_NOTE_PREFIX)
+                    .is_some()
+            }),
         ));
     }
     parts.join("; ")

@@ -5,7 +5,7 @@
 
 use crate::commands::inventory::listing::{Listing, map_on_threads};
 use crate::error::Error;
-use crate::storage::{Storage, is_cold, is_remote};
+use crate::storage::{Storage, is_cold_storage_error, is_remote};
 
 impl Listing {
     /// Returns those of the archives `files` that are in cold storage, or whose bases are, each with the store's error.
@@ -23,7 +23,7 @@ impl Listing {
             let open = |part: &String| storage.read(&format!("{file}/{part}"));
             let read = open(parts.largest.as_ref()?).and_then(|it| it.read_exact_at(&mut [0], 0));
             let of_unread = || open(parts.second_largest.as_ref()?).err();
-            read.err().or_else(of_unread).filter(is_cold)
+            read.err().or_else(of_unread).filter(is_cold_storage_error)
         };
         let with_base = |file: &str| {
             refusal(file)

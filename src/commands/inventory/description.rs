@@ -73,7 +73,7 @@ pub(super) struct PartsOfArchive {
 
 impl PartsOfArchive {
     fn of(archive: &Archive) -> Self {
-        let files = match (archive.envelope(), archive.trailer()) {
+        let files = match (archive.locked_archive(), archive.trailer()) {
             (Some(envelope), _) => envelope.files(),
             (None, Some(trailer)) => &trailer.integrity.frames[..],
             (None, None) => &[],
@@ -135,7 +135,7 @@ impl Description {
         };
         Description {
             entry: entry_from_archive(archive),
-            outline: archive.outline(),
+            outline: archive.summary_readable_without_key(),
             origin: Origin {
                 collection: header.collection.to_string(),
                 traits: header.options.incarnation.clone(),

@@ -27,20 +27,20 @@ fn open_own_archive(path: &Path) -> Result<Option<Archive>> {
 /// Opens the archive at `path` and returns its outline: the features and files that it shows without a key.
 pub(crate) fn read_archive_outline(path: &Path) -> Result<Outline> {
     Ok(open_own_archive(path)?
-        .map(|it| it.outline())
+        .map(|it| it.summary_readable_without_key())
         .unwrap_or_default())
 }
 
 /// Opens the archive at `path` and returns its outline and its DuckDB query. A differential without its base has no
 /// query.
 pub(crate) fn read_archive_details(path: &Path) -> Result<Details> {
-    let Some(archive) = open_own_archive(path)?.filter(|it| it.envelope().is_some()) else {
+    let Some(archive) = open_own_archive(path)?.filter(|it| it.locked_archive().is_some()) else {
         return Ok(Details::default());
     };
     let is_table = archive.header().options.format == "parquet" && !archive.is_encrypted();
-    let base = is_table.then(|| archive.base().ok()).flatten();
+    let base = is_table.then(|| archive.open_base_archive().ok()).flatten();
     Ok(Details {
-        outline: archive.outline(),
+        outline: archive.summary_readable_without_key(),
         query: base.map(|base| duckdb_query(&archive, base.as_ref())),
     })
 }
@@ -66,7 +66,7 @@ fn sql_file_list(archive: &Archive, folder: &str, extension: &str) -> String {
         let path = archive.path().join(file).display().to_string();
         format!("'{}'", path.replace('\'', "''"))
     };
-    let Some(envelope) = archive.envelope().filter(|it| it.has_strays) else {
+    let Some(envelope) = archive.locked_archive().filter(|it| it.has_strays) else {
         return text(&format!("{folder}/*.{extension}"));
     };
     let paths = envelope.files().iter().map(|file| file.path.as_str());

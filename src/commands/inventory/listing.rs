@@ -422,7 +422,7 @@ impl ArchiveReader<'_> {
             }),
         };
         let Some((entry, outline, origin)) = found else {
-            let reports = Staging::of(&**storage, name).reports();
+            let reports = Staging::of(&**storage, name).report_file_keys();
             let was_finished = reports.iter().any(|key| self.names.contains_key(key));
             if !is_deleted
                 && (was_finished || is_partially_copied_archive(&**storage, name, length)?)
@@ -456,7 +456,7 @@ fn is_partially_copied_archive(storage: &dyn Storage, name: &str, length: u64) -
     }
     // The marker is checked before the manifest, because a running backup writes its manifest before it removes the
     // marker.
-    if name.contains('.') || Staging::of(storage, name).is_marked()? {
+    if name.contains('.') || Staging::of(storage, name).has_unfinished_marker()? {
         return Ok(false);
     }
     let has = |file: &str| storage.has_file(&format!("{name}/{file}"));

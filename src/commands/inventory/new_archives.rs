@@ -16,12 +16,12 @@ use crate::commands::inventory::runs::Runs;
 use crate::commands::proof::IntactArchive;
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::storage::{MANIFEST, Places, Storage};
+use crate::storage::{MANIFEST, OpenStorageCache, Storage};
 use crate::sync::Mutex;
 
 #[derive(Default)]
 pub(crate) struct NewArchives {
-    pub places: Places,
+    pub places: OpenStorageCache,
     /// What the drills of the command share about their destination.
     pub destinations: SharedDestinations,
     /// The entries of the new archives, by their paths. Archives of version 2.0 are missing, because an entry cannot
@@ -43,7 +43,7 @@ type EntriesByCollection = BTreeMap<String, Vec<Entry>>;
 impl NewArchives {
     /// Remembers the catalogue entry of a new archive. Does nothing for an archive of version 2.0.
     pub fn remember_catalog_entry(&self, archive: &Archive) {
-        if archive.envelope().is_none() {
+        if archive.locked_archive().is_none() {
             self.entries
                 .lock()
                 .insert(archive.path(), entry_from_archive(archive));

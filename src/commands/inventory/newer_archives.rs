@@ -145,7 +145,9 @@ impl DestinationContents {
     /// shows none, and a needless warning is better than a restore that passes over a lost archive.
     fn may_be_of_same_server(&self, file: &str, entry: &Entry) -> bool {
         let address = |file: &str| {
-            let report = small_file::read::<Value>(&*self.storage, &REPORT.name(file)).ok()??;
+            let report =
+                small_file::read_json_if_valid::<Value>(&*self.storage, &REPORT.name(file))
+                    .ok()??;
             Some(report.get("address")?.as_str()?.to_owned())
         };
         let mut entries = self.holdings.archives.iter().map(|it| &it.entry);

@@ -122,7 +122,7 @@ impl ArchiveFolder {
     }
 
     fn has_encrypted_report(&self, entry: &Entry) -> bool {
-        let [_, report] = Staging::of(&*self.storage, &entry.file).reports();
+        let [_, report] = Staging::of(&*self.storage, &entry.file).report_file_keys();
         self.names.contains(&report)
     }
 

@@ -40,7 +40,8 @@ pub(super) fn kept_against_key_loss(
     let last_of_each = good.iter().filter_map(|at| Some((recipients(*at)?, *at)));
     for (earlier, at) in last_of_each.collect::<BTreeMap<&Recipients, usize>>() {
         let is_rekeyed = proven.zip(outline(at));
-        let is_rekeyed = is_rekeyed.is_some_and(|(now, it)| it.key_files.contains(&now.key_file()));
+        let is_rekeyed =
+            is_rekeyed.is_some_and(|(now, it)| it.key_files.contains(&now.key_file_name()));
         if current != Some(earlier) && !is_rekeyed {
             kept.push((at, format!("the last archive for {earlier}")));
         }

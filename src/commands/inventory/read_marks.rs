@@ -99,7 +99,7 @@ impl ArchivesInUse {
         for archive in archives.into_iter().filter(|archive| archive.is_ours()) {
             in_use.archives.push(archive.clone());
             let (storage, own) = archive.place();
-            for name in [own].into_iter().chain(archive.holder_names()) {
+            for name in [own].into_iter().chain(archive.older_archive_names()) {
                 if !in_use.begin_reading(storage, name, id, reader, kept)? {
                     // The holders lie at the same destination, so marking them would fail, too.
                     break;

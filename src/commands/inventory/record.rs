@@ -37,7 +37,7 @@ pub(in crate::commands) fn mark_verified(
         let (storage, name) = archive.place();
         check_stored_bytes(&open_for_check(storage, name)?, || Ok(()))?;
     }
-    if let Some(base) = archive.base()?
+    if let Some(base) = archive.open_base_archive()?
         && let Some(earlier) = last_verification(&base)?.filter(|it| !it.is_good)
         && IntactArchive::by_decoding(&base).is_ok()
     {
@@ -266,13 +266,17 @@ fn with_permissions_of(storage: &Arc<dyn Storage>, name: &str) -> Result<Arc<dyn
 /// that base could then be restored either.
 pub(in crate::commands) fn find_damaged_base(archive: &Archive) -> Option<Archive> {
     let is_damaged = |it: &Archive| it.verify().is_err_and(|it| it.kind() == Kind::Difference);
-    archive.base().ok().flatten().filter(is_damaged)
+    archive
+        .open_base_archive()
+        .ok()
+        .flatten()
+        .filter(is_damaged)
 }
 
 /// Adds a new archive to the catalogue file at its destination. An archive of version 2.0 is not added, because an
 /// entry cannot express its features.
 pub(in crate::commands) fn add_to_catalogue(archive: &Archive) -> Result<()> {
-    if archive.envelope().is_some() {
+    if archive.locked_archive().is_some() {
         return Ok(());
     }
     let new = entry_from_archive(archive);

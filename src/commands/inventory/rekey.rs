@@ -32,18 +32,18 @@ pub(crate) fn rekey(
         session.stop.check()?;
         let gone = || Error::new(Kind::NotFound, "the archive was deleted meanwhile");
         let archive = Archive::find_ours(&storage, file)?.ok_or_else(gone)?;
-        let envelope = archive.envelope().ok_or_else(gone)?;
-        let name = recipients.key_file();
+        let envelope = archive.locked_archive().ok_or_else(gone)?;
+        let name = recipients.key_file_name();
         if envelope.outline.key_files.contains(&name) {
             match envelope.verify_added_key_file(&name) {
                 Err(error) if error.kind() == Kind::Difference => {}
                 checked => return checked.map(|()| false),
             }
         }
-        let key = envelope.key()?.ok_or_else(gone)?;
+        let key = envelope.unlock_private_key()?.ok_or_else(gone)?;
         if !session.is_dry_run {
             let storage = record::storage_with_archive_permissions(&archive)?;
-            envelope.add(&*storage, &name, &key.wrapped_for(recipients)?)?;
+            envelope.add_key_file(&*storage, &name, &key.wrapped_for(recipients)?)?;
             super::description::save_summary_file(
                 &Archive::find_ours(&storage, file)?.ok_or_else(gone)?,
             )?;

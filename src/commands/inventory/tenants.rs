@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::archive::{Archive, Contents, SKIPPED, TenantState, Trailer};
+use crate::archive::{Archive, Contents, SKIPPED_TENANT_STATUS, TenantState, Trailer};
 use crate::catalog::{PointRecord, PointSummary, TenantHash, TenantsOfArchive};
 use crate::error::Result;
 use crate::storage::small_file::to_bytes;
@@ -48,12 +48,20 @@ pub(in crate::commands) fn encode_omitted_tenants_note(
             .map(TenantHash::from_name),
     );
     let words = Vec::from_iter(hashes.iter().map(TenantHash::to_string));
-    (!words.is_empty()).then(|| format!("{}{}", Trailer::LEFT_OUT, words.join(" ")))
+    (!words.is_empty()).then(|| {
+        format!(
+            "{}{}",
+            Trailer::LEFT_OUT_TENANTS_NOTE_PREFIX,
+            words.join(" ")
+        )
+    })
 }
 
 /// The hashes in the archive's note of left-out tenants. Archives of earlier releases have no such note.
 fn decode_omitted_tenants_note(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
-    let words = archive.trailer()?.note_after(Trailer::LEFT_OUT)?;
+    let words = archive
+        .trailer()?
+        .note_text_after_prefix(Trailer::LEFT_OUT_TENANTS_NOTE_PREFIX)?;
     words.split(' ').map(TenantHash::parse).collect()
 }
 
@@ -64,26 +72,35 @@ pub(in crate::commands) fn encode_restore_point_notes(
 ) -> Result<[String; 2]> {
     let note = |start: &str, json: Vec<u8>| start.to_owned() + &String::from_utf8_lossy(&json);
     Ok([
-        note(Trailer::POINT_SUMMARY, to_bytes(summary)?),
-        note(Trailer::POINT_RECORD, to_bytes(record)?),
+        note(Trailer::RESTORE_POINT_SUMMARY_PREFIX, to_bytes(summary)?),
+        note(Trailer::RESTORE_POINT_RECORD_PREFIX, to_bytes(record)?),
     ])
 }
 
 /// The summary of the archive's restore point. Returns `None` if it has none that this release can read.
 pub(in crate::commands) fn restore_point_summary(archive: &Archive) -> Option<PointSummary> {
-    PointSummary::parse(archive.trailer()?.note_after(Trailer::POINT_SUMMARY)?)
+    PointSummary::parse(
+        archive
+            .trailer()?
+            .note_text_after_prefix(Trailer::RESTORE_POINT_SUMMARY_PREFIX)?,
+    )
 }
 
 /// The record of the archive's restore point. Returns `None` if it has none that this release can read.
 pub(super) fn restore_point_record(archive: &Archive) -> Option<PointRecord> {
-    serde_json::from_str(archive.trailer()?.note_after(Trailer::POINT_RECORD)?).ok()
+    serde_json::from_str(
+        archive
+            .trailer()?
+            .note_text_after_prefix(Trailer::RESTORE_POINT_RECORD_PREFIX)?,
+    )
+    .ok()
 }
 
 /// True if the archive lacks offloaded tenants that its backup was not told to skip.
 pub(super) fn lacks_wanted_offloaded_tenants(archive: &Archive) -> bool {
     let mut states = archive.tenants().iter();
     archive.header().contents == Contents::Full
-        && states.any(|it| it.status != SKIPPED && !is_active_or_inactive(it))
+        && states.any(|it| it.status != SKIPPED_TENANT_STATUS && !is_active_or_inactive(it))
 }
 
 pub(in crate::commands) fn has_readable_tenant_names(archive: &Archive) -> bool {

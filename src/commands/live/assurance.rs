@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::Assurance;
+use crate::archive::ReplicaReadGuarantee;
 use crate::commands::listing::reconcile;
 use crate::commands::live::lookup;
 use crate::commands::live::server::ServerHandle;
@@ -32,7 +32,7 @@ use crate::retry::{Policy, Tries};
 use crate::weaviate::{Client, CollectionSource, Consistency, Evidence};
 
 /// The note in a job's state that records how certain it is that the read of a replicated source saw every object.
-const ASSURANCE: Note<Assurance> = Note::named("replicas");
+const ASSURANCE: Note<ReplicaReadGuarantee> = Note::named("replicas");
 
 /// The default interval at which the server repairs its replicas in the background.
 const REPAIR_ROUND: Duration = Duration::from_secs(30);
@@ -48,7 +48,7 @@ const NODE_URL_HINT: &str = "pass the address of each node with --node-url";
 enum ReadFinding {
     /// The read found no stale replica. The value says how certain it is that the read saw every object, and is `None`
     /// for a collection with one replica.
-    Settled(Option<Assurance>),
+    Settled(Option<ReplicaReadGuarantee>),
     /// A replica is stale, so the read must be repeated. The error describes the replica, and is transient.
     Stale(Error),
 }
@@ -96,8 +96,8 @@ impl<'a> ReadCompletenessCheck<'a> {
         let name = self.name;
         client.clear_evidence(name);
         self.before = None;
-        let is_of_use = client.counts_majority() || !client.lists_each_node();
-        if client.checks_replicas(name) && is_of_use && !client.is_blocked(name) {
+        let is_of_use = client.counts_by_replica_majority() || !client.has_node_urls();
+        if client.checks_replicas(name) && is_of_use && !client.are_writes_blocked(name) {
             self.before = Some(self.count_objects_per_tenant().await?);
         }
         Ok(())
@@ -107,7 +107,7 @@ impl<'a> ReadCompletenessCheck<'a> {
     /// transient, unless writes are blocked: then no replica can be repaired, and applications are waiting.
     pub async fn require_proven_complete_read(&mut self) -> Result<()> {
         let error = match self.judge_read_completeness().await? {
-            ReadFinding::Settled(None | Some(Assurance::Proven)) => return Ok(()),
+            ReadFinding::Settled(None | Some(ReplicaReadGuarantee::Proven)) => return Ok(()),
             ReadFinding::Settled(Some(_)) => {
                 let message = format!(
                     "it is not proven that every object of `{}` was read",
@@ -117,7 +117,7 @@ impl<'a> ReadCompletenessCheck<'a> {
             }
             ReadFinding::Stale(error) => error,
         };
-        Err(if self.client.is_blocked(self.name) {
+        Err(if self.client.are_writes_blocked(self.name) {
             unrepairable_stale_replica_error(&error)
         } else {
             error
@@ -131,10 +131,12 @@ impl<'a> ReadCompletenessCheck<'a> {
         let name = self.name;
         if !client.checks_replicas(name) {
             return Ok(ReadFinding::Settled(
-                client.replication(name).map(|_| Assurance::OneReplica),
+                client
+                    .replication(name)
+                    .map(|_| ReplicaReadGuarantee::OneReplica),
             ));
         }
-        let evidence = client.evidence(name);
+        let evidence = client.replica_evidence(name);
         if !evidence.needs_count && !evidence.is_unchecked {
             let differs = |listed, count| evidence.misses_a_node(listed, count);
             if evidence.deleted.is_some()
@@ -145,7 +147,7 @@ impl<'a> ReadCompletenessCheck<'a> {
                     "{why}; do two addresses of nodes lead to the same one?"
                 )));
             }
-            return Ok(ReadFinding::Settled(Some(Assurance::Proven)));
+            return Ok(ReadFinding::Settled(Some(ReplicaReadGuarantee::Proven)));
         }
         let differs = |listed, count| listed != count;
         let is_still = match self.recount_and_compare(&evidence, differs).await? {
@@ -153,14 +155,14 @@ impl<'a> ReadCompletenessCheck<'a> {
             CountComparison::Equal => true,
             CountComparison::Moved => false,
         };
-        let is_proven = is_still && client.counts_majority() && !evidence.is_unchecked;
+        let is_proven = is_still && client.counts_by_replica_majority() && !evidence.is_unchecked;
         Ok(match &evidence.lacking {
             Some(why) => self.stale_replica_finding(why),
-            None if is_proven => ReadFinding::Settled(Some(Assurance::Proven)),
+            None if is_proven => ReadFinding::Settled(Some(ReplicaReadGuarantee::Proven)),
             None if evidence.was_stale => {
                 self.stale_replica_finding("it had missed writes, and it may lack more")
             }
-            None => ReadFinding::Settled(Some(Assurance::Unproven)),
+            None => ReadFinding::Settled(Some(ReplicaReadGuarantee::Unproven)),
         })
     }
 
@@ -192,7 +194,7 @@ impl<'a> ReadCompletenessCheck<'a> {
             }
             after => after?,
         };
-        let is_blocked = self.client.is_blocked(self.name);
+        let is_blocked = self.client.are_writes_blocked(self.name);
         let Some(before) = self.before.as_ref().or(is_blocked.then_some(&after)) else {
             return Ok(CountComparison::Moved);
         };
@@ -332,7 +334,7 @@ impl<'a> StaleReplicaCheck<'a> {
             self.adopt_recorded_read_start(start);
             return Ok(());
         }
-        if client.counts_majority() && !client.lists_each_node() {
+        if client.counts_by_replica_majority() && !client.has_node_urls() {
             self.began = ServerHandle::new(&policy.apart(), client)
                 .server_time()
                 .await?;
@@ -367,26 +369,28 @@ impl<'a> StaleReplicaCheck<'a> {
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
     /// `Continue` if the caller must read again, after any wait for a stale replica.
-    pub async fn decide_whether_to_reread(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
+    pub async fn decide_whether_to_reread(
+        &mut self,
+    ) -> Result<ControlFlow<Option<ReplicaReadGuarantee>>> {
         let client = self.counts.client;
         let name = self.counts.name;
         match self.counts.judge_read_completeness().await? {
             ReadFinding::Settled(mut assurance) => {
-                let evidence = client.evidence(name);
-                let is_counted = evidence.needs_count && !client.is_blocked(name);
-                if assurance == Some(Assurance::Proven)
+                let evidence = client.replica_evidence(name);
+                let is_counted = evidence.needs_count && !client.are_writes_blocked(name);
+                if assurance == Some(ReplicaReadGuarantee::Proven)
                     && is_counted
                     && !evidence.lists_nothing_new(self.began)
                 {
                     if !std::mem::replace(&mut self.has_repeated, true) {
                         return Ok(ControlFlow::Continue(()));
                     }
-                    assurance = Some(Assurance::Unproven);
+                    assurance = Some(ReplicaReadGuarantee::Unproven);
                 }
                 // Reads have repaired what the replica listed. Only the server can give it the objects that it lacks.
-                let may_lack = assurance == Some(Assurance::Unproven)
+                let may_lack = assurance == Some(ReplicaReadGuarantee::Unproven)
                     && evidence.was_ever_stale
-                    && !client.is_blocked(name);
+                    && !client.are_writes_blocked(name);
                 if may_lack
                     && self
                         .await_remaining_repair_time(REPAIR_TIME, client.age())
@@ -396,7 +400,7 @@ impl<'a> StaleReplicaCheck<'a> {
                 }
                 Ok(ControlFlow::Break(assurance))
             }
-            ReadFinding::Stale(error) if client.is_blocked(name) => {
+            ReadFinding::Stale(error) if client.are_writes_blocked(name) => {
                 Err(unrepairable_stale_replica_error(&error))
             }
             ReadFinding::Stale(error) => {
@@ -415,7 +419,7 @@ impl<'a> StaleReplicaCheck<'a> {
     pub async fn await_replica_repair_round(&self) -> Result<()> {
         let client = self.counts.client;
         let name = self.counts.name;
-        if !client.checks_replicas(name) || client.lists_each_node() {
+        if !client.checks_replicas(name) || client.has_node_urls() {
             return Ok(());
         }
         self.await_remaining_repair_time(REPAIR_ROUND, client.age_of_command())
@@ -472,7 +476,7 @@ pub(crate) async fn check_completeness_provable(
 ) -> Result<()> {
     let Some(why) = session
         .server_handle(client)
-        .obstacle_to_proof(name)
+        .why_reads_are_unverifiable(name)
         .await?
     else {
         return Ok(());
@@ -491,7 +495,7 @@ pub(crate) async fn check_completeness_provable(
 /// Warns that a read of a replicated collection is not proven to have seen every object, and tells the user how to get
 /// a proof.
 pub(crate) fn warn_of_unproven_read(session: &Session, client: &Client, name: &CollectionName) {
-    let other = if client.counts_majority() {
+    let other = if client.counts_by_replica_majority() {
         ", or read while nothing is inserted or deleted"
     } else {
         ""
@@ -515,17 +519,20 @@ pub(crate) struct AssuranceRecord<'a> {
 impl AssuranceRecord<'_> {
     /// The recorded assurance of the read of the source; `None` if none was recorded, as for a collection with one
     /// replica.
-    pub fn recorded_read_assurance(&self) -> Result<Option<Assurance>> {
+    pub fn recorded_read_assurance(&self) -> Result<Option<ReplicaReadGuarantee>> {
         ASSURANCE.of_member(self.member).of(&self.folder.state()?)
     }
 
     /// Records the assurance of the read of the source in the job's state, and warns if the read is unproven. Does
     /// nothing for `None`.
-    pub fn record_and_warn_if_unproven(&self, assurance: Option<Assurance>) -> Result<()> {
+    pub fn record_and_warn_if_unproven(
+        &self,
+        assurance: Option<ReplicaReadGuarantee>,
+    ) -> Result<()> {
         let Some(assurance) = assurance else {
             return Ok(());
         };
-        if assurance == Assurance::Unproven {
+        if assurance == ReplicaReadGuarantee::Unproven {
             warn_of_unproven_read(self.session, self.client, self.name);
         }
         let note = ASSURANCE.of_member(self.member);
@@ -540,7 +547,7 @@ impl AssuranceRecord<'_> {
         let is_demanded = self.client.replicas().consistency == Consistency::All;
         let lacks_proof = self
             .recorded_read_assurance()?
-            .is_some_and(|it| it != Assurance::Proven);
+            .is_some_and(|it| it != ReplicaReadGuarantee::Proven);
         Ok(if is_demanded && lacks_proof {
             Verdict::Incomplete
         } else {
@@ -553,7 +560,7 @@ impl AssuranceRecord<'_> {
     pub fn unproven_read_message(&self) -> Result<Option<String>> {
         Ok(self
             .recorded_read_assurance()?
-            .filter(|it| *it != Assurance::Proven)
+            .filter(|it| *it != ReplicaReadGuarantee::Proven)
             .map(|it| it.to_string()))
     }
 }
@@ -567,7 +574,7 @@ pub(crate) async fn list_until_replicas_agree(
     tenants: Vec<Tenant>,
     source: &CollectionSource,
 ) -> Result<()> {
-    if !client.checks_replicas(name) || client.lists_each_node() {
+    if !client.checks_replicas(name) || client.has_node_urls() {
         return Ok(());
     }
     let doing = "compare the replicas";

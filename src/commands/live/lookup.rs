@@ -66,7 +66,7 @@ async fn connect_and_fetch_metadata(session: &Session, client: &Client) -> Resul
     });
     let met = with_first_contact_timeout(session, client, meeting).await;
     session.policy.progress.begin();
-    client.repeat_limited_requests(session.context().policy);
+    client.set_rate_limit_retry_policy(session.context().policy);
     met.map_err(
         |error| match (error.kind(), session.first_contact_timeout()) {
             (Kind::Exhausted, Some(_)) => error.with_hint(

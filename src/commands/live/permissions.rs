@@ -62,7 +62,7 @@ pub(crate) async fn check_api_key_permissions(
     }
     let lacking = session
         .server_handle(client)
-        .lacking_actions(name, &actions)
+        .actions_denied_to_key(name, &actions)
         .await?;
     if lacking.is_empty() {
         return Ok(());

@@ -35,7 +35,10 @@ pub(crate) async fn valid_until_server_restart(
     client: &Client,
     progress: StageProgress,
 ) -> Result<StageProgress> {
-    let uptime = session.server_handle(client).uptime().await?;
+    let uptime = session
+        .server_handle(client)
+        .cluster_restart_state()
+        .await?;
     match uptime.map(Uptime::without_redundant_log_length) {
         Some(uptime) => progress.with_basis(&uptime),
         None => Ok(StageProgress::unrecorded()),

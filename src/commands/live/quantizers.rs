@@ -17,7 +17,7 @@ use crate::commands::recorded::ExactKind;
 use crate::error::Result;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Tenant};
-use crate::weaviate::{Quantizers, Role};
+use crate::weaviate::{Role, TrainableQuantizers};
 
 /// Whether the vector compression of each tenant is trained. The key is a hash of the tenant's name, because the folder
 /// of an encrypted backup must name no tenant.
@@ -55,7 +55,7 @@ pub(crate) async fn fetch_training_states(
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
     let client = &live.client;
     let name = &live.name;
-    let Some(quantizers) = Quantizers::of(&live.definition)? else {
+    let Some(quantizers) = TrainableQuantizers::of(&live.definition)? else {
         return Ok(BTreeMap::new());
     };
     let mut shards = client
@@ -80,7 +80,7 @@ pub(crate) async fn fetch_training_states(
             .await?
             .unwrap_or_default();
     }
-    let states = quantizers.states(&shards);
+    let states = quantizers.is_trained_by_tenant(&shards);
     let state = |tenant: &Tenant| (tenant.clone(), states.get(tenant).copied());
     Ok(tenants.iter().map(state).collect())
 }

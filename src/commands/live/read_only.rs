@@ -20,7 +20,7 @@ pub(crate) type ReadOnlyShards = BTreeMap<String, BTreeSet<String>>;
 /// Lists the shards with a read-only replica in all collections of a server. That takes one request, or one for each
 /// collection if the API key may not read the details of the nodes.
 pub(crate) async fn list_read_only_shards(client: &Client) -> Result<ReadOnlyShards> {
-    let found = match client.read_only_on_nodes().await? {
+    let found = match client.read_only_shards_from_nodes().await? {
         Some(found) => found,
         None => {
             let all = client.collections().await?;

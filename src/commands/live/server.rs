@@ -58,7 +58,7 @@ retried! {
     "list tenants": tenants(name: &CollectionName) -> Vec<TenantState>;
     "list tenants": states_of(name: &CollectionName, tenants: &[String]) -> Vec<TenantState>;
     "list tenants":
-        states_among(name: &CollectionName, tenants: &BTreeSet<String>) -> Vec<TenantState>;
+        fetch_selected_tenant_states(name: &CollectionName, tenants: &BTreeSet<String>) -> Vec<TenantState>;
     "count objects": count(name: &CollectionName, tenant: &Tenant) -> u64;
     "count objects": count_in(name: &CollectionName, tenants: &[Tenant]) -> u64;
     "count objects": counts_of(name: &CollectionName, tenants: &[Tenant]) -> Vec<u64>;
@@ -71,7 +71,7 @@ retried! {
         shard_indexes(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
     "ask for the state of the indexes":
         shard_indexes_of(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> Option<Vec<ShardIndexes>>;
-    "check the replicas": obstacle_to_proof(name: &CollectionName) -> Option<String>;
+    "check the replicas": why_reads_are_unverifiable(name: &CollectionName) -> Option<String>;
     "ask for the version": meta() -> Meta;
     "read the server's time": server_time() -> Option<i64>;
     "check the permissions of the key": sees_aliases(name: &CollectionName) -> bool;
@@ -83,8 +83,8 @@ retried! {
     "list aliases": visible_aliases(name: &CollectionName) -> (Vec<String>, Option<String>);
     "find an object": has_object(name: &CollectionName, key: &Key) -> bool;
     "list the nodes": node_addresses() -> BTreeSet<String>;
-    "list the nodes": rules_out_queues() -> bool;
-    "list the nodes": uptime() -> Option<Uptime>;
+    "list the nodes": all_nodes_index_synchronously() -> bool;
+    "list the nodes": cluster_restart_state() -> Option<Uptime>;
     "list the nodes": is_single_node() -> bool;
     "list the nodes": is_in_read_only_mode() -> bool;
     "list the nodes": node_states() -> Vec<(String, String)>;
@@ -94,7 +94,7 @@ retried! {
     "delete an object": delete_everywhere(name: &CollectionName, key: &Key) -> ();
     "check the permissions of the key": may_hide_collections() -> bool;
     "check the permissions of the key":
-        lacking_actions(name: &str, actions: &[&'static str]) -> Vec<&'static str>;
+        actions_denied_to_key(name: &str, actions: &[&'static str]) -> Vec<&'static str>;
     "read roles and users": access_rules() -> AccessRules;
     "read roles and users": has_database_users() -> bool;
     "list roles": role_rules() -> AccessRules;

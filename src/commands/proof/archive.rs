@@ -31,14 +31,14 @@ impl IntactArchive {
 
     /// Decodes what a comparison has not read of the archive. The comparison has found these `tenants` in it.
     pub fn after_comparison(archive: &Archive, tenants: &[TenantTally]) -> Result<Self> {
-        archive.verify_after(tenants)?;
+        archive.verify_after_comparison(tenants)?;
         Ok(IntactArchive::of(archive))
     }
 
     /// Compares the stored bytes with their checksums, except those that were read since `archive` was opened. `stop`
     /// may end the check early.
     pub fn by_stored_bytes(archive: &Archive, stop: impl Fn() -> Result<()>) -> Result<Self> {
-        archive.verify_stored(stop)?;
+        archive.verify_stored_checksums(stop)?;
         Ok(IntactArchive::of(archive))
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::{Archive, ColumnOptions, FileOptions, Reading};
+use crate::archive::{Archive, ColumnOptions, ForeignFileOptions, Reading};
 use crate::commands::inventory::points::TenantSources;
 use crate::commands::inventory::{OlderCopy, Shrinkage};
 use crate::commands::receiver::Reshape;
@@ -175,9 +175,9 @@ impl RestoreOptions {
 
     /// Collects all options that decide how a file of another program is read: those for reading and for columns, the
     /// selected properties, and the patch of the properties.
-    pub(crate) fn foreign_file_options(&self) -> FileOptions {
+    pub(crate) fn foreign_file_options(&self) -> ForeignFileOptions {
         let patch = self.reshape.patch.as_ref();
-        FileOptions {
+        ForeignFileOptions {
             reading: self.reading.clone(),
             columns: self.columns.clone(),
             selected: self.subset.properties.clone(),

@@ -26,7 +26,7 @@ use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::StageProgress;
 use crate::model::{Tenant, matches_glob};
-use crate::storage::{Places, Writing};
+use crate::storage::{OpenStorageCache, StorageWriteOptions};
 use crate::weaviate::{Client, Collection};
 
 impl RestoreOperation<'_> {
@@ -131,7 +131,11 @@ impl ArchivePlan {
 
     /// Warns if the record beside the archive says that it differed from its collection, and notes that for the
     /// verdict. A record that cannot be read stops no restore, so it is not worth a long wait.
-    pub(super) fn warn_of_recorded_difference(&mut self, session: &Session, places: &Places) {
+    pub(super) fn warn_of_recorded_difference(
+        &mut self,
+        session: &Session,
+        places: &OpenStorageCache,
+    ) {
         let request = &self.request;
         let archive = &self.stored;
         if request.skip_data || request.retry.is_some() || !archive.is_ours() {
@@ -140,7 +144,11 @@ impl ArchivePlan {
         let policy = session.with_short_retries().context().policy;
         let path = archive.path();
         let has_differed = places
-            .open(path.parent().unwrap_or(&path), &policy, Writing::default())
+            .open(
+                path.parent().unwrap_or(&path),
+                &policy,
+                StorageWriteOptions::default(),
+            )
             .and_then(|storage| has_recorded_difference(archive, &*storage));
         if has_differed.unwrap_or(false) {
             session.warn(self.recorded_difference.insert(format!(

@@ -160,7 +160,7 @@ impl CollectionRestore<'_> {
         let mut missing = self.tenants_restorable_later();
         if request.merge && !request.fills {
             let server = self.session.server_handle(client);
-            for existing in server.states_among(name, &missing).await? {
+            for existing in server.fetch_selected_tenant_states(name, &missing).await? {
                 missing.remove(&existing.name);
             }
         }
@@ -190,7 +190,10 @@ impl CollectionRestore<'_> {
         let mut active = Vec::new();
         let mut inactive = Vec::new();
         let mut uncounted = sources.uncounted;
-        for state in server.states_among(&self.target.name, &names).await? {
+        for state in server
+            .fetch_selected_tenant_states(&self.target.name, &names)
+            .await?
+        {
             match state.status {
                 TenantStatus::Hot => active.push(state.name),
                 TenantStatus::Cold if is_recovery => inactive.push(state.name),

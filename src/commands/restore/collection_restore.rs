@@ -64,7 +64,7 @@ pub(super) fn archived_object_hasher(
 ) -> Result<ContentHasher> {
     // The objects in the archive refer to the old names.
     let archived = with_names(definition, &renames.reversed())?;
-    let shape = Shape::stored(&archived, renames.clone())?;
+    let shape = Shape::as_stored_by_server(&archived, renames.clone())?;
     Ok(ContentHasher {
         hidden_vectors: selection.left_out.clone(),
         ..ContentHasher::ignoring_properties(shape, selection.left_out_properties.clone())
@@ -244,7 +244,7 @@ impl CollectionRestore<'_> {
         };
         let ((), early) = target
             .client
-            .ask_both(target.guard.require_same_collection(), erased(early))
+            .run_concurrently_if_high_latency(target.guard.require_same_collection(), erased(early))
             .await?;
         replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
         let mut inactive = Vec::from_iter(target.deactivate_and_list_inactive_tenants().await?);

@@ -15,7 +15,7 @@ use crate::job::Identity;
 use crate::model::Renames;
 use crate::printed;
 use crate::storage::is_remote;
-use crate::weaviate::{with_names, with_tenants, without_references};
+use crate::weaviate::{with_multi_tenancy_enabled, with_names, without_references};
 
 /// The opened archives of one restore job, as they are known before any request to the server.
 pub(super) struct Group {
@@ -85,7 +85,7 @@ impl Group {
             let mut definition = with_names(archive.last_definition(), &renames)?;
             let archive = renamed_tenant_view(request, archive)?;
             if request.reading.tenant_for_all.is_some() {
-                definition = with_tenants(definition)?;
+                definition = with_multi_tenancy_enabled(definition)?;
             }
             let mut wanted = request
                 .reshape

@@ -11,7 +11,7 @@ use super::earlier_options::EarlierRestore;
 use super::group::Group;
 use super::left_alone::ExistingTenants;
 use super::{ArchivePlan, RestoreOperation};
-use crate::archive::{Archive, HeldTenants, open_holder};
+use crate::archive::{Archive, TenantsSuppliedByArchive, open_older_archive};
 use crate::catalog::TenantHash;
 use crate::commands::earlier::Earlier;
 use crate::commands::inventory::points::{
@@ -36,7 +36,7 @@ struct Holders {
     /// Their record for the job's folder.
     sources: TenantSources,
     /// The tenants that are read from each holder.
-    parts: Vec<HeldTenants>,
+    parts: Vec<TenantsSuppliedByArchive>,
     /// The first tenant that `--replace` would take from a stand-in for its holder.
     older_copy: Option<OlderCopy>,
 }
@@ -147,7 +147,8 @@ impl RestoreOperation<'_> {
             let request = &mut self.requests[member];
             request.is_restore_point = holders.is_some();
             if let Some(Holders { sources, parts, .. }) = holders {
-                request.opened = Some(self.group.stored[member].with_holders(parts)?);
+                request.opened =
+                    Some(self.group.stored[member].with_tenants_from_older_archives(parts)?);
                 request.tenant_sources = Some(Arc::new(sources));
             }
         }
@@ -264,7 +265,10 @@ impl RestoreOperation<'_> {
                 let listed = archive.tenants().iter().map(|it| it.name.as_str());
                 let listed =
                     BTreeSet::from_iter(listed.filter(request.tenant_filter()).map(str::to_owned));
-                let present = server.clone().states_among(name, &listed).await?;
+                let present = server
+                    .clone()
+                    .fetch_selected_tenant_states(name, &listed)
+                    .await?;
                 let present_count = present.len() as u64;
                 let unnamed = present.into_iter().filter(|it| !agreed.contains(&*it.name));
                 let states = unnamed.filter_map(|it| Some((wanted.take(&it.name)?, it.status)));
@@ -279,7 +283,7 @@ impl RestoreOperation<'_> {
                 self.client.address().clone_into(&mut existing.address);
             }
             if request.replace && !earlier.is_some_and(Earlier::blocks_new_command) {
-                let present = server.states_among(name, &wanted).await?;
+                let present = server.fetch_selected_tenant_states(name, &wanted).await?;
                 replaced.extend(present.into_iter().map(|it| it.name));
             }
         }
@@ -303,12 +307,15 @@ impl RestoreOperation<'_> {
 }
 
 /// Opens the holders that `sources` has recorded for `archive`, and returns the tenants that are read from each.
-fn reopen_holders(archive: &Archive, sources: &TenantSources) -> Result<Vec<HeldTenants>> {
+fn reopen_holders(
+    archive: &Archive,
+    sources: &TenantSources,
+) -> Result<Vec<TenantsSuppliedByArchive>> {
     let mut parts = Vec::new();
     for holder in &sources.holders {
-        let opened = open_holder(archive, &holder.file, &holder.seal)?;
+        let opened = open_older_archive(archive, &holder.file, &holder.seal)?;
         let tenants = holder.tenants.iter().map(|it| Tenant::named(it));
-        parts.push(HeldTenants::of(&opened, tenants.collect()));
+        parts.push(TenantsSuppliedByArchive::of(&opened, tenants.collect()));
     }
     Ok(parts)
 }
@@ -368,7 +375,7 @@ impl PendingHolderSearch {
                 matches!(it, GapCause::UnusableHolder(_) | GapCause::Outdated(_))
             });
             sources.uncounted = self.existing.count_unreported_among(&unknown);
-            let counts = held.iter().flat_map(HeldTenants::counts);
+            let counts = held.iter().flat_map(TenantsSuppliedByArchive::counts);
             sources.left_alone = counts
                 .map(|(tenant, count)| (tenant.to_string(), count))
                 .collect();
@@ -485,7 +492,7 @@ impl ArchivePlan {
     pub(super) fn record_holder_paths(&self, state: &mut State) {
         if self.request.tenant_sources.is_some() {
             let folder = self.archive.place().0;
-            let paths = self.archive.holder_names().into_iter();
+            let paths = self.archive.older_archive_names().into_iter();
             let paths = paths.map(|it| absolute_path(&folder.path(it)));
             let paths = Vec::from_iter(paths.flatten()).join("\n");
             HOLDERS.of_member(self.target.member).set(state, &paths);

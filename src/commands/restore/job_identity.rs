@@ -63,7 +63,7 @@ impl ArchiveToRestore {
         part.wanted
             .cautions
             .extend(reshape.object_conversion_cautions(source, conversion.as_deref())?);
-        part.archive = part.archive.converted(conversion);
+        part.archive = part.archive.with_conversion(conversion);
         let Some(foreign) = self.archive.foreign() else {
             return Ok(part);
         };
@@ -95,17 +95,17 @@ impl ArchiveToRestore {
         let mut told = request.foreign_file_options();
         told.reading.definitions = vec![definition.clone()];
         told.reading.collections = vec![self.archive.header().collection.clone()];
-        part.archive = self.archive.defined_by(&told)?;
+        part.archive = self.archive.reinterpret_with_options(&told)?;
         let mut definition = definition.clone();
         if request.force_schema
             && let Some(wider) = schema_with_undeclared_columns(&definition, &part.archive)?
         {
             told.reading.definitions = vec![wider.clone()];
-            part.archive = self.archive.defined_by(&told)?;
+            part.archive = self.archive.reinterpret_with_options(&told)?;
             definition = wider;
         }
         if let Some(moved) = self.archive.tenant_move() {
-            part.archive = part.archive.moved(moved.clone());
+            part.archive = part.archive.with_tenant_move(moved.clone());
         }
         request.subset.check_selected_properties(&definition)?;
         part.wanted.definition = request.subset.schema_with_selected_properties(definition)?;

@@ -37,7 +37,7 @@ use crate::engine::decode_facts;
 use crate::error::{Restart, Result};
 use crate::job::Identity;
 use crate::journal::{JobFolder, Obligation, State};
-use crate::storage::Places;
+use crate::storage::OpenStorageCache;
 use crate::sync::Mutex;
 
 impl RestoreOperation<'_> {
@@ -107,7 +107,7 @@ impl Operation for RestoreOperation<'_> {
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
-        let places = Places::default();
+        let places = OpenStorageCache::default();
         for planned in &mut group {
             planned.warn_of_recorded_difference(self.session, &places);
         }
@@ -335,7 +335,7 @@ impl Operation for RestoreOperation<'_> {
             if requests.iter().any(|request| request.verify) {
                 stage::WANTED.set(state);
             }
-            if group.iter().all(|it| it.archive.is_import()) {
+            if group.iter().all(|it| it.archive.is_undated_foreign_file()) {
                 IMPORT.set(state);
             }
             let is_known = !requests

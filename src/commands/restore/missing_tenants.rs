@@ -276,7 +276,10 @@ pub(super) async fn warn_of_missing_tenants(
         let mut absent = planned.request.selected_tenants_archive_omits(archive);
         if !absent.is_empty() {
             let server = session.server_handle(&target.client);
-            for existing in server.states_among(&target.name, &absent).await? {
+            for existing in server
+                .fetch_selected_tenant_states(&target.name, &absent)
+                .await?
+            {
                 absent.remove(&existing.name);
             }
         }

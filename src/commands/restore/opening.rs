@@ -13,7 +13,7 @@ use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
-use crate::format::values::json::some_of;
+use crate::format::values::json::list_first_names_for_message;
 use crate::model::{CollectionName, Definition, Renames};
 use crate::weaviate::with_names;
 
@@ -105,7 +105,7 @@ impl CommonRestoreOptions<'_> {
         if given.len() > 1 && !unused.is_empty() {
             session.emit_note(&format!(
                 "--schema has other collections, which this restore does not create: {}",
-                some_of(unused.iter())
+                list_first_names_for_message(unused.iter())
             ));
         }
         Ok(())
@@ -206,7 +206,7 @@ impl CommonRestoreOptions<'_> {
         let names = Vec::from_iter(others.iter().map(ToString::to_string));
         session.emit_note(&format!(
             "--name chooses `{name}`, so the other collections of the file are left out: {}",
-            some_of(names.iter())
+            list_first_names_for_message(names.iter())
         ));
         request.reading.collections = vec![name];
         request.columns.siblings = others;
@@ -237,7 +237,7 @@ impl CommonRestoreOptions<'_> {
             coerce_dates: false,
             ..request.reading.clone()
         };
-        if archive.is_ours() && !(foreign.is_plain() && request.columns.is_plain()) {
+        if archive.is_ours() && !(foreign.is_plain() && request.columns.has_no_user_options()) {
             return Err(Error::new(
                 Kind::Usage,
                 format!(
@@ -355,7 +355,7 @@ impl OpenedArchives {
             [name] => session.emit_note(&format!("`{name}` has no tenants, and stays as it is")),
             _ => session.emit_note(&format!(
                 "{} have no tenants, and stay as they are",
-                some_of(names.iter())
+                list_first_names_for_message(names.iter())
             )),
         }
         self.remove_requests_at(&places);

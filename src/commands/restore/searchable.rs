@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use tokio::sync::OnceCell;
 
-use crate::archive::Training;
+use crate::archive::QuantizerTrainingStates;
 use crate::commands::compare::diff::Comparison;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::identity::replicas;
@@ -19,24 +19,26 @@ use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
 use crate::model::{Key, Tenant};
 use crate::pipe::Sink;
-use crate::weaviate::Quantizers;
+use crate::weaviate::TrainableQuantizers;
 
 /// The name of the note that holds how many objects the target had when an attempt last looked for missing objects.
 const LAST_COUNT: &str = "count";
 
 impl CollectionRestore<'_> {
     /// Whether the vector compression of the archived collection was trained, as far as that applies to the target.
-    fn archived_compression_training(&self) -> Result<Training> {
+    fn archived_compression_training(&self) -> Result<QuantizerTrainingStates> {
         let archive = &self.archive;
         let is_selection = self.target.rules.is_selection;
         let likeness = self
             .target
             .compare_quantizers_with_source(archive.last_definition(), is_selection)?;
-        let recorded = archive.trailer().map(|it| Training::among(&it.notes));
+        let recorded = archive
+            .trailer()
+            .map(|it| QuantizerTrainingStates::from_notes(&it.notes));
         let mut recorded = recorded.unwrap_or_default();
         if let Some(moved) = archive.tenant_move() {
             let state = recorded.is_trained(&moved.from);
-            recorded = Training::of([(moved.to.clone(), state)].into());
+            recorded = QuantizerTrainingStates::of([(moved.to.clone(), state)].into());
         }
         Ok(likeness.applicable_training_state(recorded))
     }
@@ -47,7 +49,7 @@ impl CollectionRestore<'_> {
         &self,
         facts: &MemberFacts,
     ) -> Result<Option<String>> {
-        if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
+        if !self.request.fills || TrainableQuantizers::of(&self.target.definition)?.is_none() {
             return Ok(None);
         }
         let source = self.archived_compression_training()?;
@@ -207,7 +209,7 @@ impl IndexStageJob for RestoredObjects<'_> {
         Box::pin(self.keys.get_or_try_init(|| self.load_or_rebuild_keys()))
     }
 
-    fn source_training_state(&self) -> Result<Option<Training>> {
+    fn source_training_state(&self) -> Result<Option<QuantizerTrainingStates>> {
         self.member.archived_compression_training().map(Some)
     }
 

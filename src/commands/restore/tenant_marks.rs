@@ -229,7 +229,7 @@ impl CollectionRestore<'_> {
             return Ok(Vec::new());
         }
         let names = BTreeSet::from_iter(tenants.iter().map(Tenant::to_string));
-        server.states_among(name, &names).await
+        server.fetch_selected_tenant_states(name, &names).await
     }
 
     /// What this restore writes into tenants; `None` if it writes to none, or is a drill.
@@ -475,7 +475,7 @@ impl TenantChanges {
             address: self.address.clone(),
             cluster: header.options.cluster.clone(),
             is_whole,
-            is_import: self.archive.is_import(),
+            is_import: self.archive.is_undated_foreign_file(),
             tenants: groups.into_iter().map(with_source).collect(),
         };
         if !mark.tenants.is_empty() {

@@ -31,7 +31,7 @@ use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::Verdict;
 use crate::model::{Definition, ReferenceGraph, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
-use crate::storage::Places;
+use crate::storage::OpenStorageCache;
 use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
 use occupied::Occupancy;
 
@@ -444,7 +444,7 @@ fn repeat_recorded_differences(
     group: &mut [ArchivePlan],
     results: &mut [Triage],
 ) {
-    let places = Places::default();
+    let places = OpenStorageCache::default();
     for (planned, result) in group.iter_mut().zip(results) {
         let Triage::Done(_, verdict) = result else {
             continue;
@@ -574,7 +574,7 @@ fn describe_schema_incompatibility(
     } else {
         let completed = MissingProperties::between_schemas(wanted, found)?.add_to_schema(found)?;
         let mut all = definition_holds(wanted, &completed)?.into_iter();
-        let serious = all.find(SettingDifference::changes_results_for_good);
+        let serious = all.find(SettingDifference::permanently_changes_query_results);
         return Ok(serious.map(|it| format!("it differs from the archive: {it}")));
     };
     Ok(Some(what.to_owned()))

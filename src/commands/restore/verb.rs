@@ -307,7 +307,7 @@ impl Verb for Restore<'_> {
             if let Some((lanes, _)) =
                 choose_lane_and_share_counts(&state, &member.session.tuning, objects)?
             {
-                let lanes = source.even_lanes(lanes).into_iter();
+                let lanes = source.split_into_even_ranges(lanes).into_iter();
                 let lanes = lanes.map(|range| (member.number, range));
                 of_shares.get_or_insert_default().extend(lanes);
             }
@@ -320,7 +320,7 @@ impl Verb for Restore<'_> {
             .receiver
             .members
             .iter()
-            .any(|it| it.target.client.is_far());
+            .any(|it| it.target.client.has_high_latency());
         let units = self
             .receiver
             .members
@@ -334,7 +334,7 @@ impl Verb for Restore<'_> {
                     .receiver
                     .members
                     .iter()
-                    .all(|it| it.archive.has_decimal_vectors()),
+                    .all(|it| it.archive.is_own_document_with_vectors()),
             },
         );
         let ends = ends.with_serial_collections(self.receiver.announce_serial_collections()?);

@@ -14,7 +14,7 @@ use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::job::JobId;
 use crate::model::Selector;
-use crate::storage::{Writing, open_for_backup};
+use crate::storage::{StorageWriteOptions, open_for_backup};
 use crate::weaviate::Connection;
 
 /// A backup that has not found something.
@@ -23,7 +23,7 @@ pub(crate) struct FruitlessBackup {
     /// The label or the address of the cluster.
     pub cluster: String,
     pub destination: PathBuf,
-    pub writing: Writing,
+    pub writing: StorageWriteOptions,
 }
 
 impl FruitlessBackup {

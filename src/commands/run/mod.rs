@@ -38,7 +38,7 @@ use crate::commands::recorded::{RunState, is_resumable_exit_code};
 use crate::error::{Error, Kind, Result};
 use crate::event::Reporter;
 use crate::retry::Policy;
-use crate::storage::Places;
+use crate::storage::OpenStorageCache;
 use open::{Run, check_destinations};
 pub use outcomes::Outcomes;
 pub(crate) use outcomes::combined_exit_code;
@@ -392,7 +392,7 @@ async fn run_collection_job(
     driver: &Driver<'_>,
     server: &Server,
     number: usize,
-    places: &Places,
+    places: &OpenStorageCache,
 ) -> Result<Outcome> {
     let work = &driver.request.work;
     match work {

@@ -111,7 +111,10 @@ pub(in crate::commands) fn add_archive_details(
     )];
     let mut add = |name, value| details.push((name, Detail::Small(value)));
     let left_out = account.trailer.map(left_out_tenants).unwrap_or_default();
-    let has_point = |it: &Trailer| it.note_after(Trailer::POINT_SUMMARY).is_some();
+    let has_point = |it: &Trailer| {
+        it.note_text_after_prefix(Trailer::RESTORE_POINT_SUMMARY_PREFIX)
+            .is_some()
+    };
     if !left_out.is_empty() || account.trailer.is_some_and(has_point) {
         add("tenants_left_out", left_out.len().into());
     }
@@ -134,7 +137,9 @@ pub(in crate::commands) fn add_archive_details(
 
 /// The tenants that the backup of an archive has not read.
 fn left_out_tenants(trailer: &Trailer) -> BTreeSet<TenantHash> {
-    let words = trailer.note_after(Trailer::LEFT_OUT).unwrap_or_default();
+    let words = trailer
+        .note_text_after_prefix(Trailer::LEFT_OUT_TENANTS_NOTE_PREFIX)
+        .unwrap_or_default();
     words.split(' ').filter_map(TenantHash::parse).collect()
 }
 

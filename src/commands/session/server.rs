@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::error::{Error, Kind, Result};
 use crate::journal::Reached;
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Connection, Gate, Replicas, Role, SharedFacts};
+use crate::weaviate::{Client, Connection, PreWriteCheck, Replicas, Role, SharedServerState};
 
 /// A Weaviate server that jobs work with: the settings from which its clients are created.
 #[derive(Clone)]
@@ -20,9 +20,9 @@ pub(crate) struct Server {
     /// again.
     pub reached: Option<Reached>,
     /// A check that the clients make before each write, such as whether this process still owns its job.
-    pub gate: Option<Gate>,
+    pub gate: Option<PreWriteCheck>,
     /// What the clients of one command have learnt about the server.
-    pub shared: Arc<SharedFacts>,
+    pub shared: Arc<SharedServerState>,
     /// The client that was created last. Set only if each new client is to reuse the connections of the one before it.
     pub last_client: Option<Arc<Mutex<Option<Arc<Client>>>>>,
 }
@@ -42,7 +42,7 @@ impl Server {
     }
 
     /// Returns a copy of the server whose clients ask `gate` for permission before each write.
-    pub fn with_write_gate(&self, gate: Gate) -> Self {
+    pub fn with_write_gate(&self, gate: PreWriteCheck) -> Self {
         Server {
             gate: Some(gate),
             ..self.clone()
@@ -61,13 +61,13 @@ impl Server {
     /// Creates a client for this server in the given `role`, such as the source or the target of a job.
     pub fn new_client(&self, role: Role) -> Result<Arc<Client>> {
         let mut last = self.last_client.as_ref().map(|it| it.lock());
-        let client = Client::after(
+        let client = Client::reusing_earlier_client(
             last.as_ref().and_then(|it| it.as_deref()),
             &self.connection,
             role,
         )?
         .with_shared_state(self.shared.clone())
-        .with_gate(self.gate.clone())
+        .with_pre_write_check(self.gate.clone())
         .with_replicas(&self.replicas)
         .map(Arc::new)?;
         if let Some(last) = &mut last {

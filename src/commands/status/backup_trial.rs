@@ -12,7 +12,7 @@ use crate::commands::live::lookup;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::storage::{Writing, open_for_backup};
+use crate::storage::{StorageWriteOptions, open_for_backup};
 use crate::weaviate::{Client, Connection, PASS_GRPC_URL_HINT, Role, TenantStatus, Transport};
 
 /// The number of inactive tenants above which `config init` notes that activating all of them makes a nightly backup
@@ -119,9 +119,9 @@ impl BackupTrial {
     ) {
         let session = session.clone();
         let outcome = run_on_blocking_thread(move || {
-            let writing = Writing {
+            let writing = StorageWriteOptions {
                 is_append_only,
-                ..Writing::default()
+                ..StorageWriteOptions::default()
             };
             let storage = open_for_backup(&place, &session.context().policy, writing)?;
             if let Some(warning) = storage.check_writable()? {
@@ -176,7 +176,9 @@ async fn check_backup_permissions(client: &Client) -> Result<String> {
         if definition.value()?["multiTenancyConfig"]["enabled"] == true {
             actions.extend(["read_tenants", "update_tenants"]);
         }
-        let mut lacking = client.lacking_actions(name.as_str(), &actions).await?;
+        let mut lacking = client
+            .actions_denied_to_key(name.as_str(), &actions)
+            .await?;
         if !client.sees_aliases(&name).await? {
             lacking.push("read_aliases");
         }

@@ -279,7 +279,8 @@ impl BackupCheck<'_> {
         let stock = &overview.stock;
         // A client that is derived from the first one knows the server's modules, and does not ask for them again
         // for each collection.
-        let target = || Client::after(Some(self.client), self.connection, Role::Target);
+        let target =
+            || Client::reusing_earlier_client(Some(self.client), self.connection, Role::Target);
         let mut checked = recovery
             .run_restore_checks(session, stock, server, target()?)
             .await;

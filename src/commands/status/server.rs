@@ -113,7 +113,9 @@ impl ServerState {
         let asked = Vec::from_iter(asked.flat_map(|it| CollectionName::parse(it)));
         let policy = session.context().policy;
         let suspects = policy
-            .run("list shards", || client.perhaps_unloaded(asked.clone()))
+            .run("list shards", || {
+                client.possibly_unloaded_collections(asked.clone())
+            })
             .await?;
         let check_loaded =
             |name| policy.run("list shards", move || client.expect_loaded(name, None));

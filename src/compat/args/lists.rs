@@ -28,7 +28,7 @@ fn of_collections(command: &mut ColCommand, live: LiveCol) {
             args.subset = live.selection.subset;
         }
         (ColCommand::Restore(args), LiveCol::Restore(live)) => {
-            args.latest = live.choice.is_by_collection();
+            args.latest = live.choice.selects_by_collection_name();
             args.files = live.files;
             args.names = live.names;
             args.tenants = live.selection.tenants;

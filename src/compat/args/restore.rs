@@ -140,7 +140,7 @@ pub struct RestoreArgs {
 impl RestoreArgs {
     /// The new names: `(None, NEW)` for a single archive, `(Some(OLD), NEW)` for each of several archives.
     pub fn renames(&self) -> Vec<(Option<String>, String)> {
-        crate::cli::flags::restore::renames(&self.names)
+        crate::cli::flags::restore::parse_renames(&self.names)
     }
 
     /// Refuses a single new name for several archives.

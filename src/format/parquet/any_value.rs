@@ -33,7 +33,7 @@ pub(super) fn write_id(column: &ArrayRef, row: usize, out: &mut String) -> Resul
             }
             _ => out.push_str(std::str::from_utf8(bytes).map_err(damaged_parquet_error)?),
         },
-        None => write_value(column, row, out)?,
+        None => write_value_as_json(column, row, out)?,
     }
     Ok(())
 }
@@ -48,7 +48,7 @@ pub(super) fn binary_value(column: &ArrayRef, row: usize) -> Option<&[u8]> {
 
 /// Appends the value in a row as JSON. Bytes become base64, and times become dates in UTC. NaN becomes null, because
 /// some programs write it for a missing number.
-pub(super) fn write_value(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
+pub(super) fn write_value_as_json(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
     if column.is_null(row) {
         out.push_str("null");
         return Ok(());
@@ -91,13 +91,15 @@ pub(super) fn write_value(column: &ArrayRef, row: usize, out: &mut String) -> Re
             let days = column.as_primitive::<Date32Type>().value(row);
             write_time(i128::from(days) * NANOSECONDS_PER_DAY, out)?;
         }
-        DataType::Timestamp(unit, _) => write_time(nanoseconds(column, row, *unit)?, out)?,
+        DataType::Timestamp(unit, _) => {
+            write_time(timestamp_in_nanoseconds(column, row, *unit)?, out)?
+        }
         DataType::List(_) => {
             let values = column.as_list::<i32>().value(row);
             out.push('[');
             for index in 0..values.len() {
                 out.push_str(if index > 0 { "," } else { "" });
-                write_value(&values, index, out)?;
+                write_value_as_json(&values, index, out)?;
             }
             out.push(']');
         }
@@ -135,7 +137,11 @@ fn write_decimal<T: DecimalType>(column: &ArrayRef, row: usize, out: &mut String
     out.push_str(&column.as_primitive::<T>().value_as_string(row));
 }
 
-pub(super) fn nanoseconds(column: &ArrayRef, row: usize, unit: TimeUnit) -> Result<i128> {
+pub(super) fn timestamp_in_nanoseconds(
+    column: &ArrayRef,
+    row: usize,
+    unit: TimeUnit,
+) -> Result<i128> {
     Ok(match unit {
         TimeUnit::Millisecond => {
             i128::from(column.as_primitive::<TimestampMillisecondType>().value(row)) * 1_000_000
@@ -173,7 +179,7 @@ fn write_struct(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
         out.push_str(if index > 0 { "," } else { "" });
         write_json_string(field.name(), out);
         out.push(':');
-        write_value(values, row, out)?;
+        write_value_as_json(values, row, out)?;
     }
     out.push('}');
     Ok(())
@@ -187,7 +193,7 @@ pub(super) fn write_vector(column: &ArrayRef, row: usize, out: &mut String) -> R
         return Ok(());
     }
     if let Some(bytes) = binary_value(column, row) {
-        write_value(column, row, out)?;
+        write_value_as_json(column, row, out)?;
         return crate::pipe::check_length(bytes, None);
     }
     let Some(lists) = column.as_list_opt::<i32>() else {

@@ -11,12 +11,14 @@ use arrow_array::{Array, ArrayRef};
 use arrow_schema::{DataType, FieldRef, TimeUnit};
 use base64_simd::STANDARD;
 
-use super::any_value::{NANOSECONDS_PER_DAY, binary_value, nanoseconds, write_time, write_value};
+use super::any_value::{
+    NANOSECONDS_PER_DAY, binary_value, timestamp_in_nanoseconds, write_time, write_value_as_json,
+};
 use crate::error::{Error, Kind, Result};
 use crate::model::write_json_string;
 
 /// A value that JSON has no type for. It is written as an object with one member whose name starts with `$`.
-pub(crate) enum TaggedValue {
+pub(crate) enum NonJsonValue {
     Bytes(Vec<u8>),
     /// Bytes with the fixed length 16.
     Uuid(uuid::Uuid),
@@ -29,7 +31,7 @@ pub(crate) enum TaggedValue {
     Unreadable(String),
 }
 
-impl TaggedValue {
+impl NonJsonValue {
     /// Parses a tagged value, such as `{"$day":"2024-03-01"}`. Returns `None` for any other JSON value.
     pub(crate) fn parse(json: &str) -> Option<Self> {
         let (tag, value) = json
@@ -39,14 +41,14 @@ impl TaggedValue {
         let bytes = || STANDARD.decode_to_vec(value.trim_matches('"')).ok();
         let text = || serde_json::from_str(value).ok();
         match tag {
-            "bytes" => bytes().map(TaggedValue::Bytes),
+            "bytes" => bytes().map(NonJsonValue::Bytes),
             "uuid" => uuid::Uuid::from_slice(&bytes()?)
                 .ok()
-                .map(TaggedValue::Uuid),
-            "f32" => bytes().map(TaggedValue::F32),
-            "f64" => bytes().map(TaggedValue::F64),
-            "day" => text().map(TaggedValue::Day),
-            "unreadable" => text().map(TaggedValue::Unreadable),
+                .map(NonJsonValue::Uuid),
+            "f32" => bytes().map(NonJsonValue::F32),
+            "f64" => bytes().map(NonJsonValue::F64),
+            "day" => text().map(NonJsonValue::Day),
+            "unreadable" => text().map(NonJsonValue::Unreadable),
             _ => None,
         }
     }
@@ -61,22 +63,22 @@ fn write_tagged_bytes(tag: &str, bytes: &[u8], out: &mut String) {
 /// A column, and the same column read with nanoseconds if it has INT96 times. These overflow outside the years 1677 to
 /// 2262, so the column itself is read with microseconds, and only the last three digits come from the other.
 #[derive(Clone)]
-pub(super) struct Cells {
+pub(super) struct TableColumn {
     pub values: ArrayRef,
     pub fine: Option<ArrayRef>,
 }
 
-impl Cells {
+impl TableColumn {
     /// Appends the value in a row. NaN becomes null, because programs write it for a missing number.
-    pub(super) fn write(&self, row: usize, out: &mut String) {
+    pub(super) fn write_cell_as_json(&self, row: usize, out: &mut String) {
         let start = out.len();
         let written = match self
             .values
             .as_list_opt::<i32>()
             .filter(|it| it.is_valid(row))
         {
-            Some(lists) if write_floats(&lists.value(row), out) => Ok(()),
-            _ => self.try_write(row, out),
+            Some(lists) if try_write_tagged_floats(&lists.value(row), out) => Ok(()),
+            _ => self.try_write_cell_as_json(row, out),
         };
         if let Err(error) = written {
             out.truncate(start);
@@ -86,24 +88,24 @@ impl Cells {
         }
     }
 
-    fn part(&self, of: impl Fn(&ArrayRef) -> ArrayRef) -> Cells {
-        Cells {
+    fn map_arrays(&self, of: impl Fn(&ArrayRef) -> ArrayRef) -> TableColumn {
+        TableColumn {
             values: of(&self.values),
             fine: self.fine.as_ref().map(of),
         }
     }
 
-    fn try_write(&self, row: usize, out: &mut String) -> Result<()> {
+    fn try_write_cell_as_json(&self, row: usize, out: &mut String) -> Result<()> {
         let column = &self.values;
         if column.is_null(row) {
-            return write_value(column, row, out);
+            return write_value_as_json(column, row, out);
         }
         if let Some(bytes) = binary_value(column, row) {
             let is_uuid = column.data_type() == &DataType::FixedSizeBinary(16);
             write_tagged_bytes(if is_uuid { "uuid" } else { "bytes" }, bytes, out);
             return Ok(());
         }
-        if let Some(infinite) = float(column, row).filter(|it| it.is_infinite()) {
+        if let Some(infinite) = float_value(column, row).filter(|it| it.is_infinite()) {
             let sign = if infinite < 0.0 { "-" } else { "" };
             let message =
                 format!("`{sign}Infinity` is not a finite number, which the server cannot store");
@@ -123,13 +125,13 @@ impl Cells {
                 ));
             }
             DataType::Timestamp(unit, _) => {
-                let mut time = nanoseconds(column, row, *unit)?;
+                let mut time = timestamp_in_nanoseconds(column, row, *unit)?;
                 if let Some(fine) = self
                     .fine
                     .as_ref()
                     .filter(|it| it.data_type() != column.data_type())
                 {
-                    let wrapped = nanoseconds(fine, row, TimeUnit::Nanosecond)? as i64;
+                    let wrapped = timestamp_in_nanoseconds(fine, row, TimeUnit::Nanosecond)? as i64;
                     time += i128::from(wrapped.wrapping_sub(time as i64) % 1_000);
                 }
                 write_time(time, out)?;
@@ -147,11 +149,11 @@ impl Cells {
                 out,
             )?,
             DataType::List(_) => {
-                let elements = self.part(|it| it.as_list::<i32>().value(row));
+                let elements = self.map_arrays(|it| it.as_list::<i32>().value(row));
                 out.push('[');
                 for index in 0..elements.values.len() {
                     out.push_str(if index > 0 { "," } else { "" });
-                    elements.try_write(index, out)?;
+                    elements.try_write_cell_as_json(index, out)?;
                 }
                 out.push(']');
             }
@@ -161,14 +163,14 @@ impl Cells {
                     out.push_str(if index > 0 { "," } else { "" });
                     write_json_string(field.name(), out);
                     out.push(':');
-                    self.part(|it| it.as_struct().column(index).clone())
-                        .try_write(row, out)?;
+                    self.map_arrays(|it| it.as_struct().column(index).clone())
+                        .try_write_cell_as_json(row, out)?;
                 }
                 out.push('}');
             }
             DataType::Map(..) => {
                 let keys = column.as_map().value(row).column(0).clone();
-                let values = self.part(|it| it.as_map().value(row).column(1).clone());
+                let values = self.map_arrays(|it| it.as_map().value(row).column(1).clone());
                 out.push('{');
                 for index in 0..keys.len() {
                     out.push_str(if index > 0 { "," } else { "" });
@@ -176,17 +178,17 @@ impl Cells {
                     super::any_value::write_id(&keys, index, &mut key)?;
                     write_json_string(&key, out);
                     out.push(':');
-                    values.try_write(index, out)?;
+                    values.try_write_cell_as_json(index, out)?;
                 }
                 out.push('}');
             }
-            _ => write_value(column, row, out)?,
+            _ => write_value_as_json(column, row, out)?,
         }
         Ok(())
     }
 }
 
-fn float(column: &ArrayRef, row: usize) -> Option<f64> {
+fn float_value(column: &ArrayRef, row: usize) -> Option<f64> {
     match column.data_type() {
         DataType::Float16 => Some(column.as_primitive::<Float16Type>().value(row).to_f64()),
         DataType::Float32 => Some(column.as_primitive::<Float32Type>().value(row).into()),
@@ -209,7 +211,7 @@ fn write_time_of_day(nanoseconds: i128, out: &mut String) -> Result<()> {
 }
 
 /// Appends a list of floats as tagged bytes. Returns false and writes nothing if the list has a null or another type.
-fn write_floats(values: &ArrayRef, out: &mut String) -> bool {
+fn try_write_tagged_floats(values: &ArrayRef, out: &mut String) -> bool {
     match values.data_type() {
         _ if values.null_count() > 0 => return false,
         DataType::Float32 => {
@@ -235,19 +237,19 @@ fn write_floats(values: &ArrayRef, out: &mut String) -> bool {
 
 /// Copies the field and changes the unit of its INT96 timestamps to microseconds. `is_int96` yields one flag for each
 /// leaf of the schema, in order.
-pub(super) fn with_microseconds(
+pub(super) fn with_int96_as_microseconds(
     field: &FieldRef,
     is_int96: &mut dyn Iterator<Item = bool>,
 ) -> FieldRef {
     let data_type = match field.data_type() {
-        DataType::List(inner) => DataType::List(with_microseconds(inner, is_int96)),
+        DataType::List(inner) => DataType::List(with_int96_as_microseconds(inner, is_int96)),
         DataType::Map(inner, is_sorted) => {
-            DataType::Map(with_microseconds(inner, is_int96), *is_sorted)
+            DataType::Map(with_int96_as_microseconds(inner, is_int96), *is_sorted)
         }
         DataType::Struct(fields) => DataType::Struct(
             fields
                 .iter()
-                .map(|it| with_microseconds(it, is_int96))
+                .map(|it| with_int96_as_microseconds(it, is_int96))
                 .collect(),
         ),
         leaf => match (is_int96.next(), leaf) {

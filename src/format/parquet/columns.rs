@@ -9,7 +9,7 @@ use parquet::basic::{Compression, Encoding, GzipLevel, ZstdLevel};
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::schema::types::ColumnDescriptor;
 
-use super::scalars::{Scalar, UTC};
+use super::scalars::{ScalarType, UTC};
 use super::{
     CREATION_TIME_COLUMN, EXACT_JSON_PREFIX, FIXED_COLUMNS, ID_COLUMN, NAMED_VECTOR_PREFIX,
     PROPERTY_PREFIX, TENANT_COLUMN, UNDECLARED_VALUES_COLUMN, UPDATE_TIME_COLUMN, VECTOR_COLUMN,
@@ -22,14 +22,14 @@ use crate::model::{Definition, PropertyType};
 /// The type of the column for a property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ColumnType {
-    One(Scalar),
-    List(Scalar),
+    One(ScalarType),
+    List(ScalarType),
     Json,
 }
 
 impl ColumnType {
     fn of(property: &PropertyType) -> Self {
-        match Scalar::of(&property.data_type) {
+        match ScalarType::of(&property.data_type) {
             Some(scalar) if property.is_list => ColumnType::List(scalar),
             Some(scalar) => ColumnType::One(scalar),
             None => ColumnType::Json,
@@ -90,7 +90,7 @@ impl Columns {
             }
             let column_type = ColumnType::of(&property);
             fields.push(Field::new(
-                property_column(&property.name),
+                property_column_name(&property.name),
                 column_type.arrow(),
                 true,
             ));
@@ -129,7 +129,7 @@ fn fixed_fields() -> Vec<Field> {
 
 /// The column name for a property. Names that differ only in case count as equal, because several programs do not
 /// distinguish them.
-fn property_column(name: &str) -> String {
+fn property_column_name(name: &str) -> String {
     let is_taken = FIXED_COLUMNS
         .iter()
         .any(|fixed| fixed.eq_ignore_ascii_case(name));
@@ -170,7 +170,7 @@ fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
         if top_level_name(leaf) == TENANT_COLUMN {
             settings = settings.set_column_dictionary_enabled(path.clone(), true);
         }
-        if !has_useful_bounds(leaf, schema) {
+        if !has_useful_min_max_statistics(leaf, schema) {
             settings = settings.set_column_statistics_enabled(path, EnabledStatistics::None);
         }
     }
@@ -186,7 +186,7 @@ fn is_vector(leaf: &ColumnDescriptor) -> bool {
 }
 
 /// True if a reader can use the smallest and the largest value of the column.
-fn has_useful_bounds(leaf: &ColumnDescriptor, schema: &Schema) -> bool {
+fn has_useful_min_max_statistics(leaf: &ColumnDescriptor, schema: &Schema) -> bool {
     let name = top_level_name(leaf);
     if name == UNDECLARED_VALUES_COLUMN || name.starts_with(EXACT_JSON_PREFIX) {
         return false;

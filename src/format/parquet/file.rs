@@ -1,4 +1,4 @@
-//! Assembles a Parquet file from row groups. Vectors are encoded by [`VectorChunk`], everything else by the library.
+//! Assembles a Parquet file from row groups. Vectors are encoded by [`VectorPageBuilder`], everything else by the library.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use parquet::file::metadata::KeyValue;
 use parquet::file::writer::SerializedFileWriter;
 
 use super::columns::{Columns, vector_data_type};
-use super::vector_pages::VectorChunk;
+use super::vector_pages::VectorPageBuilder;
 
 /// A Parquet file in memory that is being written.
 pub(super) struct FileWriter {
@@ -40,12 +40,12 @@ impl FileWriter {
     }
 
     /// The size of the closed row groups, in bytes.
-    pub(super) fn closed_size(&self) -> usize {
+    pub(super) fn closed_row_groups_bytes(&self) -> usize {
         self.file.bytes_written()
     }
 
     /// The approximate size of the open row group without its vectors, in bytes.
-    pub(super) fn group_size(&self) -> usize {
+    pub(super) fn open_row_group_bytes(&self) -> usize {
         self.group_size
     }
 
@@ -57,7 +57,7 @@ impl FileWriter {
             self.group = self.factory.create_column_writers(number)?;
         }
         let columns = self.columns.schema.fields().iter().zip(&mut self.group);
-        let columns = columns.filter(|(field, _)| !has_vectors(field));
+        let columns = columns.filter(|(field, _)| !is_single_vector_column(field));
         self.group_size = 0;
         for ((field, writer), values) in columns.zip(arrays) {
             for leaf in compute_leaves(field, values)? {
@@ -73,16 +73,16 @@ impl FileWriter {
     pub(super) fn close_group<'a>(
         &mut self,
         rows: usize,
-        mut vectors: impl Iterator<Item = &'a mut VectorChunk>,
+        mut vectors: impl Iterator<Item = &'a mut VectorPageBuilder>,
     ) -> Result<()> {
         let leaves = self.file.schema_descr().columns().to_vec();
         let fields = self.columns.schema.fields().iter().zip(leaves);
         let mut group = self.file.next_row_group()?;
         for ((field, leaf), writer) in fields.zip(self.group.drain(..)) {
-            if has_vectors(field) {
+            if is_single_vector_column(field) {
                 let missing = || ParquetError::General(format!("no column `{}`", field.name()));
                 let chunk = vectors.next().ok_or_else(missing)?;
-                chunk.move_to(&mut group, leaf, rows)?;
+                chunk.flush_into_row_group(&mut group, leaf, rows)?;
             } else {
                 writer.close()?.append_to_row_group(&mut group)?;
             }
@@ -98,6 +98,6 @@ impl FileWriter {
     }
 }
 
-fn has_vectors(field: &Field) -> bool {
+fn is_single_vector_column(field: &Field) -> bool {
     *field.data_type() == vector_data_type(false)
 }

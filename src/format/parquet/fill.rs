@@ -10,8 +10,8 @@ use arrow_buffer::{NullBuffer, NullBufferBuilder};
 
 use super::columns::{ColumnType, list_element_field};
 use super::numbers::NumberStyle;
-use super::scalars::{ByteStrings, Scalars, offsets, take_and_reserve};
-use super::vector_pages::VectorChunk;
+use super::scalars::{ByteStrings, ScalarArrayBuilder, offsets, take_and_reserve};
+use super::vector_pages::VectorPageBuilder;
 use super::write_error;
 use crate::error::Result;
 
@@ -19,13 +19,13 @@ use crate::error::Result;
 #[derive(Default)]
 pub(super) struct TextColumn {
     pieces: ByteStrings,
-    nulls: Nulls,
+    nulls: NullMaskBuilder,
 }
 
 impl TextColumn {
     /// Sets the text of a row; false if the row already has a value.
     pub(super) fn set(&mut self, row: usize, text: &[u8]) -> bool {
-        let Some(skipped) = self.nulls.set(row) else {
+        let Some(skipped) = self.nulls.mark_row_non_null(row) else {
             return false;
         };
         (0..skipped).for_each(|_| self.pieces.push(b""));
@@ -41,17 +41,17 @@ impl TextColumn {
 }
 
 /// Records which rows of a column have a value.
-struct Nulls(NullBufferBuilder);
+struct NullMaskBuilder(NullBufferBuilder);
 
-impl Default for Nulls {
+impl Default for NullMaskBuilder {
     fn default() -> Self {
-        Nulls(NullBufferBuilder::new(0))
+        NullMaskBuilder(NullBufferBuilder::new(0))
     }
 }
 
-impl Nulls {
-    /// Marks the row as set and returns the number of null rows before it; `None` if the row already has a value.
-    pub(super) fn set(&mut self, row: usize) -> Option<usize> {
+impl NullMaskBuilder {
+    /// Marks the row as set and returns how many rows were skipped as null; `None` if the row already has a value.
+    pub(super) fn mark_row_non_null(&mut self, row: usize) -> Option<usize> {
         let skipped = row.checked_sub(self.0.len())?;
         self.0.append_n_nulls(skipped);
         self.0.append_non_null();
@@ -71,10 +71,10 @@ pub(super) enum PropertyColumn {
 }
 
 pub(super) struct TypedColumn {
-    values: Scalars,
+    values: ScalarArrayBuilder,
     /// The end of each list, if the column has lists.
     lists: Option<Vec<usize>>,
-    nulls: Nulls,
+    nulls: NullMaskBuilder,
     exact: TextColumn,
 }
 
@@ -86,9 +86,9 @@ impl PropertyColumn {
             ColumnType::List(scalar) => (*scalar, Some(Vec::new())),
         };
         PropertyColumn::Typed(Box::new(TypedColumn {
-            values: Scalars::new(scalar),
+            values: ScalarArrayBuilder::new(scalar),
             lists,
-            nulls: Nulls::default(),
+            nulls: NullMaskBuilder::default(),
             exact: TextColumn::default(),
         }))
     }
@@ -101,7 +101,7 @@ impl PropertyColumn {
         }
     }
 
-    pub(super) fn exact(&mut self) -> Option<&mut TextColumn> {
+    pub(super) fn exact_json_column(&mut self) -> Option<&mut TextColumn> {
         match self {
             PropertyColumn::Json(_) => None,
             PropertyColumn::Typed(column) => Some(&mut column.exact),
@@ -118,13 +118,13 @@ impl PropertyColumn {
 
 impl TypedColumn {
     pub(super) fn set(&mut self, row: usize, json: &str, numbers: &mut NumberStyle) -> bool {
-        let has_value = |nulls: &Nulls| nulls.0.len() > row;
+        let has_value = |nulls: &NullMaskBuilder| nulls.0.len() > row;
         if has_value(&self.nulls) || has_value(&self.exact.nulls) {
             return false;
         }
-        self.skip(row - self.nulls.0.len());
+        self.push_null_rows(row - self.nulls.0.len());
         let before = self.values.len();
-        if self.take(json, numbers).is_none() {
+        if self.parse_and_push(json, numbers).is_none() {
             self.values.truncate(before);
             return self.exact.set(row, json.as_bytes());
         }
@@ -136,9 +136,9 @@ impl TypedColumn {
     }
 
     /// Parses the whole text as a value of the column; `None` if it does not fit.
-    fn take(&mut self, json: &str, numbers: &mut NumberStyle) -> Option<()> {
+    fn parse_and_push(&mut self, json: &str, numbers: &mut NumberStyle) -> Option<()> {
         if self.lists.is_none() {
-            let rest = self.values.take(json, numbers)?;
+            let rest = self.values.parse_and_push_first_value(json, numbers)?;
             return rest.is_empty().then_some(());
         }
         if json == "[]" {
@@ -146,7 +146,7 @@ impl TypedColumn {
         }
         let mut rest = json.strip_prefix('[')?;
         loop {
-            rest = self.values.take(rest, numbers)?;
+            rest = self.values.parse_and_push_first_value(rest, numbers)?;
             if rest == "]" {
                 return Some(());
             }
@@ -154,7 +154,7 @@ impl TypedColumn {
         }
     }
 
-    fn skip(&mut self, rows: usize) {
+    fn push_null_rows(&mut self, rows: usize) {
         for _ in 0..rows {
             match &mut self.lists {
                 Some(lists) => lists.push(self.values.len()),
@@ -165,16 +165,20 @@ impl TypedColumn {
     }
 
     pub(super) fn finish(&mut self, rows: usize) -> Result<ArrayRef> {
-        self.skip(rows - self.nulls.0.len());
+        self.push_null_rows(rows - self.nulls.0.len());
         let nulls = self.nulls.0.finish();
         let Some(lists) = &mut self.lists else {
             return self.values.finish(nulls);
         };
-        list(&take_and_reserve(lists), self.values.finish(None)?, nulls)
+        build_list_array(&take_and_reserve(lists), self.values.finish(None)?, nulls)
     }
 }
 
-fn list(ends: &[usize], values: ArrayRef, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+fn build_list_array(
+    ends: &[usize],
+    values: ArrayRef,
+    nulls: Option<NullBuffer>,
+) -> Result<ArrayRef> {
     let field = list_element_field(values.data_type().clone());
     let lists = ListArray::try_new(field, offsets(ends)?, values, nulls).map_err(write_error)?;
     Ok(Arc::new(lists))
@@ -183,7 +187,7 @@ fn list(ends: &[usize], values: ArrayRef, nulls: Option<NullBuffer>) -> Result<A
 /// A column with vectors, or with lists of vectors.
 pub(super) enum VectorColumn {
     /// A column with one vector per row. It collects the vectors of a whole row group.
-    Single(VectorChunk),
+    Single(VectorPageBuilder),
     Multi(MultiVectorColumn),
 }
 
@@ -192,11 +196,11 @@ impl VectorColumn {
         if *is_multi {
             VectorColumn::Multi(MultiVectorColumn::default())
         } else {
-            VectorColumn::Single(VectorChunk::default())
+            VectorColumn::Single(VectorPageBuilder::default())
         }
     }
 
-    pub(super) fn single(&mut self) -> Option<&mut VectorChunk> {
+    pub(super) fn single(&mut self) -> Option<&mut VectorPageBuilder> {
         match self {
             VectorColumn::Single(chunk) => Some(chunk),
             VectorColumn::Multi(_) => None,
@@ -219,13 +223,13 @@ pub(super) struct MultiVectorColumn {
     vector_ends: Vec<usize>,
     /// The end of each row in `vector_ends`.
     row_ends: Vec<usize>,
-    nulls: Nulls,
+    nulls: NullMaskBuilder,
 }
 
 impl MultiVectorColumn {
     /// Sets the vectors of a row, each with `dimensions` numbers; false if the row already has a value.
     pub(super) fn set(&mut self, row: usize, dimensions: usize, bytes: &[u8]) -> bool {
-        if self.nulls.set(row).is_none() {
+        if self.nulls.mark_row_non_null(row).is_none() {
             return false;
         }
         self.row_ends.resize(row, self.vector_ends.len());
@@ -244,11 +248,11 @@ impl MultiVectorColumn {
         let (_, nulls) = self.nulls.finish(rows);
         self.row_ends.resize(rows, self.vector_ends.len());
         let numbers = Float32Array::new(take_and_reserve(&mut self.numbers).into(), None);
-        let vectors = list(
+        let vectors = build_list_array(
             &take_and_reserve(&mut self.vector_ends),
             Arc::new(numbers),
             None,
         )?;
-        list(&take_and_reserve(&mut self.row_ends), vectors, nulls)
+        build_list_array(&take_and_reserve(&mut self.row_ends), vectors, nulls)
     }
 }

@@ -19,8 +19,8 @@ use parquet::arrow::arrow_reader::{
 use parquet::errors::ParquetError;
 use parquet::file::reader::{ChunkReader, Length};
 
-use super::any_value::{write_id, write_value, write_vector};
-use super::cells::{Cells, with_microseconds};
+use super::any_value::{write_id, write_value_as_json, write_vector};
+use super::cells::{TableColumn, with_int96_as_microseconds};
 use super::pages::{PageSizeGuard, ReadErrorSlot};
 use super::read::{catch_decoder_panic, rows_per_batch};
 use super::show::validated_json;
@@ -68,28 +68,28 @@ pub struct ForeignReader {
     kept_error: ReadErrorSlot,
     roles: Vec<ColumnRole>,
     /// The columns of the batch that is read, its number of rows, and how many of them were read.
-    current: Vec<Cells>,
+    current: Vec<TableColumn>,
     rows: usize,
     done: usize,
     count: u64,
     collection: Option<String>,
     tenant: Option<String>,
-    index: Option<RangeIndex>,
+    index: Option<PandasRangeIndex>,
     line: Vec<u8>,
 }
 
 /// An index of pandas with even steps. It has no column; only the metadata of the file describes it.
-struct RangeIndex {
+struct PandasRangeIndex {
     name: String,
     /// Its value in the row that was read last.
     value: i128,
     step: i128,
 }
 
-impl RangeIndex {
+impl PandasRangeIndex {
     /// Parses the index from the metadata of pandas. Returns `None` if the index only numbers the rows, or was written
     /// for other rows or columns.
-    fn of(note: &str, columns: &[&str], count: u64) -> Option<Self> {
+    fn from_pandas_metadata(note: &str, columns: &[&str], count: u64) -> Option<Self> {
         let note: serde_json::Value = serde_json::from_str(note).ok()?;
         let index = note.pointer("/index_columns/0")?;
         let number = |name: &str| index.get(name)?.as_i64().map(i128::from);
@@ -101,7 +101,7 @@ impl RangeIndex {
             name => name.unwrap_or("__index_level_0__"),
         };
         let length = (stop - start + step - step.signum()).checked_div(step)?;
-        (length == i128::from(count) && !columns.contains(&name)).then(|| RangeIndex {
+        (length == i128::from(count) && !columns.contains(&name)).then(|| PandasRangeIndex {
             name: name.to_owned(),
             value: start - step,
             step,
@@ -128,17 +128,17 @@ enum ColumnRole {
 impl ForeignReader {
     /// Reads the footer of a file and determines the role of each column.
     pub fn open(input: impl Input, names: &ColumnNames) -> Result<Self> {
-        ForeignReader::open_as(Arc::new(input), Some(names))
+        ForeignReader::open_with_optional_column_names(Arc::new(input), Some(names))
     }
 
     /// Opens a file like [`ForeignReader::open`], but each column of a table becomes a top-level member of the JSON
     /// line.
-    pub(crate) fn open_table(input: impl Input) -> Result<Self> {
-        ForeignReader::open_as(Arc::new(input), None)
+    pub(crate) fn open_as_flat_table(input: impl Input) -> Result<Self> {
+        ForeignReader::open_with_optional_column_names(Arc::new(input), None)
     }
 
-    /// The names of the columns that [`ForeignReader::open_table`] turns into top-level members.
-    pub(crate) fn cell_names(&self) -> impl Iterator<Item = &str> {
+    /// The names of the columns that [`ForeignReader::open_as_flat_table`] turns into top-level members.
+    pub(crate) fn flat_table_column_names(&self) -> impl Iterator<Item = &str> {
         self.roles.iter().filter_map(|role| match role {
             ColumnRole::Cell(name) => Some(name.as_str()),
             _ => None,
@@ -146,11 +146,14 @@ impl ForeignReader {
     }
 
     /// True if the first member of each line is an index that has no column.
-    pub(crate) fn has_index(&self) -> bool {
+    pub(crate) fn has_pandas_range_index(&self) -> bool {
         self.index.is_some()
     }
 
-    fn open_as(input: Arc<dyn Input>, names: Option<&ColumnNames>) -> Result<Self> {
+    fn open_with_optional_column_names(
+        input: Arc<dyn Input>,
+        names: Option<&ColumnNames>,
+    ) -> Result<Self> {
         let kept_error = ReadErrorSlot::default();
         let input = || {
             PageSizeGuard(
@@ -161,7 +164,7 @@ impl ForeignReader {
         // Ignore the Arrow types that the writer recorded: they are variants of the types in the file.
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
         let file = catch_decoder_panic(|| ArrowReaderMetadata::load(&input(), options))
-            .map_err(|error| kept_error.explain(error))?;
+            .map_err(|error| kept_error.take_stored_error_or(error))?;
         let metadata = file.metadata().clone();
         let note = |key: &str| {
             let notes = metadata.file_metadata().key_value_metadata();
@@ -193,8 +196,11 @@ impl ForeignReader {
             None
         };
         let roles = match (&collection, names) {
-            (Some(_), _) => columns.iter().map(|name| export_role(name)).collect(),
-            (None, Some(names)) => roles(&columns, names)?,
+            (Some(_), _) => columns
+                .iter()
+                .map(|name| server_export_column_role(name))
+                .collect(),
+            (None, Some(names)) => assign_column_roles(&columns, names)?,
             (None, None) => columns
                 .iter()
                 .map(|name| ColumnRole::Cell((*name).to_owned()))
@@ -203,7 +209,8 @@ impl ForeignReader {
         let count =
             u64::try_from(metadata.file_metadata().num_rows()).map_err(damaged_parquet_error)?;
         let index = if collection.is_none() && names.is_none() {
-            note("pandas").and_then(|note| RangeIndex::of(&note, &columns, count))
+            note("pandas")
+                .and_then(|note| PandasRangeIndex::from_pandas_metadata(&note, &columns, count))
         } else {
             None
         };
@@ -216,7 +223,7 @@ impl ForeignReader {
         let fields = file.schema().fields();
         let coarse: Vec<_> = fields
             .iter()
-            .map(|field| with_microseconds(field, &mut is_int96))
+            .map(|field| with_int96_as_microseconds(field, &mut is_int96))
             .collect();
         let changed: Vec<usize> = (0..fields.len())
             .filter(|at| fields[*at] != coarse[*at])
@@ -265,7 +272,7 @@ impl ForeignReader {
             return Ok(None);
         };
         self.line.clear();
-        let mut line = Line::default();
+        let mut line = JsonLineBuilder::default();
         if let Some(index) = &self.index {
             push_member(&mut line.properties, &index.name, &index.value.to_string());
         }
@@ -294,10 +301,11 @@ impl ForeignReader {
     fn next_row(&mut self) -> Result<Option<usize>> {
         while self.done == self.rows {
             let batch = catch_decoder_panic(|| self.batches.next().transpose());
-            let Some(batch) = batch.map_err(|error| self.kept_error.explain(error))? else {
+            let Some(batch) = batch.map_err(|error| self.kept_error.take_stored_error_or(error))?
+            else {
                 return Ok(None);
             };
-            let cells = |values: &ArrayRef| Cells {
+            let cells = |values: &ArrayRef| TableColumn {
                 values: values.clone(),
                 fine: None,
             };
@@ -306,7 +314,7 @@ impl ForeignReader {
             self.done = 0;
             if let Some((reader, indexes)) = &mut self.fine {
                 let fine = catch_decoder_panic(|| reader.next().transpose())
-                    .map_err(|error| self.kept_error.explain(error))?
+                    .map_err(|error| self.kept_error.take_stored_error_or(error))?
                     .filter(|it| it.num_rows() == self.rows);
                 let fine =
                     fine.ok_or_else(|| damaged_parquet_error("the columns differ in length"))?;
@@ -330,7 +338,7 @@ fn is_server_export(columns: &[&str]) -> bool {
         .all(|name| columns.contains(name))
 }
 
-fn export_role(name: &str) -> ColumnRole {
+fn server_export_column_role(name: &str) -> ColumnRole {
     match name {
         "id" => ColumnRole::Id,
         "creation_time" => ColumnRole::Time("creationTimeUnix"),
@@ -342,7 +350,7 @@ fn export_role(name: &str) -> ColumnRole {
     }
 }
 
-fn roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<ColumnRole>> {
+fn assign_column_roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<ColumnRole>> {
     let listed = || {
         columns
             .iter()
@@ -391,7 +399,7 @@ fn roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<ColumnRole>> {
 
 /// The members of an object as JSON text.
 #[derive(Default)]
-struct Line {
+struct JsonLineBuilder {
     id: String,
     properties: String,
     vector: String,
@@ -399,19 +407,19 @@ struct Line {
     times: String,
 }
 
-impl Line {
-    fn add_row(&mut self, roles: &[ColumnRole], columns: &[Cells], row: usize) -> Result<()> {
+impl JsonLineBuilder {
+    fn add_row(&mut self, roles: &[ColumnRole], columns: &[TableColumn], row: usize) -> Result<()> {
         for (role, column) in roles.iter().zip(columns) {
             if column.values.is_null(row) {
                 continue;
             }
-            let added = self.add(role, column, row);
+            let added = self.add_cell(role, column, row);
             added.map_err(|error| error.within(format_args!("row {row}, {role}")))?;
         }
         Ok(())
     }
 
-    fn add(&mut self, role: &ColumnRole, cells: &Cells, row: usize) -> Result<()> {
+    fn add_cell(&mut self, role: &ColumnRole, cells: &TableColumn, row: usize) -> Result<()> {
         let column = &cells.values;
         // JSON text may be stored as text or as bytes, like an id.
         let text = || {
@@ -424,8 +432,8 @@ impl Line {
             ColumnRole::Property(name) | ColumnRole::Cell(name) => {
                 let mut json = String::new();
                 match role {
-                    ColumnRole::Cell(_) => cells.write(row, &mut json),
-                    _ => write_value(column, row, &mut json)?,
+                    ColumnRole::Cell(_) => cells.write_cell_as_json(row, &mut json),
+                    _ => write_value_as_json(column, row, &mut json)?,
                 }
                 if json != "null" {
                     push_member(&mut self.properties, name, &json);
@@ -433,7 +441,7 @@ impl Line {
             }
             ColumnRole::Time(name) => {
                 let mut json = String::new();
-                write_value(column, row, &mut json)?;
+                write_value_as_json(column, row, &mut json)?;
                 self.times.push_str(&format!(",\"{name}\":{json}"));
             }
             ColumnRole::Properties => {
@@ -523,7 +531,9 @@ impl Read for ChunkStream {
         let count = usize::try_from(left).map_or(buffer.len(), |left| left.min(buffer.len()));
         self.input
             .read_exact_at(&mut buffer[..count], self.offset)
-            .map_err(|error| std::io::Error::other(self.kept_error.keep(error)))?;
+            .map_err(|error| {
+                std::io::Error::other(self.kept_error.store_and_return_message(error))
+            })?;
         self.offset += count as u64;
         Ok(count)
     }
@@ -555,7 +565,7 @@ impl ChunkReader for InputChunkReader {
         }
         let mut bytes = vec![0; length];
         let outcome = self.0.read_exact_at(&mut bytes, start);
-        outcome.map_err(|error| ParquetError::General(self.1.keep(error)))?;
+        outcome.map_err(|error| ParquetError::General(self.1.store_and_return_message(error)))?;
         Ok(bytes.into())
     }
 }

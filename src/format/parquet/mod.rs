@@ -34,10 +34,10 @@ mod tests;
 mod vector_pages;
 mod write;
 
-pub(crate) use cells::TaggedValue;
+pub(crate) use cells::NonJsonValue;
 pub use columns::Columns;
 pub use foreign::{ColumnNames, ForeignReader, Input};
-pub(crate) use own_names::{ArchiveColumn, ArchiveColumnNames};
+pub(crate) use own_names::{ArchiveColumnRecognizer, SpecialArchiveColumn};
 pub use read::{PartReader, Rows};
 pub use write::PartWriter;
 

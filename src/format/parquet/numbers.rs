@@ -36,7 +36,7 @@ impl NumberStyle {
 
     /// Parses a number if this style would write it with the same text. The first number that shows a difference
     /// selects the style.
-    pub(super) fn read(&mut self, token: &str) -> Option<f64> {
+    pub(super) fn parse_number_and_detect_style(&mut self, token: &str) -> Option<f64> {
         let number: f64 = token
             .parse()
             .ok()
@@ -93,13 +93,13 @@ impl Write for ComparingWriter<'_> {
 }
 
 /// Parses an integer that is written as plain digits.
-pub(super) fn read_int(token: &str) -> Option<i64> {
+pub(super) fn parse_int_if_round_trips(token: &str) -> Option<i64> {
     let number = token.parse().ok()?;
     (itoa::Buffer::new().format(number) == token).then_some(number)
 }
 
 /// The nanoseconds since 1970, for a date in UTC with `Z` and without superfluous digits.
-pub(super) fn read_date(text: &str) -> Option<i64> {
+pub(super) fn parse_date_if_round_trips(text: &str) -> Option<i64> {
     if !text.ends_with('Z') {
         return None;
     }
@@ -146,13 +146,17 @@ mod tests {
     #[test]
     fn the_first_number_that_shows_the_style_selects_it() {
         let mut style = NumberStyle::default();
-        assert_eq!(style.read("0.5"), Some(0.5));
+        assert_eq!(style.parse_number_and_detect_style("0.5"), Some(0.5));
         assert_eq!(style, NumberStyle::Open);
-        assert_eq!(style.read("1"), Some(1.0));
-        assert_eq!(style.read("2.0"), None);
-        assert_eq!(style.read("2"), Some(2.0));
+        assert_eq!(style.parse_number_and_detect_style("1"), Some(1.0));
+        assert_eq!(style.parse_number_and_detect_style("2.0"), None);
+        assert_eq!(style.parse_number_and_detect_style("2"), Some(2.0));
         for nonsense in ["", "1.50", "+1", "01", "1e5", "nan", "inf", "1e999", " 1"] {
-            assert_eq!(style.read(nonsense), None, "{nonsense}");
+            assert_eq!(
+                style.parse_number_and_detect_style(nonsense),
+                None,
+                "{nonsense}"
+            );
         }
     }
 
@@ -166,7 +170,7 @@ mod tests {
             "2262-04-11T23:47:16.854775807Z",
         ] {
             let mut written = String::new();
-            write_date(read_date(text).expect(text), &mut written);
+            write_date(parse_date_if_round_trips(text).expect(text), &mut written);
             assert_eq!(written, text);
         }
         for text in [
@@ -182,7 +186,7 @@ mod tests {
             "Z",
             "",
         ] {
-            assert_eq!(read_date(text), None, "{text}");
+            assert_eq!(parse_date_if_round_trips(text), None, "{text}");
         }
     }
 }

@@ -7,7 +7,7 @@ use super::{
 
 /// What a column of an archive holds, if its name is not that of a property, the id, the tenant or the vector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ArchiveColumn<'a> {
+pub(crate) enum SpecialArchiveColumn<'a> {
     Created,
     Updated,
     Extra,
@@ -19,22 +19,24 @@ pub(crate) enum ArchiveColumn<'a> {
 /// Tells from a table's column names whether it comes from an archive, and which properties are named like a fixed
 /// column. The default is a table that does not come from an archive.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ArchiveColumnNames {
+pub(crate) struct ArchiveColumnRecognizer {
     pub is_ours: bool,
     /// For each fixed column, whether the table has a separate column for a property with the same name.
     has_namesake: [bool; FIXED_COLUMNS.len()],
 }
 
-impl ArchiveColumnNames {
-    pub fn of<'a>(names: impl Iterator<Item = &'a str>) -> Self {
-        let mut found = ArchiveColumnNames::default();
+impl ArchiveColumnRecognizer {
+    pub fn from_column_names<'a>(names: impl Iterator<Item = &'a str>) -> Self {
+        let mut found = ArchiveColumnRecognizer::default();
         let mut fixed = 0;
         for name in names {
             fixed +=
                 usize::from([ID_COLUMN, CREATION_TIME_COLUMN, UPDATE_TIME_COLUMN].contains(&name));
             let column = parse_prefixed_column(name);
             found.is_ours |= column.is_some() || fixed == 3;
-            if let Some(ArchiveColumn::Property(name) | ArchiveColumn::Exact(name)) = column {
+            if let Some(SpecialArchiveColumn::Property(name) | SpecialArchiveColumn::Exact(name)) =
+                column
+            {
                 for (fixed, has_namesake) in FIXED_COLUMNS.iter().zip(&mut found.has_namesake) {
                     *has_namesake |= fixed.eq_ignore_ascii_case(name);
                 }
@@ -44,30 +46,30 @@ impl ArchiveColumnNames {
     }
 
     /// True if `name` is a fixed column, such as `id`, and a property with the same name has a separate column.
-    pub fn has_namesake(self, name: &str) -> bool {
+    pub fn fixed_column_clashes_with_property(self, name: &str) -> bool {
         FIXED_COLUMNS
             .iter()
             .zip(self.has_namesake)
             .any(|(fixed, has_namesake)| has_namesake && *fixed == name)
     }
 
-    pub fn column(self, name: &str) -> Option<ArchiveColumn<'_>> {
+    pub fn classify_column(self, name: &str) -> Option<SpecialArchiveColumn<'_>> {
         match name {
             _ if !self.is_ours => None,
-            CREATION_TIME_COLUMN => Some(ArchiveColumn::Created),
-            UPDATE_TIME_COLUMN => Some(ArchiveColumn::Updated),
-            UNDECLARED_VALUES_COLUMN => Some(ArchiveColumn::Extra),
+            CREATION_TIME_COLUMN => Some(SpecialArchiveColumn::Created),
+            UPDATE_TIME_COLUMN => Some(SpecialArchiveColumn::Updated),
+            UNDECLARED_VALUES_COLUMN => Some(SpecialArchiveColumn::Extra),
             name => parse_prefixed_column(name),
         }
     }
 }
 
-fn parse_prefixed_column(name: &str) -> Option<ArchiveColumn<'_>> {
+fn parse_prefixed_column(name: &str) -> Option<SpecialArchiveColumn<'_>> {
     let after = |prefix| name.strip_prefix(prefix).filter(|rest| !rest.is_empty());
     after(PROPERTY_PREFIX)
-        .map(ArchiveColumn::Property)
-        .or_else(|| after(EXACT_JSON_PREFIX).map(ArchiveColumn::Exact))
-        .or_else(|| after(NAMED_VECTOR_PREFIX).map(ArchiveColumn::Vector))
+        .map(SpecialArchiveColumn::Property)
+        .or_else(|| after(EXACT_JSON_PREFIX).map(SpecialArchiveColumn::Exact))
+        .or_else(|| after(NAMED_VECTOR_PREFIX).map(SpecialArchiveColumn::Vector))
 }
 
 #[cfg(test)]
@@ -83,8 +85,8 @@ mod tests {
             ("creation_time exact:a", true),
         ] {
             assert_eq!(
-                ArchiveColumnNames::of(names.split(' '))
-                    .column(CREATION_TIME_COLUMN)
+                ArchiveColumnRecognizer::from_column_names(names.split(' '))
+                    .classify_column(CREATION_TIME_COLUMN)
                     .is_some(),
                 is_ours,
                 "{names}"

@@ -33,12 +33,12 @@ pub(super) struct ReadErrorSlot(Arc<Mutex<Option<Error>>>);
 
 impl ReadErrorSlot {
     /// Keeps the error, and returns its text for the decoder.
-    pub fn keep(&self, error: Error) -> String {
+    pub fn store_and_return_message(&self, error: Error) -> String {
         self.0.lock().insert(error).to_string()
     }
 
     /// The kept error, or else the `error` of the decoder.
-    pub fn explain(&self, error: Error) -> Error {
+    pub fn take_stored_error_or(&self, error: Error) -> Error {
         self.0.lock().take().unwrap_or(error)
     }
 }
@@ -61,7 +61,7 @@ impl<R: ChunkReader> ChunkReader for PageSizeGuard<R> {
             .by_ref()
             .take(HEADER_PREFIX_BYTES)
             .read_to_end(&mut header)?;
-        match claimed_sizes(&header) {
+        match page_size_and_dictionary_count(&header) {
             (Some(size), Some(values)) if values > size => Err(ParquetError::General(format!(
                 "a page of {size} bytes claims to hold {values} values"
             ))),
@@ -70,7 +70,8 @@ impl<R: ChunkReader> ChunkReader for PageSizeGuard<R> {
                     "a page holds {size} bytes; the limit is {} MiB",
                     MAX_PAGE_BYTES >> 20
                 );
-                self.1.keep(Error::new(Kind::Incompatible, message));
+                self.1
+                    .store_and_return_message(Error::new(Kind::Incompatible, message));
                 Err(ParquetError::General(format!(
                     "a page claims to hold {size} bytes, more than any page has"
                 )))
@@ -129,7 +130,7 @@ pub(super) fn push_varint(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// What the header of a page says: its size once it is decoded, and the number of values if it is a dictionary.
-fn claimed_sizes(header: &[u8]) -> (Option<i64>, Option<i64>) {
+fn page_size_and_dictionary_count(header: &[u8]) -> (Option<i64>, Option<i64>) {
     const SIZE: i64 = 2;
     const DICTIONARY: i64 = 7;
     const VALUES: i64 = 1;
@@ -158,7 +159,7 @@ fn is_schema_too_deep(footer: &[u8]) -> Option<bool> {
             return Some(true);
         }
         while missing.pop_if(|left| *left == 0).is_some() {}
-        rest = skip_value(THRIFT_STRUCT_TYPE, rest, 0)?;
+        rest = skip_thrift_value(THRIFT_STRUCT_TYPE, rest, 0)?;
     }
     Some(false)
 }
@@ -173,17 +174,17 @@ fn thrift_integer_field(fields: &[u8], wanted: i64) -> Option<i64> {
 fn find_thrift_field(mut fields: &[u8], wanted: i64) -> Option<&[u8]> {
     let mut id = 0;
     loop {
-        let (kind, value) = next_field(fields, &mut id)?;
+        let (kind, value) = read_thrift_field_header(fields, &mut id)?;
         if id == wanted {
             return Some(value);
         }
-        fields = skip_value(kind, value, 0)?;
+        fields = skip_thrift_value(kind, value, 0)?;
     }
 }
 
 /// Reads a Thrift field header. Returns the field's type, which is 0 at the end of a struct, and the remaining bytes.
 /// Updates `id` from the previous field's id to this field's.
-fn next_field<'a>(fields: &'a [u8], id: &mut i64) -> Option<(u8, &'a [u8])> {
+fn read_thrift_field_header<'a>(fields: &'a [u8], id: &mut i64) -> Option<(u8, &'a [u8])> {
     let (first, mut rest) = fields.split_first()?;
     match first {
         0 => {}
@@ -194,7 +195,7 @@ fn next_field<'a>(fields: &'a [u8], id: &mut i64) -> Option<(u8, &'a [u8])> {
 }
 
 /// Skips a value of a type that occurs in headers and schemas.
-fn skip_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
+fn skip_thrift_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
     match kind {
         // Booleans, a byte, integers, and bytes with their length.
         1 | 2 => Some(bytes),
@@ -202,9 +203,9 @@ fn skip_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
         4..=6 => varint(bytes).map(|(_, rest)| rest),
         8 => varint(bytes).and_then(|(length, rest)| rest.get(length as usize..)),
         THRIFT_STRUCT_TYPE if depth < MAX_SCHEMA_DEPTH => loop {
-            match next_field(bytes, &mut 0)? {
+            match read_thrift_field_header(bytes, &mut 0)? {
                 (0, rest) => return Some(rest),
-                (kind, value) => bytes = skip_value(kind, value, depth + 1)?,
+                (kind, value) => bytes = skip_thrift_value(kind, value, depth + 1)?,
             }
         },
         _ => None,
@@ -238,7 +239,7 @@ mod tests {
     use crate::format::parquet::{ColumnNames, ForeignReader};
 
     fn decoded_size(header: &[u8]) -> Option<i64> {
-        claimed_sizes(header).0
+        page_size_and_dictionary_count(header).0
     }
 
     /// A file of one page, which says that it has two gigabytes.
@@ -281,7 +282,7 @@ mod tests {
         let mut file = writer.into_inner().unwrap();
         assert_eq!(file[10..13], [0x4c, 0x15, 2], "a dictionary of one value");
         file.splice(12..13, [0xfe, 0xff, 0xff, 0xff, 0x0f]);
-        let mut reader = ForeignReader::open_table(Bytes::from(file)).unwrap();
+        let mut reader = ForeignReader::open_as_flat_table(Bytes::from(file)).unwrap();
         let error = reader.next_line().unwrap_err();
         assert!(error.message().contains("2147483647 values"), "{error}");
     }
@@ -295,7 +296,7 @@ mod tests {
             push_varint(&mut footer, levels as u64 + 1);
             footer.extend([&group.repeat(levels)[..], leaf, b"\x16\0\x19\x0c\0"].concat());
             let length = (footer.len() as u32).to_le_bytes();
-            ForeignReader::open_table(Bytes::from(
+            ForeignReader::open_as_flat_table(Bytes::from(
                 [&b"PAR1"[..], &footer, &length, b"PAR1"].concat(),
             ))
         };

@@ -37,15 +37,15 @@ const BATCH_BYTES: u64 = 128 << 10;
 
 /// The size of the largest part whose vectors are read as slices, in bytes. The vectors of larger parts are copied,
 /// because a slice keeps the whole part in memory.
-const MAX_SLICED_PART_BYTES: usize = 8 << 20;
+const MAX_ZERO_COPY_PART_BYTES: usize = 8 << 20;
 
 /// Reads the objects of one part in order.
 pub struct PartReader {
     batches: ParquetRecordBatchReader,
     /// The columns that `batches` leaves out.
-    sliced: Vec<SlicedColumn>,
+    sliced: Vec<ZeroCopyVectorColumn>,
     numbers: NumberStyle,
-    current: Option<(Arc<Batch>, usize)>,
+    current: Option<(Arc<DecodedObjectBatch>, usize)>,
 }
 
 impl PartReader {
@@ -62,7 +62,11 @@ impl PartReader {
         let count =
             u64::try_from(metadata.file_metadata().num_rows()).map_err(damaged_parquet_error)?;
         let sliced = catch_decoder_panic(|| {
-            Ok::<_, Error>(SlicedColumn::all(&part, &metadata, file.schema()))
+            Ok::<_, Error>(ZeroCopyVectorColumn::find_all_in_part(
+                &part,
+                &metadata,
+                file.schema(),
+            ))
         })?;
         let decoded = (0..file.parquet_schema().num_columns())
             .filter(|leaf| sliced.iter().all(|column| column.leaf != *leaf));
@@ -86,14 +90,14 @@ impl PartReader {
     pub fn take(&mut self, objects: usize, bytes: usize) -> Result<Rows> {
         let mut rows = Rows::default();
         while rows.is_empty() || rows.len() < objects && rows.bytes() < bytes {
-            let Some((batch, start)) = self.current()? else {
+            let Some((batch, start)) = self.current_or_next_batch()? else {
                 break;
             };
             let by_bytes = bytes.saturating_sub(rows.bytes()).div_ceil(batch.row_bytes);
             let wanted = objects.saturating_sub(rows.len()).min(by_bytes).max(1);
             let end = batch.keys.len().min(start.saturating_add(wanted));
             rows.push(batch.clone(), start..end);
-            self.go_to(batch, end);
+            self.set_position_in_batch(batch, end);
         }
         Ok(rows)
     }
@@ -101,29 +105,29 @@ impl PartReader {
     /// Skips the next `count` objects, or all that are left.
     pub fn skip(&mut self, mut count: u64) -> Result<()> {
         while count > 0
-            && let Some((batch, start)) = self.current()?
+            && let Some((batch, start)) = self.current_or_next_batch()?
         {
             let left = batch.keys.len() - start;
             let passed = usize::try_from(count).map_or(left, |count| count.min(left));
             count -= passed as u64;
-            self.go_to(batch, start + passed);
+            self.set_position_in_batch(batch, start + passed);
         }
         Ok(())
     }
 
-    fn go_to(&mut self, batch: Arc<Batch>, place: usize) {
+    fn set_position_in_batch(&mut self, batch: Arc<DecodedObjectBatch>, place: usize) {
         self.current = (place < batch.keys.len()).then_some((batch, place));
     }
 
     /// The current batch and the position in it; `None` at the end of the part.
-    fn current(&mut self) -> Result<Option<(Arc<Batch>, usize)>> {
+    fn current_or_next_batch(&mut self) -> Result<Option<(Arc<DecodedObjectBatch>, usize)>> {
         while self.current.is_none() {
             let batches = &mut self.batches;
             let Some(batch) = catch_decoder_panic(|| batches.next().transpose())? else {
                 return Ok(None);
             };
             if batch.num_rows() > 0 {
-                let batch = Batch::read(&batch, &mut self.sliced, self.numbers)?;
+                let batch = DecodedObjectBatch::read(&batch, &mut self.sliced, self.numbers)?;
                 self.current = Some((Arc::new(batch), 0));
             }
         }
@@ -132,7 +136,7 @@ impl PartReader {
 }
 
 /// A vector column that is read as slices of the part's bytes, without decoding or copying.
-struct SlicedColumn {
+struct ZeroCopyVectorColumn {
     leaf: usize,
     /// The name of the vector.
     name: Option<String>,
@@ -140,9 +144,9 @@ struct SlicedColumn {
     vectors: std::vec::IntoIter<Bytes>,
 }
 
-impl SlicedColumn {
-    fn all(part: &Bytes, metadata: &ParquetMetaData, schema: &Schema) -> Vec<Self> {
-        if part.len() > MAX_SLICED_PART_BYTES {
+impl ZeroCopyVectorColumn {
+    fn find_all_in_part(part: &Bytes, metadata: &ParquetMetaData, schema: &Schema) -> Vec<Self> {
+        if part.len() > MAX_ZERO_COPY_PART_BYTES {
             return Vec::new();
         }
         let leaves = metadata.file_metadata().schema_descr();
@@ -158,7 +162,7 @@ impl SlicedColumn {
                 other => Some(other.strip_prefix(NAMED_VECTOR_PREFIX)?.to_owned()),
             };
             let vectors = slice_vectors(part, metadata, leaf)?.into_iter();
-            Some(SlicedColumn {
+            Some(ZeroCopyVectorColumn {
                 leaf,
                 name,
                 vectors,
@@ -181,20 +185,22 @@ fn bytes_in(vectors: &[Bytes]) -> usize {
 }
 
 /// One vector column of a batch.
-enum Vectors {
+enum BatchVectorColumn {
     Sliced(Vec<Bytes>),
     Decoded(Box<VectorReader>),
 }
 
-impl Vectors {
+impl BatchVectorColumn {
     fn decoded(column: &ArrayRef) -> Result<Self> {
-        Ok(Vectors::Decoded(Box::new(VectorReader::of(column)?)))
+        Ok(BatchVectorColumn::Decoded(Box::new(VectorReader::of(
+            column,
+        )?)))
     }
 
     fn vector(&self, row: usize) -> Result<Option<Vector<'_>>> {
         match self {
-            Vectors::Sliced(vectors) => Ok(Some(Vector::Single(&vectors[row]))),
-            Vectors::Decoded(vectors) => vectors.vector(row),
+            BatchVectorColumn::Sliced(vectors) => Ok(Some(Vector::Single(&vectors[row]))),
+            BatchVectorColumn::Decoded(vectors) => vectors.vector(row),
         }
     }
 }
@@ -219,7 +225,8 @@ pub(super) fn rows_per_batch(metadata: &ParquetMetaData, count: u64, skipped: us
     (BATCH_BYTES / average).clamp(1, 8192) as usize
 }
 
-/// Reads the metadata that the [`PartWriter`](super::PartWriter) stored in the file.
+/// Reads the number style that the [`PartWriter`](super::PartWriter) stored in the file metadata. Fails if the file has
+/// another version of the column layout.
 fn read_number_style(metadata: &ParquetMetaData) -> Result<NumberStyle> {
     #[derive(Deserialize)]
     struct Wire {
@@ -246,23 +253,23 @@ fn read_number_style(metadata: &ParquetMetaData) -> Result<NumberStyle> {
 }
 
 /// Objects that were decoded together.
-struct Batch {
+struct DecodedObjectBatch {
     keys: Vec<Key>,
     created: TimestampMillisecondArray,
     updated: TimestampMillisecondArray,
     /// The property columns, sorted by name.
     properties: Vec<(String, PropertyReader)>,
     /// The vector columns, sorted by name, the unnamed vector first.
-    vectors: Vec<(Option<String>, Vectors)>,
+    vectors: Vec<(Option<String>, BatchVectorColumn)>,
     extra: StringArray,
     numbers: NumberStyle,
     row_bytes: usize,
 }
 
-impl Batch {
+impl DecodedObjectBatch {
     fn read(
         batch: &RecordBatch,
-        sliced: &mut [SlicedColumn],
+        sliced: &mut [ZeroCopyVectorColumn],
         numbers: NumberStyle,
     ) -> Result<Self> {
         let column = |name: &str| {
@@ -275,9 +282,9 @@ impl Batch {
         for (field, values) in schema.fields().iter().zip(batch.columns()) {
             let name = field.name().as_str();
             if name == VECTOR_COLUMN {
-                vectors.push((None, Vectors::decoded(values)?));
+                vectors.push((None, BatchVectorColumn::decoded(values)?));
             } else if let Some(name) = name.strip_prefix(NAMED_VECTOR_PREFIX) {
-                vectors.push((Some(name.to_owned()), Vectors::decoded(values)?));
+                vectors.push((Some(name.to_owned()), BatchVectorColumn::decoded(values)?));
             } else if !FIXED_COLUMNS.contains(&name) && !name.starts_with(EXACT_JSON_PREFIX) {
                 let name = name.strip_prefix(PROPERTY_PREFIX).unwrap_or(name);
                 let exact = batch.column_by_name(&format!("{EXACT_JSON_PREFIX}{name}"));
@@ -288,11 +295,11 @@ impl Batch {
         for column in sliced {
             let slices = column.take(batch.num_rows())?;
             bytes += bytes_in(&slices);
-            vectors.push((column.name.clone(), Vectors::Sliced(slices)));
+            vectors.push((column.name.clone(), BatchVectorColumn::Sliced(slices)));
         }
         properties.sort_by(|one, two| one.0.cmp(&two.0));
         vectors.sort_by(|one, two| one.0.cmp(&two.0));
-        Ok(Batch {
+        Ok(DecodedObjectBatch {
             keys: keys(
                 &text_column(column(ID_COLUMN)?)?,
                 &text_column(column(TENANT_COLUMN)?)?,
@@ -382,13 +389,13 @@ fn keys(ids: &StringArray, tenants: &StringArray) -> Result<Vec<Key>> {
 /// Consecutive objects; cheap to clone.
 #[derive(Clone, Default)]
 pub struct Rows {
-    runs: Vec<(Arc<Batch>, Range<usize>)>,
+    runs: Vec<(Arc<DecodedObjectBatch>, Range<usize>)>,
     count: usize,
     bytes: usize,
 }
 
 impl Rows {
-    fn push(&mut self, batch: Arc<Batch>, range: Range<usize>) {
+    fn push(&mut self, batch: Arc<DecodedObjectBatch>, range: Range<usize>) {
         self.count += range.len();
         self.bytes += range.len() * batch.row_bytes;
         self.runs.push((batch, range));

@@ -13,14 +13,14 @@ use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer
 use arrow_schema::{DataType, TimeUnit};
 use base64_simd::STANDARD;
 
-use super::numbers::{NumberStyle, read_date, read_int};
+use super::numbers::{NumberStyle, parse_date_if_round_trips, parse_int_if_round_trips};
 use super::write_error;
 use crate::error::Result;
 use crate::model;
 
 /// The type of a value, or of the elements of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scalar {
+pub(super) enum ScalarType {
     Int,
     Number,
     Boolean,
@@ -31,30 +31,30 @@ pub(super) enum Scalar {
 
 pub(super) const UTC: &str = "UTC";
 
-impl Scalar {
+impl ScalarType {
     /// The type for a property; `None` if its values can only be stored as JSON.
     pub(super) fn of(data_type: &model::DataType) -> Option<Self> {
         Some(match data_type {
-            model::DataType::Int => Scalar::Int,
-            model::DataType::Number => Scalar::Number,
-            model::DataType::Boolean => Scalar::Boolean,
+            model::DataType::Int => ScalarType::Int,
+            model::DataType::Number => ScalarType::Number,
+            model::DataType::Boolean => ScalarType::Boolean,
             model::DataType::Text | model::DataType::Uuid | model::DataType::BlobHash => {
-                Scalar::Text
+                ScalarType::Text
             }
-            model::DataType::Date => Scalar::Date,
-            model::DataType::Blob => Scalar::Blob,
+            model::DataType::Date => ScalarType::Date,
+            model::DataType::Blob => ScalarType::Blob,
             _ => return None,
         })
     }
 
     pub(super) fn arrow(self) -> DataType {
         match self {
-            Scalar::Int => DataType::Int64,
-            Scalar::Number => DataType::Float64,
-            Scalar::Boolean => DataType::Boolean,
-            Scalar::Text => DataType::Utf8,
-            Scalar::Date => DataType::Timestamp(TimeUnit::Nanosecond, Some(UTC.into())),
-            Scalar::Blob => DataType::Binary,
+            ScalarType::Int => DataType::Int64,
+            ScalarType::Number => DataType::Float64,
+            ScalarType::Boolean => DataType::Boolean,
+            ScalarType::Text => DataType::Utf8,
+            ScalarType::Date => DataType::Timestamp(TimeUnit::Nanosecond, Some(UTC.into())),
+            ScalarType::Blob => DataType::Binary,
         }
     }
 }
@@ -77,7 +77,7 @@ impl ByteStrings {
         self.bytes.truncate(self.ends.last().copied().unwrap_or(0));
     }
 
-    /// Returns the offsets and the bytes, and leaves an empty buffer with the same capacity.
+    /// Returns the offsets and the bytes, and leaves an empty buffer with room for as many.
     fn take(&mut self) -> Result<(OffsetBuffer<i32>, Buffer)> {
         let ends = take_and_reserve(&mut self.ends);
         Ok((
@@ -93,7 +93,7 @@ impl ByteStrings {
     }
 }
 
-/// Takes the values and leaves an empty vector with the same capacity, because the next chunk has about the same
+/// Takes the values and leaves an empty vector with room for as many, because the next chunk has about the same
 /// size.
 pub(super) fn take_and_reserve<T>(values: &mut Vec<T>) -> Vec<T> {
     let room = Vec::with_capacity(values.len());
@@ -110,7 +110,7 @@ pub(super) fn offsets(ends: &[usize]) -> Result<OffsetBuffer<i32>> {
 }
 
 /// Consecutive values of one type.
-pub(super) enum Scalars {
+pub(super) enum ScalarArrayBuilder {
     Int(Vec<i64>),
     Number(Vec<f64>),
     Boolean(Vec<bool>),
@@ -119,61 +119,77 @@ pub(super) enum Scalars {
     Blob(ByteStrings),
 }
 
-impl Scalars {
-    pub(super) fn new(scalar: Scalar) -> Self {
+impl ScalarArrayBuilder {
+    pub(super) fn new(scalar: ScalarType) -> Self {
         match scalar {
-            Scalar::Int => Scalars::Int(Vec::new()),
-            Scalar::Number => Scalars::Number(Vec::new()),
-            Scalar::Boolean => Scalars::Boolean(Vec::new()),
-            Scalar::Text => Scalars::Text(ByteStrings::default()),
-            Scalar::Date => Scalars::Date(Vec::new()),
-            Scalar::Blob => Scalars::Blob(ByteStrings::default()),
+            ScalarType::Int => ScalarArrayBuilder::Int(Vec::new()),
+            ScalarType::Number => ScalarArrayBuilder::Number(Vec::new()),
+            ScalarType::Boolean => ScalarArrayBuilder::Boolean(Vec::new()),
+            ScalarType::Text => ScalarArrayBuilder::Text(ByteStrings::default()),
+            ScalarType::Date => ScalarArrayBuilder::Date(Vec::new()),
+            ScalarType::Blob => ScalarArrayBuilder::Blob(ByteStrings::default()),
         }
     }
 
     pub(super) fn len(&self) -> usize {
         match self {
-            Scalars::Int(values) | Scalars::Date(values) => values.len(),
-            Scalars::Number(values) => values.len(),
-            Scalars::Boolean(values) => values.len(),
-            Scalars::Text(pieces) | Scalars::Blob(pieces) => pieces.ends.len(),
+            ScalarArrayBuilder::Int(values) | ScalarArrayBuilder::Date(values) => values.len(),
+            ScalarArrayBuilder::Number(values) => values.len(),
+            ScalarArrayBuilder::Boolean(values) => values.len(),
+            ScalarArrayBuilder::Text(pieces) | ScalarArrayBuilder::Blob(pieces) => {
+                pieces.ends.len()
+            }
         }
     }
 
     pub(super) fn truncate(&mut self, length: usize) {
         match self {
-            Scalars::Int(values) | Scalars::Date(values) => values.truncate(length),
-            Scalars::Number(values) => values.truncate(length),
-            Scalars::Boolean(values) => values.truncate(length),
-            Scalars::Text(pieces) | Scalars::Blob(pieces) => pieces.truncate(length),
+            ScalarArrayBuilder::Int(values) | ScalarArrayBuilder::Date(values) => {
+                values.truncate(length)
+            }
+            ScalarArrayBuilder::Number(values) => values.truncate(length),
+            ScalarArrayBuilder::Boolean(values) => values.truncate(length),
+            ScalarArrayBuilder::Text(pieces) | ScalarArrayBuilder::Blob(pieces) => {
+                pieces.truncate(length)
+            }
         }
     }
 
     /// Adds a placeholder for a null row.
     pub(super) fn push_placeholder(&mut self) {
         match self {
-            Scalars::Int(values) | Scalars::Date(values) => values.push(0),
-            Scalars::Number(values) => values.push(0.0),
-            Scalars::Boolean(values) => values.push(false),
-            Scalars::Text(pieces) | Scalars::Blob(pieces) => pieces.push(b""),
+            ScalarArrayBuilder::Int(values) | ScalarArrayBuilder::Date(values) => values.push(0),
+            ScalarArrayBuilder::Number(values) => values.push(0.0),
+            ScalarArrayBuilder::Boolean(values) => values.push(false),
+            ScalarArrayBuilder::Text(pieces) | ScalarArrayBuilder::Blob(pieces) => pieces.push(b""),
         }
     }
 
     /// Parses the value at the start of the JSON text and returns the rest of the text. `None` if the value has
     /// another type or would be written back differently; nothing is stored then.
-    pub(super) fn take<'a>(&mut self, json: &'a str, numbers: &mut NumberStyle) -> Option<&'a str> {
+    pub(super) fn parse_and_push_first_value<'a>(
+        &mut self,
+        json: &'a str,
+        numbers: &mut NumberStyle,
+    ) -> Option<&'a str> {
         let (token, rest) = split_token(json)?;
         match self {
-            Scalars::Int(values) => values.push(read_int(token)?),
-            Scalars::Number(values) => values.push(numbers.read(token)?),
-            Scalars::Boolean(values) => values.push(match token {
+            ScalarArrayBuilder::Int(values) => values.push(parse_int_if_round_trips(token)?),
+            ScalarArrayBuilder::Number(values) => {
+                values.push(numbers.parse_number_and_detect_style(token)?)
+            }
+            ScalarArrayBuilder::Boolean(values) => values.push(match token {
                 "true" => true,
                 "false" => false,
                 _ => return None,
             }),
-            Scalars::Text(pieces) => push_text(pieces, token)?,
-            Scalars::Date(values) => values.push(read_date(string_without_escapes(token)?)?),
-            Scalars::Blob(pieces) => push_base64(pieces, string_without_escapes(token)?)?,
+            ScalarArrayBuilder::Text(pieces) => push_text_if_round_trips(pieces, token)?,
+            ScalarArrayBuilder::Date(values) => {
+                values.push(parse_date_if_round_trips(string_without_escapes(token)?)?)
+            }
+            ScalarArrayBuilder::Blob(pieces) => {
+                push_decoded_base64(pieces, string_without_escapes(token)?)?
+            }
         }
         Some(rest)
     }
@@ -181,25 +197,25 @@ impl Scalars {
     /// Returns the values as an array and starts again.
     pub(super) fn finish(&mut self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         Ok(match self {
-            Scalars::Int(values) => {
+            ScalarArrayBuilder::Int(values) => {
                 let values = take_and_reserve(values).into();
                 Arc::new(Int64Array::new(values, nulls))
             }
-            Scalars::Number(values) => {
+            ScalarArrayBuilder::Number(values) => {
                 let values = take_and_reserve(values).into();
                 Arc::new(Float64Array::new(values, nulls))
             }
-            Scalars::Boolean(values) => {
+            ScalarArrayBuilder::Boolean(values) => {
                 let values = BooleanBuffer::from(take_and_reserve(values));
                 Arc::new(BooleanArray::new(values, nulls))
             }
-            Scalars::Date(values) => {
+            ScalarArrayBuilder::Date(values) => {
                 let values = take_and_reserve(values).into();
                 let dates = TimestampNanosecondArray::new(values, nulls);
                 Arc::new(dates.with_timezone(UTC))
             }
-            Scalars::Text(pieces) => pieces.finish_text(nulls)?,
-            Scalars::Blob(pieces) => {
+            ScalarArrayBuilder::Text(pieces) => pieces.finish_text(nulls)?,
+            ScalarArrayBuilder::Blob(pieces) => {
                 let (offsets, bytes) = pieces.take()?;
                 Arc::new(BinaryArray::try_new(offsets, bytes, nulls).map_err(write_error)?)
             }
@@ -211,7 +227,7 @@ impl Scalars {
 fn split_token(json: &str) -> Option<(&str, &str)> {
     let bytes = json.as_bytes();
     let end = match bytes.first()? {
-        b'"' => end_of_text(bytes)?,
+        b'"' => end_of_json_string(bytes)?,
         b'[' | b'{' => return None,
         _ => bytes
             .iter()
@@ -222,7 +238,7 @@ fn split_token(json: &str) -> Option<(&str, &str)> {
 }
 
 /// The offset after the quote that closes the string at the start.
-fn end_of_text(bytes: &[u8]) -> Option<usize> {
+fn end_of_json_string(bytes: &[u8]) -> Option<usize> {
     let mut at = 1;
     loop {
         let found = memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;
@@ -241,7 +257,7 @@ fn string_without_escapes(token: &str) -> Option<&str> {
         .then_some(inner)
 }
 
-fn push_text(pieces: &mut ByteStrings, token: &str) -> Option<()> {
+fn push_text_if_round_trips(pieces: &mut ByteStrings, token: &str) -> Option<()> {
     if let Some(plain) = string_without_escapes(token) {
         pieces.push(plain.as_bytes());
         return Some(());
@@ -251,7 +267,7 @@ fn push_text(pieces: &mut ByteStrings, token: &str) -> Option<()> {
     (written == token).then(|| pieces.push(text.as_bytes()))
 }
 
-fn push_base64(pieces: &mut ByteStrings, text: &str) -> Option<()> {
+fn push_decoded_base64(pieces: &mut ByteStrings, text: &str) -> Option<()> {
     let before = pieces.bytes.len();
     let is_read = STANDARD
         .decode_append(text.as_bytes(), &mut pieces.bytes)

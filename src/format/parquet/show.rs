@@ -17,7 +17,7 @@ use crate::model::write_json_string;
 use crate::pipe::Vector;
 
 /// Values of one type.
-enum Scalars {
+enum ScalarArray {
     Int(Int64Array),
     Number(Float64Array),
     Boolean(BooleanArray),
@@ -26,16 +26,16 @@ enum Scalars {
     Blob(BinaryArray),
 }
 
-impl Scalars {
+impl ScalarArray {
     fn of(array: &ArrayRef) -> Result<Self> {
         Ok(match array.data_type() {
-            DataType::Int64 => Scalars::Int(array.as_primitive::<Int64Type>().clone()),
-            DataType::Float64 => Scalars::Number(array.as_primitive::<Float64Type>().clone()),
-            DataType::Boolean => Scalars::Boolean(array.as_boolean().clone()),
-            DataType::Utf8 => Scalars::Text(array.as_string().clone()),
-            DataType::Binary => Scalars::Blob(array.as_binary().clone()),
+            DataType::Int64 => ScalarArray::Int(array.as_primitive::<Int64Type>().clone()),
+            DataType::Float64 => ScalarArray::Number(array.as_primitive::<Float64Type>().clone()),
+            DataType::Boolean => ScalarArray::Boolean(array.as_boolean().clone()),
+            DataType::Utf8 => ScalarArray::Text(array.as_string().clone()),
+            DataType::Binary => ScalarArray::Blob(array.as_binary().clone()),
             DataType::Timestamp(TimeUnit::Nanosecond, Some(_)) => {
-                Scalars::Date(array.as_primitive::<TimestampNanosecondType>().clone())
+                ScalarArray::Date(array.as_primitive::<TimestampNanosecondType>().clone())
             }
             other => {
                 return Err(damaged_parquet_error(format_args!(
@@ -45,10 +45,17 @@ impl Scalars {
         })
     }
 
-    fn write(&self, index: usize, numbers: NumberStyle, out: &mut String) -> Result<()> {
+    fn write_value_as_json(
+        &self,
+        index: usize,
+        numbers: NumberStyle,
+        out: &mut String,
+    ) -> Result<()> {
         match self {
-            Scalars::Int(values) => out.push_str(itoa::Buffer::new().format(values.value(index))),
-            Scalars::Number(values) => match values.value(index) {
+            ScalarArray::Int(values) => {
+                out.push_str(itoa::Buffer::new().format(values.value(index)))
+            }
+            ScalarArray::Number(values) => match values.value(index) {
                 number if number.is_finite() => numbers.write(number, out),
                 number => {
                     return Err(damaged_parquet_error(format_args!(
@@ -56,16 +63,16 @@ impl Scalars {
                     )));
                 }
             },
-            Scalars::Boolean(values) => {
+            ScalarArray::Boolean(values) => {
                 out.push_str(if values.value(index) { "true" } else { "false" })
             }
-            Scalars::Text(values) => write_json_string(values.value(index), out),
-            Scalars::Date(values) => {
+            ScalarArray::Text(values) => write_json_string(values.value(index), out),
+            ScalarArray::Date(values) => {
                 out.push('"');
                 write_date(values.value(index), out);
                 out.push('"');
             }
-            Scalars::Blob(values) => {
+            ScalarArray::Blob(values) => {
                 out.push('"');
                 STANDARD.encode_append(values.value(index), out);
                 out.push('"');
@@ -83,14 +90,14 @@ pub(super) fn validated_json(json: &str) -> Result<&str> {
 
 /// The values of a property.
 pub(super) struct PropertyReader {
-    values: Values,
+    values: PropertyColumnValues,
     exact: Option<StringArray>,
 }
 
-enum Values {
+enum PropertyColumnValues {
     Json(StringArray),
-    One(Scalars),
-    List(ListArray, Scalars),
+    One(ScalarArray),
+    List(ListArray, ScalarArray),
 }
 
 impl PropertyReader {
@@ -98,16 +105,16 @@ impl PropertyReader {
     /// exists.
     pub(super) fn of(column: &ArrayRef, exact: Option<&ArrayRef>) -> Result<Self> {
         let values = match (column.data_type(), exact) {
-            (DataType::Utf8, None) => Values::Json(column.as_string().clone()),
+            (DataType::Utf8, None) => PropertyColumnValues::Json(column.as_string().clone()),
             (DataType::List(_), _) => {
                 let lists = column.as_list::<i32>();
                 let values = lists.values();
                 if values.null_count() > 0 {
                     return Err(damaged_parquet_error("a list of values has a null in it"));
                 }
-                Values::List(lists.clone(), Scalars::of(values)?)
+                PropertyColumnValues::List(lists.clone(), ScalarArray::of(values)?)
             }
-            _ => Values::One(Scalars::of(column)?),
+            _ => PropertyColumnValues::One(ScalarArray::of(column)?),
         };
         Ok(PropertyReader {
             values,
@@ -127,15 +134,17 @@ impl PropertyReader {
         }
         scratch.clear();
         match &self.values {
-            Values::Json(texts) if texts.is_valid(row) => {
+            PropertyColumnValues::Json(texts) if texts.is_valid(row) => {
                 return validated_json(texts.value(row)).map(Some);
             }
-            Values::One(values) if values.is_valid(row) => values.write(row, numbers, scratch)?,
-            Values::List(lists, values) if lists.is_valid(row) => {
+            PropertyColumnValues::One(values) if values.is_non_null(row) => {
+                values.write_value_as_json(row, numbers, scratch)?
+            }
+            PropertyColumnValues::List(lists, values) if lists.is_valid(row) => {
                 let (start, end) = list_bounds(lists, row);
                 for index in start..end {
                     scratch.push(if index == start { '[' } else { ',' });
-                    values.write(index, numbers, scratch)?;
+                    values.write_value_as_json(index, numbers, scratch)?;
                 }
                 scratch.push_str(if start == end { "[]" } else { "]" });
             }
@@ -145,15 +154,15 @@ impl PropertyReader {
     }
 }
 
-impl Scalars {
-    fn is_valid(&self, row: usize) -> bool {
+impl ScalarArray {
+    fn is_non_null(&self, row: usize) -> bool {
         match self {
-            Scalars::Int(values) => values.is_valid(row),
-            Scalars::Number(values) => values.is_valid(row),
-            Scalars::Boolean(values) => values.is_valid(row),
-            Scalars::Text(values) => values.is_valid(row),
-            Scalars::Date(values) => values.is_valid(row),
-            Scalars::Blob(values) => values.is_valid(row),
+            ScalarArray::Int(values) => values.is_valid(row),
+            ScalarArray::Number(values) => values.is_valid(row),
+            ScalarArray::Boolean(values) => values.is_valid(row),
+            ScalarArray::Text(values) => values.is_valid(row),
+            ScalarArray::Date(values) => values.is_valid(row),
+            ScalarArray::Blob(values) => values.is_valid(row),
         }
     }
 }

@@ -32,14 +32,14 @@ const DEFINITION_LEVEL_NUMBER: u8 = 2;
 
 /// The vectors of one column in the open row group. They become a single page.
 #[derive(Default)]
-pub(super) struct VectorChunk {
+pub(super) struct VectorPageBuilder {
     /// The numbers of all vectors, as little-endian f32.
     numbers: Vec<u8>,
     /// The dimensions of each row up to the last vector; 0 stands for null.
     lengths: Vec<usize>,
 }
 
-impl VectorChunk {
+impl VectorPageBuilder {
     /// Sets the vector of a row of the group; false if the row already has one.
     pub(super) fn set(&mut self, row: usize, vector: &[u8]) -> bool {
         if row < self.lengths.len() {
@@ -52,7 +52,7 @@ impl VectorChunk {
     }
 
     /// Writes the collected vectors as the next column of `group`, which has `rows` rows, and empties this chunk.
-    pub(super) fn move_to(
+    pub(super) fn flush_into_row_group(
         &mut self,
         group: &mut SerializedRowGroupWriter<'_, Vec<u8>>,
         column: ColumnDescPtr,
@@ -153,7 +153,7 @@ fn encode_runs(runs: impl Iterator<Item = (u8, usize)>) -> Vec<u8> {
 
 /// The vector of each row in a leaf column, as slices of the part.
 ///
-/// Returns `None` unless every row has a vector and [`VectorChunk`] would write the same pages. The library then
+/// Returns `None` unless every row has a vector and [`VectorPageBuilder`] would write the same pages. The library then
 /// decodes the column, and reports it if it is damaged.
 pub(super) fn slice_vectors(
     part: &Bytes,
@@ -176,7 +176,7 @@ pub(super) fn slice_vectors(
         for page in SerializedPageReader::new(Arc::new(part.clone()), chunk, rows, None).ok()? {
             let page = page.ok()?;
             bytes += page.buffer().len();
-            vectors.extend(slice_page(&page)?);
+            vectors.extend(split_page_into_vectors(&page)?);
         }
         // The row groups of a forged file could all name the same pages.
         if vectors.len() - before != rows || bytes > part.len() {
@@ -186,7 +186,7 @@ pub(super) fn slice_vectors(
     Some(vectors)
 }
 
-fn slice_page(page: &Page) -> Option<Vec<Bytes>> {
+fn split_page_into_vectors(page: &Page) -> Option<Vec<Bytes>> {
     let Page::DataPage {
         buf: data,
         num_values: entries,

@@ -54,7 +54,7 @@ pub struct PartWriter {
     properties: Vec<PropertyColumn>,
     vectors: Vec<VectorColumn>,
     extra: TextColumn,
-    unknown: ExtraMembers,
+    unknown: UndeclaredValuesWriter,
     scratch: Vec<u8>,
 }
 
@@ -79,18 +79,25 @@ impl PartWriter {
             updated: Vec::new(),
             tenants: TextColumn::default(),
             extra: TextColumn::default(),
-            unknown: ExtraMembers::default(),
+            unknown: UndeclaredValuesWriter::default(),
             scratch: Vec::new(),
         }
     }
 
     /// The approximate size of the part in bytes if it ended now.
     pub fn size(&self) -> usize {
-        self.file.as_ref().map_or(0, FileWriter::closed_size) + self.group_size()
+        self.file
+            .as_ref()
+            .map_or(0, FileWriter::closed_row_groups_bytes)
+            + self.open_row_group_bytes()
     }
 
-    fn group_size(&self) -> usize {
-        self.file.as_ref().map_or(0, FileWriter::group_size) + self.bytes + self.vector_bytes
+    fn open_row_group_bytes(&self) -> usize {
+        self.file
+            .as_ref()
+            .map_or(0, FileWriter::open_row_group_bytes)
+            + self.bytes
+            + self.vector_bytes
     }
 
     /// Completes the file and returns its bytes. It may be called again. A part without objects has the same columns.
@@ -102,7 +109,10 @@ impl PartWriter {
             self.close_group()?;
             let note = json!({"version": COLUMN_LAYOUT_VERSION, "numbers": self.numbers.name()});
             let note = KeyValue::new(FILE_METADATA_KEY.to_owned(), note.to_string());
-            self.stored = self.take_file()?.finish(note).map_err(write_error)?;
+            self.stored = self
+                .take_or_create_file_writer()?
+                .finish(note)
+                .map_err(write_error)?;
         }
         Ok(&self.stored)
     }
@@ -119,7 +129,7 @@ impl PartWriter {
     }
 
     /// The file of this part; a new one if nothing was encoded yet.
-    fn take_file(&mut self) -> Result<FileWriter> {
+    fn take_or_create_file_writer(&mut self) -> Result<FileWriter> {
         if let Some(file) = self.file.take() {
             return Ok(file);
         }
@@ -127,12 +137,13 @@ impl PartWriter {
     }
 
     /// Encodes the collected objects.
-    fn encode(&mut self) -> Result<()> {
+    fn encode_buffered_rows(&mut self) -> Result<()> {
         if self.rows == 0 {
             return Ok(());
         }
-        let mut file = self.take_file()?;
-        file.write(&self.arrays()?).map_err(write_error)?;
+        let mut file = self.take_or_create_file_writer()?;
+        file.write(&self.take_column_arrays()?)
+            .map_err(write_error)?;
         self.rows = 0;
         self.bytes = 0;
         self.file = Some(file);
@@ -144,8 +155,8 @@ impl PartWriter {
         if self.group_rows == 0 {
             return Ok(());
         }
-        self.encode()?;
-        let mut file = self.take_file()?;
+        self.encode_buffered_rows()?;
+        let mut file = self.take_or_create_file_writer()?;
         let vectors = self.vectors.iter_mut().filter_map(VectorColumn::single);
         file.close_group(self.group_rows, vectors)
             .map_err(write_error)?;
@@ -156,7 +167,7 @@ impl PartWriter {
     }
 
     /// The columns in the order of the schema, except plain vectors.
-    fn arrays(&mut self) -> Result<Vec<ArrayRef>> {
+    fn take_column_arrays(&mut self) -> Result<Vec<ArrayRef>> {
         let rows = self.rows;
         let time = |times: &mut Vec<i64>| -> ArrayRef {
             let times = TimestampMillisecondArray::new(take_and_reserve(times).into(), None);
@@ -174,7 +185,11 @@ impl PartWriter {
         for vector in self.vectors.iter_mut().filter_map(VectorColumn::multi) {
             arrays.push(vector.finish(rows)?);
         }
-        for exact in self.properties.iter_mut().filter_map(|one| one.exact()) {
+        for exact in self
+            .properties
+            .iter_mut()
+            .filter_map(|one| one.exact_json_column())
+        {
             arrays.push(exact.finish(rows)?);
         }
         arrays.push(self.extra.finish(rows)?);
@@ -236,16 +251,16 @@ impl Visit for PartWriter {
     fn end(&mut self) -> Result<()> {
         self.check_inside_object()?;
         self.is_inside = false;
-        if let Some(json) = self.unknown.take() {
+        if let Some(json) = self.unknown.take_json_object() {
             self.extra.set(self.rows, &json);
         }
         self.rows += 1;
         self.group_rows += 1;
         self.bytes += ROW_OVERHEAD_BYTES;
         if self.bytes >= ENCODING_CHUNK_BYTES {
-            self.encode()?;
+            self.encode_buffered_rows()?;
         }
-        if self.group_size() >= ROW_GROUP_BYTES {
+        if self.open_row_group_bytes() >= ROW_GROUP_BYTES {
             self.close_group()
         } else {
             Ok(())
@@ -304,13 +319,13 @@ impl PartWriter {
 
 /// The properties and vectors that do not fit into the columns, as members of a JSON object.
 #[derive(Default)]
-struct ExtraMembers {
+struct UndeclaredValuesWriter {
     properties: Vec<u8>,
     vector: Vec<u8>,
     vectors: Vec<u8>,
 }
 
-impl ExtraMembers {
+impl UndeclaredValuesWriter {
     fn add_property(&mut self, name: &str, json: &str) {
         begin_member(&mut self.properties, name);
         self.properties.extend_from_slice(json.as_bytes());
@@ -331,7 +346,7 @@ impl ExtraMembers {
     }
 
     /// The JSON object; `None` if it would be empty.
-    fn take(&mut self) -> Option<Vec<u8>> {
+    fn take_json_object(&mut self) -> Option<Vec<u8>> {
         let mut object = Vec::new();
         let members = [
             ("properties", &mut self.properties, true),

@@ -7,11 +7,14 @@ use base64_simd::STANDARD;
 use serde::{Deserialize, Serialize};
 
 use super::json::{
-    JsonObjectWriter, elements_of, members_of, plain_text, quoted, short_excerpt, vector_refusal,
+    JsonObjectWriter, elements_of, invalid_vector_reason, members_of, quoted, short_excerpt,
+    unquote_if_json_string,
 };
-use super::numbers::{Number, as_server_spells, may_have_thousands_separator};
+use super::numbers::{
+    NumberWithOriginalDigits, format_number_like_server, may_have_thousands_separator,
+};
 use super::{dates, lists, references};
-use crate::format::parquet::TaggedValue;
+use crate::format::parquet::NonJsonValue;
 use crate::model::{CollectionName, DataType, PropertyType};
 
 /// How programs write a missing value. In a property of type `text` these words are text.
@@ -34,7 +37,7 @@ pub(crate) enum VectorType {
 
 /// Where a value comes from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Origin {
+pub(crate) enum ValueOrigin {
     #[default]
     Json,
     /// The export of a server.
@@ -46,16 +49,16 @@ pub(crate) enum Origin {
     Property,
 }
 
-impl Origin {
+impl ValueOrigin {
     pub fn is_table(self) -> bool {
-        matches!(self, Origin::Text(_) | Origin::Parquet)
+        matches!(self, ValueOrigin::Text(_) | ValueOrigin::Parquet)
     }
 }
 
 /// How the values of one object are converted.
 #[derive(Clone, Copy)]
 pub(crate) struct ValueConversion {
-    pub origin: Origin,
+    pub origin: ValueOrigin,
     pub coerce_dates: bool,
     pub vector_type: Option<VectorType>,
     /// True if the object has the form of the server's own, with `properties`.
@@ -65,12 +68,12 @@ pub(crate) struct ValueConversion {
 }
 
 /// The converted value as JSON text, or the reason why it cannot be converted.
-type Converted = Result<String, String>;
+type ConversionResult = Result<String, String>;
 
 impl ValueConversion {
-    fn tagged(self, json: &str) -> Option<TaggedValue> {
-        if self.origin == Origin::Parquet {
-            TaggedValue::parse(json)
+    fn parse_non_json_value(self, json: &str) -> Option<NonJsonValue> {
+        if self.origin == ValueOrigin::Parquet {
+            NonJsonValue::parse(json)
         } else {
             None
         }
@@ -78,19 +81,23 @@ impl ValueConversion {
 
     /// Converts a value to the type of `property`, or to its natural JSON form without a property. `null` means no
     /// value.
-    pub fn property(mut self, json: &str, property: Option<&PropertyType>) -> Converted {
+    pub fn convert_to_property(
+        mut self,
+        json: &str,
+        property: Option<&PropertyType>,
+    ) -> ConversionResult {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
             return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
         }
-        let tagged = self.tagged(json);
+        let tagged = self.parse_non_json_value(json);
         match tagged {
-            Some(TaggedValue::Unreadable(reason)) => return Err(reason),
-            Some(TaggedValue::F32(bytes)) => {
-                return self.property(&float_list(&bytes, 4)?, property);
+            Some(NonJsonValue::Unreadable(reason)) => return Err(reason),
+            Some(NonJsonValue::F32(bytes)) => {
+                return self.convert_to_property(&float_bytes_to_json_list(&bytes, 4)?, property);
             }
-            Some(TaggedValue::F64(bytes)) => {
-                return self.property(&float_list(&bytes, 8)?, property);
+            Some(NonJsonValue::F64(bytes)) => {
+                return self.convert_to_property(&float_bytes_to_json_list(&bytes, 8)?, property);
             }
             _ if json == "null" => return Ok(json.to_owned()),
             _ => {}
@@ -98,21 +105,22 @@ impl ValueConversion {
         let Some(property) = property else {
             return self.convert_untyped(json, tagged);
         };
-        if self.origin == Origin::Property {
-            return self.retyped(json, property);
+        if self.origin == ValueOrigin::Property {
+            return self.convert_to_new_property_type(json, property);
         }
         if !property.is_list {
             return self.convert_single_value(json, property);
         }
-        let text = self.text(json)?;
+        let text = self.convert_to_plain_text(json)?;
         if is_missing(&text) {
             return Ok("null".to_owned());
         }
-        let list = lists::as_json(&text).map_err(|reason| value_error(&text, reason))?;
+        let list =
+            lists::printed_list_to_json(&text).map_err(|reason| value_error(&text, reason))?;
         // A list in a cell has its own separators, whatever those of the table are.
         let inner = match self.origin {
-            Origin::Text(_) => ValueConversion {
-                origin: Origin::Json,
+            ValueOrigin::Text(_) => ValueConversion {
+                origin: ValueOrigin::Json,
                 ..self
             },
             _ => self,
@@ -129,7 +137,7 @@ impl ValueConversion {
 
     /// Converts the value of an existing property to a new type. A single value and a list of one stand for each other.
     /// A text that holds a list in JSON stands for that list.
-    fn retyped(self, json: &str, property: &PropertyType) -> Converted {
+    fn convert_to_new_property_type(self, json: &str, property: &PropertyType) -> ConversionResult {
         let one = |json: &str| {
             let is_of_server = !json.starts_with('"');
             ValueConversion {
@@ -151,7 +159,7 @@ impl ValueConversion {
                 )),
             };
         }
-        let text = plain_text(json);
+        let text = unquote_if_json_string(json);
         let fits =
             |element: &&str| property.data_type != DataType::Text || element.starts_with('"');
         if !json.starts_with('[') && !elements_of(&text).is_ok_and(|all| all.iter().all(fits)) {
@@ -163,39 +171,39 @@ impl ValueConversion {
         })
     }
 
-    fn convert_untyped(self, json: &str, tagged: Option<TaggedValue>) -> Converted {
+    fn convert_untyped(self, json: &str, tagged: Option<NonJsonValue>) -> ConversionResult {
         match tagged {
-            Some(TaggedValue::Bytes(bytes)) => Ok(quoted(&STANDARD.encode_to_string(bytes))),
-            Some(TaggedValue::Day(day)) => Ok(quoted(&format!("{day}T00:00:00Z"))),
-            Some(_) => self.text(json).map(|text| quoted(&text)),
-            None if self.origin != Origin::Parquet => Ok(json.to_owned()),
+            Some(NonJsonValue::Bytes(bytes)) => Ok(quoted(&STANDARD.encode_to_string(bytes))),
+            Some(NonJsonValue::Day(day)) => Ok(quoted(&format!("{day}T00:00:00Z"))),
+            Some(_) => self.convert_to_plain_text(json).map(|text| quoted(&text)),
+            None if self.origin != ValueOrigin::Parquet => Ok(json.to_owned()),
             None if json.starts_with('[') => {
-                convert_elements(json, |element| self.property(element, None))
+                convert_elements(json, |element| self.convert_to_property(element, None))
             }
-            None if json.starts_with('{') => self.object(json, &[]),
+            None if json.starts_with('{') => self.convert_object_members(json, &[]),
             None => Ok(json.to_owned()),
         }
     }
 
     /// The value as text: a string without its quotes, bytes as UTF-8, anything else as it is spelled.
-    pub fn text(self, json: &str) -> Converted {
-        match self.tagged(json) {
-            Some(TaggedValue::Bytes(bytes)) => String::from_utf8(bytes).map_err(|_| {
+    pub fn convert_to_plain_text(self, json: &str) -> ConversionResult {
+        match self.parse_non_json_value(json) {
+            Some(NonJsonValue::Bytes(bytes)) => String::from_utf8(bytes).map_err(|_| {
                 "the bytes are not UTF-8 text; declare the property as `blob`".to_owned()
             }),
-            Some(TaggedValue::Uuid(uuid)) => Ok(uuid.to_string()),
-            Some(TaggedValue::Day(day)) => Ok(day),
-            Some(TaggedValue::Unreadable(reason)) => Err(reason),
-            _ => Ok(plain_text(json)),
+            Some(NonJsonValue::Uuid(uuid)) => Ok(uuid.to_string()),
+            Some(NonJsonValue::Day(day)) => Ok(day),
+            Some(NonJsonValue::Unreadable(reason)) => Err(reason),
+            _ => Ok(unquote_if_json_string(json)),
         }
     }
 
-    fn convert_single_value(self, json: &str, property: &PropertyType) -> Converted {
-        let tagged = self.tagged(json);
+    fn convert_single_value(self, json: &str, property: &PropertyType) -> ConversionResult {
+        let tagged = self.parse_non_json_value(json);
         let is_nested = tagged.is_none() && json.starts_with(['[', '{']);
         match (&property.data_type, tagged) {
             _ if json == "null" => Ok(json.to_owned()),
-            (_, Some(TaggedValue::F32(_) | TaggedValue::F64(_))) => {
+            (_, Some(NonJsonValue::F32(_) | NonJsonValue::F64(_))) => {
                 Err("it is a list in a list".to_owned())
             }
             (DataType::Text, None) if json.starts_with('"') => Ok(json.to_owned()),
@@ -203,24 +211,24 @@ impl ValueConversion {
                 json,
                 "is not text; declare the property as a list or as `object`",
             )),
-            (DataType::Text, None) if self.origin == Origin::Property => {
-                Ok(quoted(&as_server_spells(json)))
+            (DataType::Text, None) if self.origin == ValueOrigin::Property => {
+                Ok(quoted(&format_number_like_server(json)))
             }
-            (DataType::Text, _) => self.text(json).map(|text| quoted(&text)),
-            (DataType::Blob | DataType::BlobHash, Some(TaggedValue::Uuid(uuid))) => {
+            (DataType::Text, _) => self.convert_to_plain_text(json).map(|text| quoted(&text)),
+            (DataType::Blob | DataType::BlobHash, Some(NonJsonValue::Uuid(uuid))) => {
                 Ok(quoted(&STANDARD.encode_to_string(uuid.as_bytes())))
             }
-            (DataType::Uuid, Some(TaggedValue::Bytes(bytes))) if bytes.len() == 16 => {
+            (DataType::Uuid, Some(NonJsonValue::Bytes(bytes))) if bytes.len() == 16 => {
                 let uuid = uuid::Uuid::from_slice(&bytes).map_err(|cause| cause.to_string())?;
                 Ok(quoted(&uuid.to_string()))
             }
-            (DataType::Blob | DataType::BlobHash, tagged @ Some(TaggedValue::Bytes(_)))
-            | (DataType::Date, tagged @ Some(TaggedValue::Day(_)))
+            (DataType::Blob | DataType::BlobHash, tagged @ Some(NonJsonValue::Bytes(_)))
+            | (DataType::Date, tagged @ Some(NonJsonValue::Day(_)))
             | (DataType::Other(_), tagged) => self.convert_untyped(json, tagged),
             _ => {
-                let text = self.text(json)?;
+                let text = self.convert_to_plain_text(json)?;
                 let is_blob = matches!(property.data_type, DataType::Blob | DataType::BlobHash);
-                if is_missing(&text) && !is_blob && self.origin != Origin::Property {
+                if is_missing(&text) && !is_blob && self.origin != ValueOrigin::Property {
                     return Ok("null".to_owned());
                 }
                 self.parse_as_property(text.trim(), property)
@@ -229,11 +237,11 @@ impl ValueConversion {
     }
 
     /// Parses `text` as a value of a property whose type is not text, such as a number, a boolean or a date.
-    fn parse_as_property(self, text: &str, property: &PropertyType) -> Converted {
+    fn parse_as_property(self, text: &str, property: &PropertyType) -> ConversionResult {
         let wrong = |reason: &str| value_error(text, reason);
         match &property.data_type {
             DataType::Int | DataType::Number => self
-                .number(text, &property.data_type)
+                .convert_to_number(text, &property.data_type)
                 .map_err(|reason| wrong(&reason)),
             DataType::Boolean => match text.to_ascii_lowercase().as_str() {
                 "true" | "t" | "yes" | "y" | "1" | "1.0" => Ok("true".to_owned()),
@@ -257,12 +265,12 @@ impl ValueConversion {
                 Err(_) if property.data_type == DataType::Blob => Err(wrong("is not base64")),
                 _ => Ok(quoted(text)),
             },
-            DataType::Reference(targets) => self.references(text, targets),
-            _ => self.object(text, &property.nested),
+            DataType::Reference(targets) => self.convert_to_references(text, targets),
+            _ => self.convert_object_members(text, &property.nested),
         }
     }
 
-    fn references(self, text: &str, targets: &[CollectionName]) -> Converted {
+    fn convert_to_references(self, text: &str, targets: &[CollectionName]) -> ConversionResult {
         let is_list = text.starts_with('[') && elements_of(text).is_ok();
         let text = if is_list {
             &self.convert_untyped(text, None)?
@@ -270,7 +278,7 @@ impl ValueConversion {
             text
         };
         // The references of a collection are written in a pass that takes only those of the source.
-        if self.origin != Origin::Property
+        if self.origin != ValueOrigin::Property
             && let Some(beacons) = references::beacons_from_ids(text, targets)
         {
             return Ok(beacons);
@@ -285,8 +293,8 @@ impl ValueConversion {
         ))
     }
 
-    fn number(self, text: &str, data_type: &DataType) -> Converted {
-        if self.origin == Origin::Text(b';') && may_have_thousands_separator(text) {
+    fn convert_to_number(self, text: &str, data_type: &DataType) -> ConversionResult {
+        if self.origin == ValueOrigin::Text(b';') && may_have_thousands_separator(text) {
             return Err(
                 "is ambiguous in a table with semicolons: the point may separate \
                  thousands; write it without the point, or with another number of decimals"
@@ -298,29 +306,29 @@ impl ValueConversion {
             Some(rest) => &format!("-{rest}"),
             None => text,
         };
-        let number = Number::parse(text)?;
+        let number = NumberWithOriginalDigits::parse(text)?;
         match data_type {
-            DataType::Int => number.as_int().or_else(|reason| {
+            DataType::Int => number.to_lossless_json_int().or_else(|reason| {
                 // The server itself writes a large integer with the digits of its f64 and zeros.
                 let is_own = text
                     .parse::<i128>()
                     .is_ok_and(|it| it.unsigned_abs() < 9_223_372_036_854_776_001);
-                let is_own = self.is_of_server && is_own && number.as_float().is_ok();
+                let is_own = self.is_of_server && is_own && number.to_lossless_json_float().is_ok();
                 is_own.then(|| text.to_owned()).ok_or(reason)
             }),
-            _ => number.as_float().map(|shortest| {
+            _ => number.to_lossless_json_float().map(|shortest| {
                 let is_json = serde_json::from_str::<serde_json::Number>(text).is_ok();
                 if is_json { text.to_owned() } else { shortest }
             }),
         }
     }
 
-    fn object(self, json: &str, nested: &[PropertyType]) -> Converted {
+    fn convert_object_members(self, json: &str, nested: &[PropertyType]) -> ConversionResult {
         let members =
             members_of(json).map_err(|_| value_error(json, "is not an object in JSON"))?;
         let inner = match self.origin {
-            Origin::Text(_) => ValueConversion {
-                origin: Origin::Json,
+            ValueOrigin::Text(_) => ValueConversion {
+                origin: ValueOrigin::Json,
                 ..self
             },
             _ => self,
@@ -328,33 +336,38 @@ impl ValueConversion {
         let mut object = JsonObjectWriter::default();
         for (name, value) in members {
             let property = nested.iter().find(|property| property.name == name);
-            if self.origin == Origin::Property && property.is_none() && !nested.is_empty() {
+            if self.origin == ValueOrigin::Property && property.is_none() && !nested.is_empty() {
                 let reason = format!("has the undeclared member `{}`", short_excerpt(&name));
                 return Err(value_error(json, &reason));
             }
-            let value = inner.property(value, property);
+            let value = inner.convert_to_property(value, property);
             let value = value.map_err(|reason| format!("`{}`: {reason}", short_excerpt(&name)))?;
-            object.raw(&name, Some(&value));
+            object.add_raw_member(&name, Some(&value));
         }
         Ok(object.close())
     }
 
     /// Converts a value to a vector, in one of the forms that the JSON lines of an archive use.
-    pub fn vector(self, json: &str) -> Converted {
-        let vector = match self.tagged(json) {
-            Some(TaggedValue::F32(bytes)) => vector_from_bytes(&bytes, VectorType::F32)?,
-            Some(TaggedValue::F64(bytes)) => vector_from_bytes(&bytes, VectorType::F64)?,
-            Some(TaggedValue::Bytes(bytes)) => {
-                vector_from_bytes(&bytes, self.binary_vector_type())?
+    pub fn convert_to_vector(self, json: &str) -> ConversionResult {
+        let vector = match self.parse_non_json_value(json) {
+            Some(NonJsonValue::F32(bytes)) => bytes_to_base64_f32_vector(&bytes, VectorType::F32)?,
+            Some(NonJsonValue::F64(bytes)) => bytes_to_base64_f32_vector(&bytes, VectorType::F64)?,
+            Some(NonJsonValue::Bytes(bytes)) => {
+                bytes_to_base64_f32_vector(&bytes, self.binary_vector_type())?
             }
-            Some(TaggedValue::Uuid(uuid)) => {
-                vector_from_bytes(uuid.as_bytes(), self.binary_vector_type())?
+            Some(NonJsonValue::Uuid(uuid)) => {
+                bytes_to_base64_f32_vector(uuid.as_bytes(), self.binary_vector_type())?
             }
-            Some(_) => return Err(value_error(&self.text(json)?, "is not a vector")),
-            None if json.starts_with('"') => self.vector_in_text(json)?,
+            Some(_) => {
+                return Err(value_error(
+                    &self.convert_to_plain_text(json)?,
+                    "is not a vector",
+                ));
+            }
+            None if json.starts_with('"') => self.parse_vector_from_string(json)?,
             None => json.to_owned(),
         };
-        let Some(refusal) = vector_refusal(&vector) else {
+        let Some(refusal) = invalid_vector_reason(&vector) else {
             return Ok(vector);
         };
         if !vector.starts_with('[') {
@@ -362,7 +375,7 @@ impl ValueConversion {
         }
         unquoted_numbers(&vector)
             .ok()
-            .filter(|it| vector_refusal(it).is_none())
+            .filter(|it| invalid_vector_reason(it).is_none())
             .ok_or(refusal)
     }
 
@@ -373,13 +386,13 @@ impl ValueConversion {
     /// True if the value is raw bytes. The file does not say which type of numbers such a vector has.
     pub fn is_bytes(self, json: &str) -> bool {
         matches!(
-            self.tagged(json),
-            Some(TaggedValue::Bytes(_) | TaggedValue::Uuid(_))
+            self.parse_non_json_value(json),
+            Some(NonJsonValue::Bytes(_) | NonJsonValue::Uuid(_))
         )
     }
 
-    fn vector_in_text(self, json: &str) -> Converted {
-        let text = plain_text(json);
+    fn parse_vector_from_string(self, json: &str) -> ConversionResult {
+        let text = unquote_if_json_string(json);
         let text = text.trim();
         if is_missing(text) {
             return Ok("null".to_owned());
@@ -395,9 +408,9 @@ impl ValueConversion {
                     "is not a vector; write it as a list, such as [0.5, 1]",
                 )
             })?;
-            return vector_from_bytes(&bytes, self.binary_vector_type());
+            return bytes_to_base64_f32_vector(&bytes, self.binary_vector_type());
         }
-        let list = lists::as_json(text).map_err(|reason| value_error(text, reason))?;
+        let list = lists::printed_list_to_json(text).map_err(|reason| value_error(text, reason))?;
         if !list.contains('"') || list == text {
             return Ok(list);
         }
@@ -407,7 +420,7 @@ impl ValueConversion {
 }
 
 /// Converts the quoted numbers in a JSON list to numbers: `["0.5"]` becomes `[0.5]`.
-fn unquoted_numbers(list: &str) -> Converted {
+fn unquoted_numbers(list: &str) -> ConversionResult {
     let number = |(index, part): (usize, &str)| match part.parse::<f64>() {
         _ if index % 2 == 0 => Ok(part.to_owned()),
         Ok(number) if number.is_finite() => {
@@ -420,13 +433,13 @@ fn unquoted_numbers(list: &str) -> Converted {
 
 /// Returns the word in a JSON string if it is a marker for a missing value, such as `n/a`. In a text property such a
 /// word is ordinary text.
-pub(crate) fn word_for_missing(json: &str) -> Option<String> {
-    let text = (json.len() < 16 && json.starts_with('"')).then(|| plain_text(json))?;
+pub(crate) fn as_missing_value_word(json: &str) -> Option<String> {
+    let text = (json.len() < 16 && json.starts_with('"')).then(|| unquote_if_json_string(json))?;
     (is_missing(&text) && !text.trim().is_empty()).then(|| text.trim().to_owned())
 }
 
 /// True if words such as `n/a` and `null` mean a missing value in a property of this type.
-pub(crate) fn has_words_for_missing(property: &PropertyType) -> bool {
+pub(crate) fn accepts_missing_value_words(property: &PropertyType) -> bool {
     let takes_any = matches!(
         property.data_type,
         DataType::Text | DataType::Blob | DataType::BlobHash | DataType::Other(_)
@@ -448,23 +461,23 @@ fn value_error(value: &str, reason: &str) -> String {
 }
 
 /// Converts each element of a JSON list.
-fn convert_elements(list: &str, convert: impl Fn(&str) -> Converted) -> Converted {
+fn convert_elements(list: &str, convert: impl Fn(&str) -> ConversionResult) -> ConversionResult {
     let elements = elements_of(list).map_err(|error| value_error(list, error.message()))?;
     let converted: Result<Vec<String>, String> = elements.into_iter().map(convert).collect();
     Ok(format!("[{}]", converted?.join(",")))
 }
 
-fn array<const N: usize>(bytes: &[u8]) -> [u8; N] {
+fn to_byte_array_or_zeros<const N: usize>(bytes: &[u8]) -> [u8; N] {
     bytes.try_into().unwrap_or([0; N])
 }
 
 /// Floats of `size` bytes each as a JSON list.
-fn float_list(bytes: &[u8], size: usize) -> Converted {
+fn float_bytes_to_json_list(bytes: &[u8], size: usize) -> ConversionResult {
     let spelled = |bytes: &[u8]| {
         let mut buffer = zmij::Buffer::new();
         let text = match size {
-            4 => buffer.format(f32::from_le_bytes(array(bytes))),
-            _ => buffer.format(f64::from_le_bytes(array(bytes))),
+            4 => buffer.format(f32::from_le_bytes(to_byte_array_or_zeros(bytes))),
+            _ => buffer.format(f64::from_le_bytes(to_byte_array_or_zeros(bytes))),
         };
         match text {
             "NaN" | "inf" | "-inf" => Err(value_error(text, "in the list is not a finite number")),
@@ -476,15 +489,21 @@ fn float_list(bytes: &[u8], size: usize) -> Converted {
 }
 
 /// Numbers of this type as base64 of f32. Those of double precision are rounded as the server rounds them.
-fn vector_from_bytes(bytes: &[u8], vector_type: VectorType) -> Converted {
+fn bytes_to_base64_f32_vector(bytes: &[u8], vector_type: VectorType) -> ConversionResult {
     let (size, read): (usize, fn(&[u8]) -> f32) = match vector_type {
-        VectorType::I8 => (1, |it| f32::from(i8::from_le_bytes(array(it)))),
-        VectorType::F16 => (2, |it| half::f16::from_le_bytes(array(it)).to_f32()),
-        VectorType::Bf16 => (2, |it| {
-            f32::from_bits(u32::from(u16::from_le_bytes(array(it))) << 16)
+        VectorType::I8 => (1, |it| {
+            f32::from(i8::from_le_bytes(to_byte_array_or_zeros(it)))
         }),
-        VectorType::F32 => (4, |it| f32::from_le_bytes(array(it))),
-        VectorType::F64 => (8, |it| f64::from_le_bytes(array(it)) as f32),
+        VectorType::F16 => (2, |it| {
+            half::f16::from_le_bytes(to_byte_array_or_zeros(it)).to_f32()
+        }),
+        VectorType::Bf16 => (2, |it| {
+            f32::from_bits(u32::from(u16::from_le_bytes(to_byte_array_or_zeros(it))) << 16)
+        }),
+        VectorType::F32 => (4, |it| f32::from_le_bytes(to_byte_array_or_zeros(it))),
+        VectorType::F64 => (8, |it| {
+            f64::from_le_bytes(to_byte_array_or_zeros(it)) as f32
+        }),
     };
     if !bytes.len().is_multiple_of(size) {
         let count = bytes.len();
@@ -499,7 +518,7 @@ fn vector_from_bytes(bytes: &[u8], vector_type: VectorType) -> Converted {
     if numbers.clone().any(f32::is_infinite) {
         return Err("a number of the vector is infinite, or too large for f32".to_owned());
     }
-    vector_from_bytes(
+    bytes_to_base64_f32_vector(
         &numbers.flat_map(f32::to_le_bytes).collect::<Vec<u8>>(),
         VectorType::F32,
     )

@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, Time};
 
-use super::json::{JsonObjectWriter, elements_of, members_of, plain_text, quoted};
+use super::json::{JsonObjectWriter, elements_of, members_of, quoted, unquote_if_json_string};
 use crate::model::{DataType, PropertyType};
 
 /// A date in RFC 3339 as the server returns it: no zero ends the fraction of a second, and UTC is `Z`.
@@ -59,31 +59,34 @@ fn normalize_utc_offset(text: &str) -> Option<String> {
     })
 }
 
-/// A JSON value with its dates as the server returns them, and all else as it is; `None` if it has no date.
-pub(crate) fn respelled(json: &str, property: &PropertyType) -> Option<String> {
+/// A JSON value with its dates as the server returns them, and all else as it is; `None` if the property has no
+/// dates, or if the value cannot be read as its type.
+pub(crate) fn with_normalized_dates(json: &str, property: &PropertyType) -> Option<String> {
     if !has_dates(property) {
         return None;
     }
     if !property.is_list {
-        return respell_single_value(json, property);
+        return normalize_dates_in_single_value(json, property);
     }
-    let one = |json: &str| respell_single_value(json, property).unwrap_or_else(|| json.to_owned());
+    let one = |json: &str| {
+        normalize_dates_in_single_value(json, property).unwrap_or_else(|| json.to_owned())
+    };
     let all: Vec<String> = elements_of(json).ok()?.into_iter().map(one).collect();
     Some(format!("[{}]", all.join(",")))
 }
 
-fn respell_single_value(json: &str, property: &PropertyType) -> Option<String> {
+fn normalize_dates_in_single_value(json: &str, property: &PropertyType) -> Option<String> {
     if property.data_type == DataType::Date {
         // The server judges what is not RFC 3339.
-        let text = Some(plain_text(json)).filter(|text| text.contains('T'))?;
+        let text = Some(unquote_if_json_string(json)).filter(|text| text.contains('T'))?;
         let date = normalize(&text).filter(|date| !date.is_assumed)?;
         return Some(quoted(&date.text));
     }
     let mut object = JsonObjectWriter::default();
     for (name, value) in members_of(json).ok()? {
         let nested = property.nested.iter().find(|nested| nested.name == name);
-        let changed = nested.and_then(|nested| respelled(value, nested));
-        object.raw(&name, Some(changed.as_deref().unwrap_or(value)));
+        let changed = nested.and_then(|nested| with_normalized_dates(value, nested));
+        object.add_raw_member(&name, Some(changed.as_deref().unwrap_or(value)));
     }
     Some(object.close())
 }

@@ -24,7 +24,7 @@ const CLIENT_METADATA_NAMES: [&str; 8] = [
 
 /// The maximum number of columns of a table, or of members of an object.
 pub(crate) const MAX_COLUMNS: usize = 10_000;
-/// The maximum number of elements of a list, or of members at any depth.
+/// The maximum number of elements of one list, or of members of one object, wherever it is nested.
 const MAX_ELEMENTS: usize = 4_000_000;
 
 pub(crate) type RawJsonMember<'a> = (Cow<'a, str>, &'a str);
@@ -34,7 +34,7 @@ pub(crate) type RawJsonMember<'a> = (Cow<'a, str>, &'a str);
 pub(crate) struct JsonObjectWriter(String);
 
 impl JsonObjectWriter {
-    pub fn raw(&mut self, name: &str, value: Option<&str>) {
+    pub fn add_raw_member(&mut self, name: &str, value: Option<&str>) {
         let Some(value) = value else { return };
         self.0.push(if self.0.is_empty() { '{' } else { ',' });
         self.0.push_str(&quoted(name));
@@ -42,8 +42,8 @@ impl JsonObjectWriter {
         self.0.push_str(value);
     }
 
-    pub fn text(&mut self, name: &str, value: &str) {
-        self.raw(name, Some(&quoted(value)));
+    pub fn add_string_member(&mut self, name: &str, value: &str) {
+        self.add_raw_member(name, Some(&quoted(value)));
     }
 
     pub fn close(mut self) -> String {
@@ -65,7 +65,9 @@ pub(crate) fn too_many_columns() -> Error {
 }
 
 /// Lists the first 30 names in backticks for a message, followed by "others" if there are more.
-pub(crate) fn some_of<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> String {
+pub(crate) fn list_first_names_for_message<'a>(
+    names: impl ExactSizeIterator<Item = &'a String>,
+) -> String {
     const NAMED: usize = 30;
     let others = (names.len() > NAMED).then(|| "others".to_owned());
     let names = names
@@ -181,7 +183,7 @@ pub(crate) fn is_map_of_vectors(value: &str) -> bool {
 }
 
 /// Why this JSON value is not a vector. Lists of small numbers are not decoded for that, because it would take too long.
-pub(crate) fn vector_refusal(json: &str) -> Option<String> {
+pub(crate) fn invalid_vector_reason(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
     let is_large =
         memchr::memchr2_iter(b'e', b'E', bytes).any(|at| bytes.get(at + 1) != Some(&b'-'));
@@ -209,7 +211,7 @@ pub(crate) fn integer_digits(value: &str) -> Option<&str> {
 }
 
 /// The content of a JSON string. Any other JSON value is returned unchanged.
-pub(crate) fn plain_text(value: &str) -> String {
+pub(crate) fn unquote_if_json_string(value: &str) -> String {
     serde_json::from_str(value).unwrap_or_else(|_| value.to_owned())
 }
 
@@ -224,7 +226,7 @@ pub(crate) fn identifying_members_only(line: &str) -> Option<String> {
     let mut key = JsonObjectWriter::default();
     for (name, value) in members_of(line).ok()? {
         if matches!(&*name, "id" | "tenant" | "class") {
-            key.raw(&name, Some(value));
+            key.add_raw_member(&name, Some(value));
         }
     }
     Some(key.close())
@@ -232,7 +234,7 @@ pub(crate) fn identifying_members_only(line: &str) -> Option<String> {
 
 /// Replaces unquoted `NaN`, `Infinity` and `-Infinity`, which JSON does not allow, with `null`. Returns the new text
 /// and the first word replaced; `None` if there is no such word.
-pub(crate) fn replace_bare_numbers(text: &str) -> Option<(String, &'static str)> {
+pub(crate) fn replace_non_finite_with_null(text: &str) -> Option<(String, &'static str)> {
     const NUMBERS: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
     let mut out = String::with_capacity(text.len());
     let mut first = None;

@@ -9,7 +9,7 @@ use super::json::quoted;
 const MAX_DEPTH: usize = 2;
 
 /// The list as JSON. An element without quotes stays a number if it is one, and is text otherwise.
-pub(crate) fn as_json(text: &str) -> Result<String, &'static str> {
+pub(crate) fn printed_list_to_json(text: &str) -> Result<String, &'static str> {
     let text = text.trim();
     if text.starts_with('[') && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok() {
         return Ok(text.to_owned());
@@ -84,7 +84,7 @@ fn read_list_as_json(
                     |it: &char| ![',', end].contains(it) && (is_postgres || !it.is_whitespace());
                 let word: String = std::iter::from_fn(|| letters.next_if(is_part)).collect();
                 *is_cut |= word == "..." && !is_postgres;
-                json.push_str(&unquoted_element(word.trim_end(), is_postgres)?);
+                json.push_str(&unquoted_element_to_json(word.trim_end(), is_postgres)?);
             }
         }
         while letters.next_if(|it| it.is_whitespace()).is_some() {}
@@ -94,7 +94,7 @@ fn read_list_as_json(
 }
 
 /// Converts an unquoted list element to JSON; `None` if it is invalid. Only PostgreSQL writes text without quotes.
-fn unquoted_element(word: &str, is_postgres: bool) -> Option<String> {
+fn unquoted_element_to_json(word: &str, is_postgres: bool) -> Option<String> {
     // numpy 2 prints the elements of a Python list as `np.float32(0.5)`.
     let typed = word
         .strip_prefix("np.")

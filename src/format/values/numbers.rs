@@ -4,29 +4,30 @@
 const F64_EXACT_DIGITS: usize = 15;
 
 /// A finite number and the digits that it was written with.
-pub(crate) struct Number {
+pub(crate) struct NumberWithOriginalDigits {
     value: f64,
     /// The significant digits, without leading and trailing zeros.
     digits: String,
 }
 
-impl Number {
+impl NumberWithOriginalDigits {
     pub fn parse(text: &str) -> Result<Self, String> {
         let value = text.parse::<f64>().map_err(|_| not_a_number(text))?;
         if !value.is_finite() {
             return Err("is not a finite number, which the server cannot store".to_owned());
         }
-        let digits = digits_of(text);
-        Ok(Number { value, digits })
+        let digits = significant_digits(text);
+        Ok(NumberWithOriginalDigits { value, digits })
     }
 
     /// Formats the number as a JSON float. Fails if storing it as f64 would change its digits.
-    pub fn as_float(&self) -> Result<String, String> {
+    pub fn to_lossless_json_float(&self) -> Result<String, String> {
         let count = self.digits.len();
         let is_kept = count == 0
             || count <= F64_EXACT_DIGITS && self.value.is_normal()
-            || self.digits == digits_of(&format!("{:e}", self.value))
-            || count < 800 && self.digits == digits_of(&format!("{:.*e}", count - 1, self.value));
+            || self.digits == significant_digits(&format!("{:e}", self.value))
+            || count < 800
+                && self.digits == significant_digits(&format!("{:.*e}", count - 1, self.value));
         if is_kept {
             Ok(zmij::Buffer::new().format_finite(self.value).to_owned())
         } else {
@@ -35,7 +36,7 @@ impl Number {
     }
 
     /// The number as a JSON integer, if an f64 has exactly its value.
-    pub fn as_int(&self) -> Result<String, String> {
+    pub fn to_lossless_json_int(&self) -> Result<String, String> {
         if self.value.fract() != 0.0 {
             return Err("is not a whole number; declare the property as `number`".to_owned());
         }
@@ -44,7 +45,7 @@ impl Number {
         }
         let exact = self.value as i64;
         let text = exact.to_string();
-        if digits_of(&text) == self.digits {
+        if significant_digits(&text) == self.digits {
             Ok(text)
         } else {
             Err(rounding_error(exact))
@@ -54,7 +55,7 @@ impl Number {
 
 /// A number in JSON as the server spells it over REST, so that its text does not depend on how it was read. Integers and
 /// other values stay as they are.
-pub(crate) fn as_server_spells(json: &str) -> String {
+pub(crate) fn format_number_like_server(json: &str) -> String {
     let float = json.parse::<f64>().ok();
     match float.filter(|it| it.is_finite() && json.contains(['.', 'e', 'E'])) {
         None => json.to_owned(),
@@ -64,7 +65,7 @@ pub(crate) fn as_server_spells(json: &str) -> String {
     }
 }
 
-fn digits_of(text: &str) -> String {
+fn significant_digits(text: &str) -> String {
     let mantissa = text.chars().take_while(|it| !matches!(it, 'e' | 'E'));
     let digits: String = mantissa.filter(char::is_ascii_digit).collect();
     digits.trim_matches('0').to_owned()

@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use super::json::{elements_of, plain_text};
+use super::json::{elements_of, unquote_if_json_string};
 use super::lists;
 use crate::model::{CollectionName, DataType, ObjectId};
 
@@ -23,9 +23,10 @@ pub(crate) fn beacons_from_ids(text: &str, targets: &[CollectionName]) -> Option
     if let Some(only) = beacon(text) {
         return Some(format!("[{only}]"));
     }
-    let list = lists::as_json(text).ok()?;
+    let list = lists::printed_list_to_json(text).ok()?;
     let elements = elements_of(&list).ok()?;
-    let is_reference = |element: &str| element.starts_with('{') && id_in_reply(element).is_none();
+    let is_reference =
+        |element: &str| element.starts_with('{') && id_in_graphql_reply(element).is_none();
     if elements.iter().all(|it| is_reference(it)) {
         return None;
     }
@@ -33,7 +34,7 @@ pub(crate) fn beacons_from_ids(text: &str, targets: &[CollectionName]) -> Option
         if is_reference(element) {
             Some(element.to_owned())
         } else {
-            beacon(&id_in_reply(element).unwrap_or_else(|| plain_text(element)))
+            beacon(&id_in_graphql_reply(element).unwrap_or_else(|| unquote_if_json_string(element)))
         }
     });
     let converted: Vec<String> = converted.collect::<Option<_>>()?;
@@ -41,7 +42,7 @@ pub(crate) fn beacons_from_ids(text: &str, targets: &[CollectionName]) -> Option
 }
 
 /// The id of a referenced object as a GraphQL reply has it: `{"_additional": {"id": …}}`.
-fn id_in_reply(element: &str) -> Option<String> {
+fn id_in_graphql_reply(element: &str) -> Option<String> {
     if !element.contains("_additional") {
         return None;
     }

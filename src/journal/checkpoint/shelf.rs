@@ -57,7 +57,11 @@ impl CheckpointStore {
     pub fn open(place: &Path) -> Result<Self> {
         Ok(CheckpointStore {
             place: place.to_owned(),
-            storage: Mutex::new(storage::open_bare(place, &storage::hurried(), false)?),
+            storage: Mutex::new(storage::open_without_append_only_guard(
+                place,
+                &storage::hurried(),
+                false,
+            )?),
             hasty: OnceLock::new(),
             has_conditions: AtomicBool::new(!storage::is_remote(place)),
             is_append_only: AtomicBool::new(false),
@@ -67,7 +71,7 @@ impl CheckpointStore {
     }
 
     pub fn set_retry_policy(&self, policy: &Policy) -> Result<()> {
-        *self.storage.lock() = storage::open_bare(&self.place, policy, false)?;
+        *self.storage.lock() = storage::open_without_append_only_guard(&self.place, policy, false)?;
         Ok(())
     }
 
@@ -149,7 +153,7 @@ impl CheckpointStore {
                     patience: Some(LOOK),
                     ..Policy::default()
                 };
-                let opened = storage::open_bare(&self.place, &policy, false)?;
+                let opened = storage::open_without_append_only_guard(&self.place, &policy, false)?;
                 self.hasty.get_or_init(|| opened)
             }
         };

@@ -16,11 +16,15 @@ pub(super) struct FolderNameCache {
 
 impl FolderNameCache {
     /// Lists the entries of `folder` whose names start with `start`, sorted, with their lengths in bytes.
-    pub fn starting(&mut self, folder: &Path, start: &str) -> io::Result<Vec<(String, u64)>> {
+    pub fn list_with_prefix(
+        &mut self,
+        folder: &Path,
+        start: &str,
+    ) -> io::Result<Vec<(String, u64)>> {
         if let Some(names) = self.watch.new_names(folder) {
             self.seen.extend(names);
         } else {
-            let entries = unless_missing(fs::read_dir(folder))?.into_iter().flatten();
+            let entries = none_if_missing(fs::read_dir(folder))?.into_iter().flatten();
             let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
             self.seen = names.collect::<io::Result<_>>()?;
             self.watch.note_listing(self.seen.len());
@@ -31,7 +35,7 @@ impl FolderNameCache {
             .range(start.to_owned()..)
             .take_while(|it| it.starts_with(start))
         {
-            let about = unless_missing(fs::symlink_metadata(folder.join(name)))?;
+            let about = none_if_missing(fs::symlink_metadata(folder.join(name)))?;
             found.extend(about.map(|it| (name.clone(), it.len())));
         }
         Ok(found)
@@ -39,7 +43,7 @@ impl FolderNameCache {
 }
 
 /// Converts the error for a missing path to `None`. A path below a file also counts as missing.
-pub(super) fn unless_missing<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+pub(super) fn none_if_missing<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     match outcome {
         Err(cause) if matches!(cause.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             Ok(None)

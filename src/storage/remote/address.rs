@@ -13,8 +13,8 @@ use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::PaginatedListStore;
 use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 
-use super::profile::Profile;
-use super::service::Service;
+use super::profile::AwsProfile;
+use super::service::ObjectStoreProvider;
 use super::transport::{Connector, READ_TIMEOUT};
 use super::{meaning, settings};
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -22,13 +22,13 @@ use crate::storage::read_small;
 
 /// A bucket or container, and a prefix in it without a slash at its start or end.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct Address {
-    pub service: Service,
+pub(in crate::storage) struct BucketAddress {
+    pub service: ObjectStoreProvider,
     pub bucket: String,
     pub prefix: String,
 }
 
-impl fmt::Display for Address {
+impl fmt::Display for BucketAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://{}", self.service.scheme(), self.bucket)?;
         if self.prefix.is_empty() {
@@ -51,19 +51,19 @@ pub(super) trait Bucket: ObjectStore + PaginatedListStore {}
 
 impl<T: ObjectStore + PaginatedListStore> Bucket for T {}
 
-impl Address {
+impl BucketAddress {
     /// Creates a client for the bucket. Sends no request.
     pub(super) fn connect(&self, features: S3Features) -> Result<Arc<dyn Bucket>> {
         // The client of the crate uses the installed provider. Installing it twice changes nothing.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let store: object_store::Result<Arc<dyn Bucket>> = match self.service {
-            Service::S3 => {
+            ObjectStoreProvider::S3 => {
                 let builder = self.s3_builder(features)?;
                 builder.build().map(|store| Arc::new(store) as _)
             }
-            Service::Google => {
+            ObjectStoreProvider::Google => {
                 let builder = GoogleCloudStorageBuilder::from_env()
-                    .with_client_options(client_options("GOOGLE_")?)
+                    .with_client_options(client_options_from_environment("GOOGLE_")?)
                     .with_bucket_name(&self.bucket)
                     .with_http_connector(Connector::Google)
                     .with_retry(no_retries());
@@ -73,10 +73,12 @@ impl Address {
                 }
                 store.map(|store| Arc::new(store) as _)
             }
-            Service::Azure => {
-                let builder = super::azure::of_environment(client_options("AZURE_")?)?
-                    .with_container_name(&self.bucket)
-                    .with_retry(no_retries());
+            ObjectStoreProvider::Azure => {
+                let builder = super::azure::builder_from_environment(
+                    client_options_from_environment("AZURE_")?,
+                )?
+                .with_container_name(&self.bucket)
+                .with_retry(no_retries());
                 let store = builder.clone().build().and_then(|plain| {
                     let connector = Connector::Azure(plain.credentials().clone());
                     builder.with_http_connector(connector).build()
@@ -96,11 +98,11 @@ impl Address {
     }
 
     /// A hash of the credentials that the files of the AWS tools have now, if a new client would use these.
-    pub(super) fn credentials_in_file(&self) -> Option<blake3::Hash> {
-        if self.service != Service::S3 || has_credentials_in_variables() {
+    pub(super) fn profile_credentials_hash(&self) -> Option<blake3::Hash> {
+        if self.service != ObjectStoreProvider::S3 || has_credentials_in_variables() {
             return None;
         }
-        let profile = Profile::of_environment().ok()?;
+        let profile = AwsProfile::of_environment().ok()?;
         let (key, secret, token) = profile.credentials().ok()??;
         Some(blake3::hash(
             [key, secret, token.unwrap_or_default()].concat().as_bytes(),
@@ -110,7 +112,7 @@ impl Address {
     /// Configures an S3 client from the environment and the AWS profile. Environment variables win over the profile, as
     /// in the AWS tools.
     fn s3_builder(&self, features: S3Features) -> Result<AmazonS3Builder> {
-        let profile = Profile::of_environment()?;
+        let profile = AwsProfile::of_environment()?;
         // The variables are checked first, so only a value of the profile can fail here.
         let check = |setting, value: &str| {
             settings::check(setting, value).map_err(|error| error.within("the AWS profile"))
@@ -119,7 +121,7 @@ impl Address {
             let set = variables.iter().find_map(|name| std::env::var(name).ok());
             set.or_else(|| profile.get(setting).map(str::to_owned))
         };
-        let mut options = client_options("AWS_")?;
+        let mut options = client_options_from_environment("AWS_")?;
         if let Some(path) = or_profile(&["AWS_CA_BUNDLE"], "ca_bundle") {
             for certificate in certificates(Path::new(&path))? {
                 options = options.with_root_certificate(certificate);
@@ -180,7 +182,7 @@ fn has_credentials_in_variables() -> bool {
 
 /// Reads the HTTP client options from the environment variables whose names start with `beginning`. By default a
 /// request has no total time limit, because a part may be large; it times out when nothing arrives.
-fn client_options(beginning: &str) -> Result<ClientOptions> {
+fn client_options_from_environment(beginning: &str) -> Result<ClientOptions> {
     settings::check_variables(beginning)?;
     let usual = ClientOptions::new()
         .with_connect_timeout(Duration::from_secs(10))

@@ -8,11 +8,11 @@ use object_store::{ClientConfigKey, ClientOptions};
 use super::settings;
 use crate::error::{Error, Kind, Result};
 
-const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
+const CONNECTION_STRING_VARIABLE: &str = "AZURE_STORAGE_CONNECTION_STRING";
 
 /// Configures an Azure client from the environment. The variables of the client win over those of the `az` tool, and
 /// both win over a connection string. Credentials for another account are never used.
-pub(super) fn of_environment(options: ClientOptions) -> Result<MicrosoftAzureBuilder> {
+pub(super) fn builder_from_environment(options: ClientOptions) -> Result<MicrosoftAzureBuilder> {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let of_tool = [
         (Key::AccountName, "AZURE_STORAGE_ACCOUNT"),
@@ -28,13 +28,13 @@ pub(super) fn of_environment(options: ClientOptions) -> Result<MicrosoftAzureBui
     if has_account && has_credentials(&builder) {
         return Ok(builder);
     }
-    let Some(text) = variable(CONNECTION_STRING) else {
+    let Some(text) = variable(CONNECTION_STRING_VARIABLE) else {
         return Ok(builder);
     };
     match parse_connection_string(&text) {
         Ok(found) => Ok(with_missing_settings(builder, found)),
         Err(_) if has_account => Ok(builder),
-        Err(error) => Err(error.within(format_args!("`{CONNECTION_STRING}`"))),
+        Err(error) => Err(error.within(format_args!("`{CONNECTION_STRING_VARIABLE}`"))),
     }
 }
 

@@ -6,19 +6,19 @@ use std::time::Instant;
 
 use object_store::{Error as Cause, ObjectStore};
 
-use super::address::{Address, Bucket, S3Features};
-use super::meaning::{self, Action};
-use super::reply::{RefusalReason, Reply};
-use super::service::Service;
+use super::address::{Bucket, BucketAddress, S3Features};
+use super::meaning::{self, StoreOperation};
+use super::reply::{RefusalReason, StoreErrorReply};
+use super::service::ObjectStoreProvider;
 use crate::error::Result;
 use crate::sync::Mutex;
 
-/// For each [`Service`], whether a request of this process has succeeded. All clients of a service have the same source
+/// For each [`ObjectStoreProvider`], whether a request of this process has succeeded. All clients of a service have the same source
 /// of credentials, and later jobs of a command get new clients.
 static HAS_REQUEST_SUCCEEDED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
 
-pub(super) struct Client {
-    pub address: Address,
+pub(super) struct BucketClient {
+    pub address: BucketAddress,
     current: Mutex<Connection>,
     pub created: Instant,
 }
@@ -32,24 +32,24 @@ struct Connection {
 }
 
 impl Connection {
-    fn to(address: &Address, features: S3Features) -> Result<Self> {
+    fn open(address: &BucketAddress, features: S3Features) -> Result<Self> {
         Ok(Connection {
-            credentials: address.credentials_in_file(),
+            credentials: address.profile_credentials_hash(),
             bucket: address.connect(features)?,
             features,
         })
     }
 }
 
-impl Client {
+impl BucketClient {
     /// Creates a client for the bucket at `address`. Sends no request.
-    pub fn new(address: &Address) -> Result<Self> {
+    pub fn new(address: &BucketAddress) -> Result<Self> {
         let features = S3Features {
             bulk_delete: true,
             checksums: true,
         };
-        Ok(Client {
-            current: Mutex::new(Connection::to(address, features)?),
+        Ok(BucketClient {
+            current: Mutex::new(Connection::open(address, features)?),
             address: address.clone(),
             created: Instant::now(),
         })
@@ -61,9 +61,9 @@ impl Client {
 
     /// Sends a request, and again at once if the store lacks a feature that it used, or if its credentials have been renewed.
     /// `doing` begins the message of an error.
-    pub async fn send<T, F>(
+    pub async fn send_with_fallbacks<T, F>(
         &self,
-        action: Action,
+        action: StoreOperation,
         doing: &str,
         request: impl Fn(Arc<dyn ObjectStore>) -> F,
     ) -> Result<T>
@@ -87,7 +87,7 @@ impl Client {
             };
             let fewer = without_refused_features(features, action, &cause);
             // MinIO calls expired credentials unknown, and denies revoked ones.
-            let has_expired = |it: Reply| {
+            let has_expired = |it: StoreErrorReply| {
                 matches!(
                     it.refusal_reason(),
                     RefusalReason::ExpiredToken
@@ -95,29 +95,36 @@ impl Client {
                         | RefusalReason::Denied
                 )
             };
-            let is_renewed = Reply::of(&cause).is_some_and(has_expired)
+            let is_renewed = StoreErrorReply::from_client_error(&cause).is_some_and(has_expired)
                 && self
                     .address
-                    .credentials_in_file()
+                    .profile_credentials_hash()
                     .is_some_and(|now| Some(now) != credentials);
-            if service != Service::S3 || fewer == features && !is_renewed {
+            if service != ObjectStoreProvider::S3 || fewer == features && !is_renewed {
                 let has_served = has_served.load(Ordering::Relaxed);
-                return Err(meaning::of(cause, doing, action, service, has_served));
+                return Err(meaning::convert_store_error(
+                    cause, doing, action, service, has_served,
+                ));
             }
-            *self.current.lock() = Connection::to(&self.address, fewer)?;
+            *self.current.lock() = Connection::open(&self.address, fewer)?;
         }
     }
 }
 
-fn without_refused_features(mut features: S3Features, action: Action, cause: &Cause) -> S3Features {
-    let Some(reply) = Reply::of(cause).filter(|it| it.refusal_reason() == RefusalReason::Unknown)
+fn without_refused_features(
+    mut features: S3Features,
+    action: StoreOperation,
+    cause: &Cause,
+) -> S3Features {
+    let Some(reply) = StoreErrorReply::from_client_error(cause)
+        .filter(|it| it.refusal_reason() == RefusalReason::Unknown)
     else {
         return features;
     };
     match (action, reply.status) {
-        (Action::Remove, 200 | 400 | 405 | 501) => features.bulk_delete = false,
-        (Action::Write, 501) => features.checksums = false,
-        (Action::Write, 400) if reply.mentions("checksum") => features.checksums = false,
+        (StoreOperation::Remove, 200 | 400 | 405 | 501) => features.bulk_delete = false,
+        (StoreOperation::Write, 501) => features.checksums = false,
+        (StoreOperation::Write, 400) if reply.mentions("checksum") => features.checksums = false,
         _ => {}
     }
     features

@@ -12,7 +12,7 @@ use object_store::{
     Error as Cause, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload, UpdateVersion,
 };
 
-use super::reply::{RefusalReason, Reply};
+use super::reply::{RefusalReason, StoreErrorReply};
 use crate::storage::Swapped;
 
 /// The maximum number of attempts at a conditional write, when the object changes between the read and the write.
@@ -25,7 +25,7 @@ type Outcome<T> = object_store::Result<T>;
 
 /// Writes `to` only if the object's content is `from`, or if the object is missing and `from` is `None`.
 /// Succeeds without a write if the content is already `to`.
-pub(super) async fn swap(
+pub(super) async fn compare_and_swap(
     store: Arc<dyn ObjectStore>,
     location: Path,
     from: Option<Bytes>,
@@ -72,7 +72,7 @@ pub(super) async fn swap(
 }
 
 /// Puts an object if there is none.
-pub(super) async fn create(
+pub(super) async fn create_if_absent(
     store: Arc<dyn ObjectStore>,
     location: Path,
     bytes: Bytes,
@@ -83,7 +83,7 @@ pub(super) async fn create(
         return Ok(Swapped::Yes);
     };
     // A store may check the permission to replace an object before the condition.
-    let may_exist = |it: Reply| {
+    let may_exist = |it: StoreErrorReply| {
         matches!(
             it.refusal_reason(),
             RefusalReason::Denied | RefusalReason::Locked
@@ -91,7 +91,7 @@ pub(super) async fn create(
     };
     if !is_failed_precondition(&cause)
         && !is_unsupported(&cause)
-        && !Reply::of(&cause).is_some_and(may_exist)
+        && !StoreErrorReply::from_client_error(&cause).is_some_and(may_exist)
     {
         return Err(cause);
     }
@@ -123,14 +123,20 @@ async fn read_with_version(
 }
 
 /// Tests whether the store refuses writes whose condition does not hold. Leaves the test object `probe` behind.
-pub(super) async fn are_honoured(store: Arc<dyn ObjectStore>, probe: Path) -> Outcome<bool> {
+pub(super) async fn probe_conditional_write_support(
+    store: Arc<dyn ObjectStore>,
+    probe: Path,
+) -> Outcome<bool> {
     let put = |mode| put_probe(&*store, &probe, mode);
     put(PutMode::Overwrite).await?;
     let other = UpdateVersion {
         e_tag: Some("\"00000000000000000000000000000000\"".to_owned()),
         version: Some("1".to_owned()),
     };
-    Ok(is_refused(put(PutMode::Update(other)).await)? && is_refused(put(PutMode::Create).await)?)
+    Ok(
+        is_refused_by_precondition(put(PutMode::Update(other)).await)?
+            && is_refused_by_precondition(put(PutMode::Create).await)?,
+    )
 }
 
 /// Writes the empty test object. If the store throttles the write, waits and tries once more: an ordinary retry would
@@ -148,10 +154,10 @@ async fn put_probe(store: &dyn ObjectStore, probe: &Path, mode: PutMode) -> Outc
 }
 
 fn has_status(cause: &Cause, status: u16) -> bool {
-    Reply::of(cause).is_some_and(|it| it.status == status)
+    StoreErrorReply::from_client_error(cause).is_some_and(|it| it.status == status)
 }
 
-fn is_refused<T>(outcome: Outcome<T>) -> Outcome<bool> {
+fn is_refused_by_precondition<T>(outcome: Outcome<T>) -> Outcome<bool> {
     match outcome {
         Ok(_) => Ok(false),
         Err(cause) if is_failed_precondition(&cause) => Ok(true),
@@ -162,15 +168,18 @@ fn is_refused<T>(outcome: Outcome<T>) -> Outcome<bool> {
 
 /// True if the error says that the store does not support the condition of a write.
 fn is_unsupported(cause: &Cause) -> bool {
-    let says_so =
-        |it: Reply| matches!(it.status, 400 | 501) && it.refusal_reason() == RefusalReason::Unknown;
-    matches!(cause, Cause::NotImplemented { .. }) || Reply::of(cause).is_some_and(says_so)
+    let says_so = |it: StoreErrorReply| {
+        matches!(it.status, 400 | 501) && it.refusal_reason() == RefusalReason::Unknown
+    };
+    matches!(cause, Cause::NotImplemented { .. })
+        || StoreErrorReply::from_client_error(cause).is_some_and(says_so)
 }
 
 /// True if a write failed because its condition does not hold. False for a locked object, for which some stores answer
 /// with the same status.
 fn is_failed_precondition(cause: &Cause) -> bool {
-    let is_locked = Reply::of(cause).is_some_and(|it| it.refusal_reason() == RefusalReason::Locked);
+    let is_locked = StoreErrorReply::from_client_error(cause)
+        .is_some_and(|it| it.refusal_reason() == RefusalReason::Locked);
     let is_conflict = matches!(
         cause,
         Cause::AlreadyExists { .. } | Cause::Precondition { .. } | Cause::NotModified { .. }

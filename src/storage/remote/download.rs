@@ -10,12 +10,12 @@ use crate::retry::Route;
 
 /// The minimum number of bytes after which a broken download continues. A broken attempt with fewer bytes is a failure,
 /// so that it is repeated after a delay and not forever.
-const MIN_PARTIAL_BYTES: usize = 16 << 10;
+const MIN_BYTES_TO_RESUME: usize = 16 << 10;
 /// The most memory that is reserved before a download, in bytes. Memory beyond this is taken only for bytes that have
 /// arrived.
 const MAX_RESERVED_BYTES: u64 = 16 << 20;
 
-pub(super) struct Download {
+pub(super) struct DownloadAttemptResult {
     pub bytes: Vec<u8>,
     /// What is left to download.
     pub rest: Range<u64>,
@@ -35,15 +35,15 @@ pub(super) struct DownloadRequest {
     pub may_continue: bool,
 }
 
-pub(super) async fn attempt(
+pub(super) async fn download_once(
     store: &dyn ObjectStore,
     location: &Path,
     wanted: DownloadRequest,
-) -> Result<Download> {
+) -> Result<DownloadAttemptResult> {
     let options = GetOptions::new().with_range(wanted.range);
     let found = store.get_opts(location, options).await?;
     let Range { start, end } = found.range;
-    let mut download = Download {
+    let mut download = DownloadAttemptResult {
         bytes: Vec::new(),
         rest: end..end,
         length: found.meta.size,
@@ -64,7 +64,7 @@ pub(super) async fn attempt(
                 Route::Store.note_data();
                 download.bytes.extend_from_slice(&piece);
             }
-            Err(_) if may_continue && download.bytes.len() >= MIN_PARTIAL_BYTES => {
+            Err(_) if may_continue && download.bytes.len() >= MIN_BYTES_TO_RESUME => {
                 download.rest.start = start.saturating_add(download.bytes.len() as u64);
                 break;
             }

@@ -16,11 +16,11 @@ const SMALL_CACHE_BYTES: u64 = 16 << 20;
 
 pub(super) struct DownloadCache {
     file: File,
-    contents: Mutex<Contents>,
+    contents: Mutex<CacheIndex>,
 }
 
 #[derive(Default)]
-struct Contents {
+struct CacheIndex {
     /// The position of each cached download in the file, by the hash of its name.
     places: HashMap<blake3::Hash, CachedDownload>,
     length: u64,
@@ -45,7 +45,7 @@ impl DownloadCache {
         let mut contents = self.contents.lock();
         // Others have filled the disk since.
         if contents.length > SMALL_CACHE_BYTES && self.max_cache_bytes() <= SMALL_CACHE_BYTES {
-            *contents = Contents::default();
+            *contents = CacheIndex::default();
             self.file.set_len(0).ok()?;
         }
         let place = *contents.places.get(name)?;
@@ -81,7 +81,7 @@ impl DownloadCache {
         };
         let [free, total] =
             [disk.f_bavail, disk.f_blocks].map(|it| it.saturating_mul(disk.f_frsize));
-        let room = room_on_disk(free, total);
+        let room = allowed_cache_bytes(free, total);
         if is_in_memory(&self.file) {
             room.min(SMALL_CACHE_BYTES)
         } else {
@@ -92,7 +92,7 @@ impl DownloadCache {
 
 /// The number of bytes that the download cache may take on a disk. The server may use the same disk. It needs space for
 /// the objects, and becomes read-only when a tenth is left.
-fn room_on_disk(free: u64, total: u64) -> u64 {
+fn allowed_cache_bytes(free: u64, total: u64) -> u64 {
     (free.saturating_sub(total / 5) / 4).max(SMALL_CACHE_BYTES.min(free / 64))
 }
 
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn the_last_fifth_of_a_disk_is_left_to_others() {
-        let rooms = [60, 20, 0].map(|free| room_on_disk(free << 30, 100 << 30));
+        let rooms = [60, 20, 0].map(|free| allowed_cache_bytes(free << 30, 100 << 30));
         assert_eq!(rooms, [10 << 30, SMALL_CACHE_BYTES, 0]);
     }
 }

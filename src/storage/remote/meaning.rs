@@ -6,43 +6,44 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use object_store::Error as Cause;
 use object_store::client::{HttpError, HttpErrorKind};
 
-use super::reply::{RefusalReason, Reply, causes};
-use super::service::Service;
+use super::reply::{RefusalReason, StoreErrorReply, causes};
+use super::service::ObjectStoreProvider;
 use crate::error::{Error, Kind, Reaction};
 
 /// The start of the error message for a refused certificate. The client does not pass on the error's type.
-const WRONG_CERTIFICATE: &str = "invalid peer certificate";
+const INVALID_CERTIFICATE_MESSAGE: &str = "invalid peer certificate";
 
 /// The addresses at which a machine, a container or a pod in a cloud gets its credentials.
-const CREDENTIAL_SERVICES: [&str; 3] = ["//169.254.", "//[fd00:ec2::", "metadata.google.internal"];
+const CREDENTIAL_SERVICE_HOSTS: [&str; 3] =
+    ["//169.254.", "//[fd00:ec2::", "metadata.google.internal"];
 
 /// What a request does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Action {
+pub(super) enum StoreOperation {
     Read,
     List,
     Write,
     Remove,
 }
 
-impl Action {
+impl StoreOperation {
     pub fn verb(self) -> &'static str {
         match self {
-            Action::Read => "read",
-            Action::List => "list",
-            Action::Write => "write",
-            Action::Remove => "remove",
+            StoreOperation::Read => "read",
+            StoreOperation::List => "list",
+            StoreOperation::Write => "write",
+            StoreOperation::Remove => "remove",
         }
     }
 }
 
 /// Converts an object store's error to ours. `doing` is the failed operation. `has_served` is true if the store has
 /// served this process before. The settings are right then, so a refused certificate or a wrong clock is an outage.
-pub(super) fn of(
+pub(super) fn convert_store_error(
     cause: Cause,
     doing: &str,
-    action: Action,
-    service: Service,
+    action: StoreOperation,
+    service: ObjectStoreProvider,
     has_served: bool,
 ) -> Error {
     let outage_if = |may_pass: bool, error: Error| {
@@ -53,15 +54,15 @@ pub(super) fn of(
             .with_kind(Kind::Exhausted)
             .with_reaction(Reaction::Transient { after: None })
     };
-    let Some(reply) = Reply::of(&cause) else {
-        let is_of_certificate = innermost_message(&cause).contains(WRONG_CERTIFICATE);
+    let Some(reply) = StoreErrorReply::from_client_error(&cause) else {
+        let is_of_certificate = innermost_message(&cause).contains(INVALID_CERTIFICATE_MESSAGE);
         return outage_if(
             is_of_certificate,
             error_without_reply(cause, doing, service),
         );
     };
     // If the machine's service for credentials fails or does not respond, that may be temporary.
-    if is_of_credential_service(&cause) {
+    if is_credential_service_error(&cause) {
         // Azure's service also answers 404 while it is updated, but Amazon's does so for a machine without a role.
         let status = reply.status;
         if matches!(status, 408 | 410 | 429 | 500..) || status == 404 && has_served {
@@ -70,13 +71,18 @@ pub(super) fn of(
         }
         let message = format!("{doing}: there are no credentials for the object store");
         return Error::new(Kind::Unauthorised, message)
-            .with_hint(format!("set {}", service.credentials()));
+            .with_hint(format!("set {}", service.credential_variable_names()));
     }
     let error = error_from_reply(&reply, doing, action, service);
     outage_if(reply.refusal_reason() == RefusalReason::WrongClock, error).with_cause(reply)
 }
 
-fn error_from_reply(reply: &Reply, doing: &str, action: Action, service: Service) -> Error {
+fn error_from_reply(
+    reply: &StoreErrorReply,
+    doing: &str,
+    action: StoreOperation,
+    service: ObjectStoreProvider,
+) -> Error {
     let code = match reply.code.as_str() {
         "" => String::new(),
         code => format!(" ({code})"),
@@ -84,12 +90,14 @@ fn error_from_reply(reply: &Reply, doing: &str, action: Action, service: Service
     let error = |kind, why: &str| Error::new(kind, format!("{doing}: {why}{code}"));
     let answered = format!("the store answered with status {}", reply.status);
     let refusal = match action {
-        Action::Read | Action::List => Kind::SourceRefused,
-        Action::Write | Action::Remove => Kind::TargetRefused,
+        StoreOperation::Read | StoreOperation::List => Kind::SourceRefused,
+        StoreOperation::Write | StoreOperation::Remove => Kind::TargetRefused,
     };
-    let credentials = service.credentials();
+    let credentials = service.credential_variable_names();
     let trouble = match reply.refusal_reason() {
-        RefusalReason::WrongCredentials if service == Service::S3 && has_session_ended() => {
+        RefusalReason::WrongCredentials
+            if service == ObjectStoreProvider::S3 && has_s3_session_token_expired() =>
+        {
             RefusalReason::ExpiredToken
         }
         trouble => trouble,
@@ -139,9 +147,9 @@ fn error_from_reply(reply: &Reply, doing: &str, action: Action, service: Service
 
 /// True if the S3 session token in the environment has expired. MinIO forgets temporary credentials that have expired,
 /// and calls them unknown. Its session tokens are JSON web tokens.
-fn has_session_ended() -> bool {
+fn has_s3_session_token_expired() -> bool {
     let end = || {
-        let token = std::env::var(Service::S3.token_variable()).ok()?;
+        let token = std::env::var(ObjectStoreProvider::S3.token_variable()).ok()?;
         let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?);
         let claims: serde_json::Value = serde_json::from_slice(&claims.ok()?).ok()?;
         claims["exp"].as_i64()
@@ -150,43 +158,46 @@ fn has_session_ended() -> bool {
 }
 
 /// The hint for a denied request. It lists likely causes, because a store does not say which rule of a policy applies.
-fn permission_hint(action: Action, service: Service) -> String {
-    let key = format!("check the permissions of {}", service.credentials());
+fn permission_hint(action: StoreOperation, service: ObjectStoreProvider) -> String {
+    let key = format!(
+        "check the permissions of {}",
+        service.credential_variable_names()
+    );
     match (action, service) {
-        (Action::Read, Service::S3) => format!(
+        (StoreOperation::Read, ObjectStoreProvider::S3) => format!(
             "{key}; some stores, such as older versions of Ceph, also need s3:ListBucket on the whole bucket \
              to say that an object is missing"
         ),
-        (Action::Read | Action::List, _) => key,
-        (Action::Remove, _) => {
+        (StoreOperation::Read | StoreOperation::List, _) => key,
+        (StoreOperation::Remove, _) => {
             "use credentials that may delete; with --append-only, a backup deletes nothing".into()
         }
-        (Action::Write, Service::S3) => format!(
+        (StoreOperation::Write, ObjectStoreProvider::S3) => format!(
             "{key}; if the bucket demands encryption, set AWS_SERVER_SIDE_ENCRYPTION to AES256 or aws:kms; \
              if it forbids replacing objects, back up with --append-only"
         ),
-        (Action::Write, _) => {
+        (StoreOperation::Write, _) => {
             format!("{key}; if they may not replace objects, back up with --append-only")
         }
     }
 }
 
-fn is_of_credential_service(cause: &Cause) -> bool {
+fn is_credential_service_error(cause: &Cause) -> bool {
     let text = cause.to_string();
-    CREDENTIAL_SERVICES.iter().any(|it| text.contains(it))
+    CREDENTIAL_SERVICE_HOSTS.iter().any(|it| text.contains(it))
 }
 
-fn error_without_reply(cause: Cause, doing: &str, service: Service) -> Error {
+fn error_without_reply(cause: Cause, doing: &str, service: ObjectStoreProvider) -> Error {
     let why = innermost_message(&cause);
     let message = format!("{doing}: {why}");
     let error = match &cause {
         Cause::NotFound { .. } => Error::new(Kind::NotFound, format!("{doing}: not found")),
-        _ if why.contains(WRONG_CERTIFICATE) => Error::new(Kind::Failed, message)
+        _ if why.contains(INVALID_CERTIFICATE_MESSAGE) => Error::new(Kind::Failed, message)
             .with_hint("set AWS_CA_BUNDLE to a file with the certificate of the store's authority"),
-        _ if is_network_error(&cause) && is_of_credential_service(&cause) => {
+        _ if is_network_error(&cause) && is_credential_service_error(&cause) => {
             let lack = "no credentials were found, and no service for credentials answers";
             Error::transient(format!("{doing}: {lack}: {why}"))
-                .with_hint(format!("set {}", service.credentials()))
+                .with_hint(format!("set {}", service.credential_variable_names()))
         }
         _ if is_network_error(&cause) => {
             Error::transient(message).with_hint("start the store or check its endpoint")
@@ -218,12 +229,15 @@ pub(crate) fn is_locked(error: &Error) -> bool {
 }
 
 /// True if the error says that the object is in cold storage, such as Glacier.
-pub(crate) fn is_cold(error: &Error) -> bool {
+pub(crate) fn is_cold_storage_error(error: &Error) -> bool {
     refusal_reason_of(error) == Some(RefusalReason::ColdStorage)
 }
 
 fn refusal_reason_of(error: &Error) -> Option<RefusalReason> {
-    error.source()?.downcast_ref().map(Reply::refusal_reason)
+    error
+        .source()?
+        .downcast_ref()
+        .map(StoreErrorReply::refusal_reason)
 }
 
 #[cfg(test)]
@@ -233,16 +247,25 @@ mod tests {
     #[test]
     fn a_silent_service_for_credentials_is_not_called_an_outage_of_the_store() {
         for (service, host, hint) in [
-            (Service::S3, "169.254.169.254", "set AWS_ACCESS_KEY_ID"),
-            (Service::Google, "metadata.google.internal", "set GOOGLE_"),
-            (Service::Azure, "169.254.169.254", "set AZURE_"),
-            (Service::S3, "127.0.0.1", "start the store"),
+            (
+                ObjectStoreProvider::S3,
+                "169.254.169.254",
+                "set AWS_ACCESS_KEY_ID",
+            ),
+            (
+                ObjectStoreProvider::Google,
+                "metadata.google.internal",
+                "set GOOGLE_",
+            ),
+            (ObjectStoreProvider::Azure, "169.254.169.254", "set AZURE_"),
+            (ObjectStoreProvider::S3, "127.0.0.1", "start the store"),
         ] {
             let text = format!("Error performing GET http://{host}/ in 1s - HTTP error");
             let store = "store";
             let source = std::io::Error::other(text).into();
             let cause = Cause::Generic { store, source };
-            let error = of(cause, "cannot list", Action::List, service, false);
+            let error =
+                convert_store_error(cause, "cannot list", StoreOperation::List, service, false);
             assert!(error.is_transient() && error.hint().unwrap().starts_with(hint));
             let names_credentials = error.message().contains("no credentials were found");
             assert_eq!(names_credentials, hint.starts_with("set"), "{error}");
@@ -267,11 +290,11 @@ mod tests {
                 let store = "MicrosoftAzure";
                 let source = text.into();
                 let cause = Cause::Generic { store, source };
-                let error = of(
+                let error = convert_store_error(
                     cause,
                     "cannot read",
-                    Action::Read,
-                    Service::Azure,
+                    StoreOperation::Read,
+                    ObjectStoreProvider::Azure,
                     has_served,
                 );
                 assert_eq!(error.is_transient(), is_retried, "{status}: {error}");

@@ -35,13 +35,13 @@ use object_store::{
     GetOptions, GetResult, ListResult, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload,
 };
 
-use self::address::Address;
-use self::client::Client;
+use self::address::BucketAddress;
+use self::client::BucketClient;
 use self::download::DownloadRequest;
 use self::kept::DownloadCache;
-use self::meaning::Action;
-use self::reply::Reply;
-use self::requests::Requests;
+use self::meaning::StoreOperation;
+use self::reply::StoreErrorReply;
+use self::requests::RequestRunner;
 use self::transport::{InArchiveTier, LockedUntil};
 use super::{
     AlreadyDurable, AppendFile, Handle, Storage, Swapped, Written, file_too_long_error, if_found,
@@ -64,9 +64,9 @@ const WRITE_PROBE_KEY: &str = ".elysiactl-probe";
 
 /// A prefix of a bucket, used as a destination. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Remote {
-    client: Arc<Client>,
-    requests: Requests,
+pub(super) struct RemoteStorage {
+    client: Arc<BucketClient>,
+    requests: RequestRunner,
     /// Hashes of the keys that this process has put and not removed.
     written: Arc<Mutex<HashSet<u64>>>,
     /// Whether the store honours conditions, once that is known.
@@ -76,11 +76,11 @@ pub(super) struct Remote {
     kept: Arc<OnceLock<DownloadCache>>,
 }
 
-impl Remote {
-    pub fn open(address: &Address, policy: &Policy) -> Result<Self> {
-        Ok(Remote {
-            client: Arc::new(Client::new(address)?),
-            requests: Requests::new(policy.clone())?,
+impl RemoteStorage {
+    pub fn open(address: &BucketAddress, policy: &Policy) -> Result<Self> {
+        Ok(RemoteStorage {
+            client: Arc::new(BucketClient::new(address)?),
+            requests: RequestRunner::new(policy.clone())?,
             written: Arc::default(),
             has_conditions: Arc::default(),
             is_impatient: false,
@@ -89,8 +89,8 @@ impl Remote {
     }
 
     /// A storage for another job that shares these connections; `None` if the client is too old to be reused.
-    pub fn for_next_job(&self, policy: &Policy) -> Option<Self> {
-        (self.client.created.elapsed() < CLIENT_REUSE_TIME).then(|| Remote {
+    pub fn reuse_connections_if_recent(&self, policy: &Policy) -> Option<Self> {
+        (self.client.created.elapsed() < CLIENT_REUSE_TIME).then(|| RemoteStorage {
             requests: self.requests.with_policy(policy.clone()),
             written: Arc::default(),
             kept: Arc::default(),
@@ -109,7 +109,7 @@ impl Remote {
     /// Sends a request about the object `key`.
     fn send<T, F>(
         &self,
-        action: Action,
+        action: StoreOperation,
         key: &str,
         request: impl Fn(Arc<dyn ObjectStore>, Path) -> F + Send + Sync + 'static,
     ) -> Result<T>
@@ -120,26 +120,27 @@ impl Remote {
         let client = self.client.clone();
         let location = self.location(key)?;
         let doing = format!("cannot {} `{}`", action.verb(), self.path(key).display());
-        let is_impatient = self.is_impatient && action == Action::Write;
+        let is_impatient = self.is_impatient && action == StoreOperation::Write;
         let shared = Arc::new((client, location, doing, request));
-        self.requests.run("use the object store", move || {
-            let shared = shared.clone();
-            async move {
-                let (client, location, doing, request) = &*shared;
-                let request = |store| request(store, location.clone());
-                match client.send(action, doing, request).await {
-                    Err(error) if is_impatient && meaning::is_broken_or_timed_out(&error) => {
-                        Ok(Err(error.with_reaction(Reaction::TimedOut { after: None })))
+        self.requests
+            .run_blocking_with_retries("use the object store", move || {
+                let shared = shared.clone();
+                async move {
+                    let (client, location, doing, request) = &*shared;
+                    let request = |store| request(store, location.clone());
+                    match client.send_with_fallbacks(action, doing, request).await {
+                        Err(error) if is_impatient && meaning::is_broken_or_timed_out(&error) => {
+                            Ok(Err(error.with_reaction(Reaction::TimedOut { after: None })))
+                        }
+                        outcome => outcome.map(Ok),
                     }
-                    outcome => outcome.map(Ok),
                 }
-            }
-        })?
+            })?
     }
 
-    /// Sends a read request with [`Remote::send`]. Retries "not found" for an object that this process has written,
+    /// Sends a read request with [`RemoteStorage::send`]. Retries "not found" for an object that this process has written,
     /// because some stores show a new object only after a moment.
-    fn send_read<T, F>(
+    fn send_read_awaiting_own_writes<T, F>(
         &self,
         key: &str,
         request: impl Fn(Arc<dyn ObjectStore>, Path) -> F + Send + Sync + 'static,
@@ -150,7 +151,7 @@ impl Remote {
     {
         let is_ours = self.written.lock().contains(&hash(key));
         let looks = Arc::new(AtomicU32::new(if is_ours { NOT_FOUND_RETRIES } else { 0 }));
-        self.send(Action::Read, key, move |store, location| {
+        self.send(StoreOperation::Read, key, move |store, location| {
             let outcome = request(store, location);
             let looks = looks.clone();
             let take_one = |left: u32| left.checked_sub(1);
@@ -178,9 +179,9 @@ impl Remote {
                 limit,
                 may_continue,
             };
-            self.send_read(key, move |store, location| {
+            self.send_read_awaiting_own_writes(key, move |store, location| {
                 let wanted = wanted.clone();
-                async move { download::attempt(&*store, &location, wanted).await }
+                async move { download::download_once(&*store, &location, wanted).await }
             })
         };
         let mut all = attempt(range.clone(), true)?;
@@ -207,7 +208,11 @@ impl Remote {
             return Ok(known);
         }
         let probe = |key: &str| {
-            let are_honoured = self.send(Action::Write, key, conditions::are_honoured)?;
+            let are_honoured = self.send(
+                StoreOperation::Write,
+                key,
+                conditions::probe_conditional_write_support,
+            )?;
             self.remove_file(key).map(|()| are_honoured)
         };
         // Another run may remove the common probe at any moment, which makes a store look careless.
@@ -239,32 +244,38 @@ fn entries(pages: &[ListResult], folder: &Path) -> Vec<(String, u64)> {
 
 /// Requests the metadata of an object. A refused HEAD has no body, so a GET follows, which gives the reason or
 /// succeeds.
-async fn head(store: &dyn ObjectStore, location: &Path) -> object_store::Result<GetResult> {
+async fn head_with_get_fallback(
+    store: &dyn ObjectStore,
+    location: &Path,
+) -> object_store::Result<GetResult> {
     let options = GetOptions::new().with_head(true);
     match store.get_opts(location, options).await {
-        Err(cause) if Reply::of(&cause).is_some_and(|it| matches!(it.status, 400 | 403)) => {
+        Err(cause)
+            if StoreErrorReply::from_client_error(&cause)
+                .is_some_and(|it| matches!(it.status, 400 | 403)) =>
+        {
             store.get(location).await
         }
         outcome => outcome,
     }
 }
 
-/// Like [`head`], but fails as a download would if the reply shows that the object is in an archive tier. Unlike a
+/// Like [`head_with_get_fallback`], but fails as a download would if the reply shows that the object is in an archive tier. Unlike a
 /// download, this does not count as an access, which would keep the object out of that tier.
-async fn head_of_readable(
+async fn head_rejecting_archive_tier(
     store: &dyn ObjectStore,
     location: &Path,
 ) -> object_store::Result<ObjectMeta> {
-    let about = head(store, location).await?;
+    let about = head_with_get_fallback(store, location).await?;
     if about.extensions.get::<InArchiveTier>().is_none() {
         return Ok(about.meta);
     }
     Err(object_store::Error::Generic {
         store: "store",
-        source: Box::new(Reply {
+        source: Box::new(StoreErrorReply {
             status: 403,
             code: "InvalidObjectState".to_owned(),
-            ..Reply::default()
+            ..StoreErrorReply::default()
         }),
     })
 }
@@ -286,14 +297,14 @@ fn not_yet_visible_error() -> object_store::Error {
     }
 }
 
-impl Storage for Remote {
+impl Storage for RemoteStorage {
     fn make_folder(&self, _: &str) -> Result<()> {
         Ok(())
     }
 
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         let payload = PutPayload::from(Bytes::copy_from_slice(bytes));
-        self.send(Action::Write, key, move |store, location| {
+        self.send(StoreOperation::Write, key, move |store, location| {
             let payload = payload.clone();
             async move { store.put(&location, payload).await.map(drop) }
         })?;
@@ -304,8 +315,8 @@ impl Storage for Remote {
     fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
         if *self.has_conditions.lock() != Some(false) {
             let content = Bytes::copy_from_slice(bytes);
-            let created = self.send(Action::Write, key, move |store, location| {
-                conditions::create(store, location, content.clone())
+            let created = self.send(StoreOperation::Write, key, move |store, location| {
+                conditions::create_if_absent(store, location, content.clone())
             })?;
             match created {
                 Swapped::Yes => {
@@ -325,8 +336,8 @@ impl Storage for Remote {
         }
         let from = from.map(Bytes::copy_from_slice);
         let to = Bytes::copy_from_slice(to);
-        let swapped = self.send(Action::Write, key, move |store, location| {
-            conditions::swap(store, location, from.clone(), to.clone())
+        let swapped = self.send(StoreOperation::Write, key, move |store, location| {
+            conditions::compare_and_swap(store, location, from.clone(), to.clone())
         })?;
         if swapped == Swapped::Yes {
             self.written.lock().insert(hash(key));
@@ -340,7 +351,7 @@ impl Storage for Remote {
     }
 
     fn impatient(&self) -> Option<Arc<dyn Storage>> {
-        Some(Arc::new(Remote {
+        Some(Arc::new(RemoteStorage {
             is_impatient: true,
             ..self.clone()
         }))
@@ -355,8 +366,8 @@ impl Storage for Remote {
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
-        let about = self.send_read(key, |store, location| async move {
-            head_of_readable(&*store, &location).await
+        let about = self.send_read_awaiting_own_writes(key, |store, location| async move {
+            head_rejecting_archive_tier(&*store, &location).await
         })?;
         Ok(Box::new(RemoteObject {
             length: about.size,
@@ -386,14 +397,14 @@ impl Storage for Remote {
     }
 
     fn has_file(&self, key: &str) -> Result<bool> {
-        let about = self.send_read(key, |store, location| async move {
-            head(&*store, &location).await.map(drop)
+        let about = self.send_read_awaiting_own_writes(key, |store, location| async move {
+            head_with_get_fallback(&*store, &location).await.map(drop)
         });
         Ok(if_found(about)?.is_some())
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
-        self.send(Action::List, key, |store, location| async move {
+        self.send(StoreOperation::List, key, |store, location| async move {
             let mut objects = store.list(Some(&location));
             objects
                 .next()
@@ -404,7 +415,7 @@ impl Storage for Remote {
     }
 
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
-        self.send(Action::List, folder, |store, location| async move {
+        self.send(StoreOperation::List, folder, |store, location| async move {
             let listed = store.list_with_delimiter(Some(&location)).await?;
             Ok(entries(&[listed], &location))
         })
@@ -419,7 +430,7 @@ impl Storage for Remote {
         }
         let client = self.client.clone();
         let start = self.location(start)?.to_string();
-        self.send(Action::List, "", move |_, location| {
+        self.send(StoreOperation::List, "", move |_, location| {
             let bucket = client.bucket();
             let start = start.clone();
             async move {
@@ -462,21 +473,21 @@ impl Storage for Remote {
         self.written.lock().remove(&hash(key));
         let service = self.client.address.service;
         let progress = self.requests.progress();
-        self.send(Action::Remove, key, move |store, location| {
-            removal::remove(store, location, service, progress.clone())
+        self.send(StoreOperation::Remove, key, move |store, location| {
+            removal::remove_recursively(store, location, service, progress.clone())
         })
     }
 
     fn remove_file(&self, key: &str) -> Result<()> {
         self.written.lock().remove(&hash(key));
-        self.send(Action::Remove, key, |store, location| async move {
+        self.send(StoreOperation::Remove, key, |store, location| async move {
             removal::ignore_missing(store.delete(&location).await)
         })
     }
 
     fn locked_until(&self, key: &str) -> Result<Option<Timestamp>> {
-        let lock = self.send_read(key, |store, location| async move {
-            let about = head(&*store, &location).await?;
+        let lock = self.send_read_awaiting_own_writes(key, |store, location| async move {
+            let about = head_with_get_fallback(&*store, &location).await?;
             Ok(about.extensions.get::<LockedUntil>().map(|lock| lock.0))
         });
         Ok(if_found(lock)?.flatten())
@@ -516,7 +527,7 @@ impl Storage for Remote {
 }
 
 struct RemoteObject {
-    remote: Remote,
+    remote: RemoteStorage,
     key: String,
     length: u64,
     /// Identifies the version of the object; it differs after the object was replaced.
@@ -526,7 +537,7 @@ struct RemoteObject {
 }
 
 impl RemoteObject {
-    fn range(&self, from: u64, to: u64) -> Result<Bytes> {
+    fn read_range_with_cache(&self, from: u64, to: u64) -> Result<Bytes> {
         // Hidden files, such as leases, change at any time.
         let kept = if self.key.starts_with('.') {
             None
@@ -557,7 +568,7 @@ impl Handle for RemoteObject {
         if buffer.is_empty() {
             return Ok(());
         }
-        let bytes = self.range(offset, end)?;
+        let bytes = self.read_range_with_cache(offset, end)?;
         if bytes.len() == buffer.len() {
             buffer.copy_from_slice(&bytes)
         } else {
@@ -579,7 +590,7 @@ impl Handle for RemoteObject {
                 return Ok(0);
             }
             let to = offset + MIN_READ_BYTES.max(buffer.len() as u64);
-            let bytes = self.range(offset, to);
+            let bytes = self.read_range_with_cache(offset, to);
             *window = (offset, bytes.map_err(std::io::Error::other)?);
         }
         let rest = window.1.slice((offset - window.0) as usize..);

@@ -17,14 +17,14 @@ const INDIRECT_CREDENTIAL_SETTINGS: [&str; 5] = [
 
 /// The settings of one profile.
 #[derive(Debug, Default)]
-pub(super) struct Profile {
+pub(super) struct AwsProfile {
     name: String,
     settings: BTreeMap<String, String>,
     /// The section of the AWS config file that the profile's setting `services` names.
     services: Option<BTreeMap<String, String>>,
 }
 
-impl Profile {
+impl AwsProfile {
     /// The profile that the environment names, else `default`, which may be missing.
     pub fn of_environment() -> Result<Self> {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
@@ -35,7 +35,7 @@ impl Profile {
         };
         let config = read_text_or_empty(file("AWS_CONFIG_FILE", "config"))?;
         let credentials = read_text_or_empty(file("AWS_SHARED_CREDENTIALS_FILE", "credentials"))?;
-        Profile::parse(&config, &credentials, named.as_deref())
+        AwsProfile::parse(&config, &credentials, named.as_deref())
     }
 
     fn parse(config: &str, credentials: &str, named: Option<&str>) -> Result<Self> {
@@ -54,7 +54,7 @@ impl Profile {
             let mut services = BTreeMap::new();
             read_section(config, &format!("services {name}"), &mut services).then_some(services)
         });
-        Ok(Profile {
+        Ok(AwsProfile {
             name,
             settings,
             services,
@@ -160,28 +160,28 @@ mod tests {
 
     #[test]
     fn a_profile_has_the_settings_of_both_files() {
-        let profile = Profile::parse(CONFIG, CREDENTIALS, Some("backup")).unwrap();
+        let profile = AwsProfile::parse(CONFIG, CREDENTIALS, Some("backup")).unwrap();
         let found = ["region", "ca_bundle", "addressing_style"].map(|name| profile.get(name));
         assert_eq!(found, [Some("eu-central-1"), Some("/etc/ca.pem"), None]);
         let credentials = profile.credentials().unwrap();
         assert_eq!(credentials, Some(("key", "se=cret", None)));
-        let other = Profile::parse(CONFIG, CREDENTIALS, Some("two words")).unwrap();
+        let other = AwsProfile::parse(CONFIG, CREDENTIALS, Some("two words")).unwrap();
         assert_eq!(other.get("region"), Some("x"));
     }
 
     #[test]
     fn only_a_profile_that_was_named_must_exist() {
-        let usual = Profile::parse(CONFIG, "", None).unwrap();
+        let usual = AwsProfile::parse(CONFIG, "", None).unwrap();
         assert_eq!(usual.get("region"), Some("eu-west-1"));
         assert_eq!(usual.credentials().unwrap(), None);
-        assert!(Profile::parse("", "", None).unwrap().settings.is_empty());
-        let error = Profile::parse(CONFIG, CREDENTIALS, Some("other")).unwrap_err();
+        assert!(AwsProfile::parse("", "", None).unwrap().settings.is_empty());
+        let error = AwsProfile::parse(CONFIG, CREDENTIALS, Some("other")).unwrap_err();
         assert!(error.message().contains("`other`"), "{error}");
     }
 
     #[test]
     fn credentials_that_only_the_aws_tools_can_get_are_refused_by_name() {
-        let profile = Profile::parse(CONFIG, CREDENTIALS, Some("people")).unwrap();
+        let profile = AwsProfile::parse(CONFIG, CREDENTIALS, Some("people")).unwrap();
         let error = profile.credentials().unwrap_err();
         assert!(error.message().contains("`sso_session`"), "{error}");
         assert!(error.hint().unwrap().contains("--profile people"));
@@ -189,7 +189,7 @@ mod tests {
 
     fn read_profile(text: &str) -> bool {
         let _ = super::super::settings::check("endpoint", text);
-        Profile::parse(text, text, Some("backup")).is_ok_and(|it| it.credentials().is_ok())
+        AwsProfile::parse(text, text, Some("backup")).is_ok_and(|it| it.credentials().is_ok())
     }
 
     crate::fuzz::fuzz!(

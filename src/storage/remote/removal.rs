@@ -7,16 +7,16 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{Error as Cause, ObjectStore, ObjectStoreExt as _, Result};
 
-use super::reply::{RefusalReason, Reply};
-use super::service::Service;
+use super::reply::{RefusalReason, StoreErrorReply};
+use super::service::ObjectStoreProvider;
 use crate::retry::Progress;
 
 /// Deletes the object at `location` and all objects below it. Each object that is deleted counts as `progress`, because
 /// a large folder can take longer than the retries may last.
-pub(super) async fn remove(
+pub(super) async fn remove_recursively(
     store: Arc<dyn ObjectStore>,
     location: Path,
-    service: Service,
+    service: ObjectStoreProvider,
     progress: Progress,
 ) -> Result<()> {
     let within = store.list(Some(&location));
@@ -27,7 +27,7 @@ pub(super) async fn remove(
     // With a hierarchical namespace, directories remain, and only an empty one can be deleted.
     let mut paths = vec![location];
     let mut next = 0;
-    while service == Service::Azure
+    while service == ObjectStoreProvider::Azure
         && let Some(folder) = paths.get(next)
     {
         let below = store.list_with_delimiter(Some(folder)).await?;
@@ -43,10 +43,12 @@ pub(super) async fn remove(
 /// Treats a delete as successful if the object is missing or is a directory. Another run may have been faster, and a
 /// directory that stays holds nothing of what was to be removed.
 pub(super) fn ignore_missing<T>(outcome: Result<T>) -> Result<()> {
-    let is_directory = |it: Reply| it.refusal_reason() == RefusalReason::Directory;
+    let is_directory = |it: StoreErrorReply| it.refusal_reason() == RefusalReason::Directory;
     match outcome {
         Ok(_) | Err(Cause::NotFound { .. }) => Ok(()),
-        Err(cause) if Reply::of(&cause).is_some_and(is_directory) => Ok(()),
+        Err(cause) if StoreErrorReply::from_client_error(&cause).is_some_and(is_directory) => {
+            Ok(())
+        }
         Err(cause) => Err(cause),
     }
 }

@@ -1,4 +1,4 @@
-//! What an object store answered to a request that it refused, and which trouble that means.
+//! What an object store answered to a request that it refused, and the reason for the refusal.
 //!
 //! The client provides status and body only in the text of its errors, so this module reads that text; nothing else does.
 //! Only the code and the first line of the message are ever shown, because a body may repeat the session token.
@@ -13,7 +13,7 @@ const MAX_MESSAGE_CHARS: usize = 240;
 
 /// The reply of an object store to a request that it refused.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reply {
+pub(super) struct StoreErrorReply {
     /// The HTTP status; 200 for an error about one key within the reply to a bulk delete.
     pub status: u16,
     /// The store's error code, such as `AccessDenied`; empty if the reply has none.
@@ -91,7 +91,7 @@ const CODES_BY_REASON: [(RefusalReason, &str); 11] = [
     ),
 ];
 
-/// The phrases that identify a trouble in a store's message. Stores report these troubles under general codes, such as
+/// The phrases that identify a reason in a store's message. Stores report these reasons under general codes, such as
 /// `AccessDenied` and `InvalidRequest`.
 const PHRASES_BY_REASON: [(RefusalReason, &[&str]); 6] = [
     (
@@ -137,39 +137,44 @@ const PHRASES_BY_REASON: [(RefusalReason, &[&str]); 6] = [
     ),
 ];
 
-impl Reply {
+impl StoreErrorReply {
     /// Extracts the store's reply from an error of the client; `None` if the store did not answer.
-    pub fn of(cause: &Cause) -> Option<Reply> {
-        let typed = causes(cause).find_map(|error| error.downcast_ref::<Reply>());
-        typed.cloned().or_else(|| Reply::parse(&cause.to_string()))
+    pub fn from_client_error(cause: &Cause) -> Option<StoreErrorReply> {
+        let typed = causes(cause).find_map(|error| error.downcast_ref::<StoreErrorReply>());
+        typed
+            .cloned()
+            .or_else(|| StoreErrorReply::parse(&cause.to_string()))
     }
 
-    fn parse(text: &str) -> Option<Reply> {
+    fn parse(text: &str) -> Option<StoreErrorReply> {
         if let Some((_, rest)) = text.split_once("status code: ") {
-            return Some(Reply::with_body(rest.get(..3)?.parse().ok()?, rest));
+            return Some(StoreErrorReply::with_body(
+                rest.get(..3)?.parse().ok()?,
+                rest,
+            ));
         }
         if let Some((_, body)) = text.split_once("returned error response: ") {
-            return Some(Reply::with_body(200, body));
+            return Some(StoreErrorReply::with_body(200, body));
         }
         // One key of a bulk delete. Azure has a status where S3 has a code.
         let (_, rest) = text.split_once(" request failed for key ")?;
         let (words, code) = rest.strip_suffix(')')?.rsplit_once(" (code: ")?;
         let status = code.parse().ok();
-        Some(Reply {
+        Some(StoreErrorReply {
             status: status.unwrap_or(200),
             code: status.map_or_else(|| first_line_unescaped(code), |_| String::new()),
             message: first_line_unescaped(words.split_once(": ")?.1),
-            ..Reply::default()
+            ..StoreErrorReply::default()
         })
     }
 
-    fn with_body(status: u16, body: &str) -> Reply {
+    fn with_body(status: u16, body: &str) -> StoreErrorReply {
         let element = |name: &str| {
             let (_, rest) = body.split_once(&format!("<{name}>"))?;
             Some(first_line_unescaped(rest.split_once('<')?.0))
         };
         let details = element("AuthenticationErrorDetail").or_else(|| element("Details"));
-        Reply {
+        StoreErrorReply {
             status,
             code: element("Code").unwrap_or_default(),
             message: element("Message").unwrap_or_default(),
@@ -224,7 +229,7 @@ fn first_line_unescaped(text: &str) -> String {
     entities.iter().fold(first, unescape)
 }
 
-impl fmt::Display for Reply {
+impl fmt::Display for StoreErrorReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the store answered with status {}", self.status)?;
         if !self.code.is_empty() {
@@ -237,7 +242,7 @@ impl fmt::Display for Reply {
     }
 }
 
-impl Error for Reply {}
+impl Error for StoreErrorReply {}
 
 /// The causes of `error`, from the outermost to the innermost.
 pub(super) fn causes(error: &dyn Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
@@ -255,7 +260,7 @@ mod tests {
     ];
 
     fn read_refusal(text: &str) -> bool {
-        let Some(reply) = Reply::parse(text) else {
+        let Some(reply) = StoreErrorReply::parse(text) else {
             return false;
         };
         assert!(!reply.to_string().contains(char::is_control));

@@ -18,7 +18,7 @@ use crate::retry::{Policy, Progress};
 const STOP_GRACE: Duration = Duration::from_secs(4);
 
 #[derive(Clone)]
-pub(super) struct Requests {
+pub(super) struct RequestRunner {
     thread: Arc<IoThread>,
     policy: Policy,
     /// Cancelled when a request is still unanswered [`STOP_GRACE`] after a stop. No more requests are sent then, as
@@ -37,14 +37,14 @@ impl Drop for IoThread {
     }
 }
 
-impl Requests {
+impl RequestRunner {
     pub fn new(policy: Policy) -> Result<Self> {
         let mut runtime = Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("store").enable_all();
         let runtime = runtime
             .build()
             .doing(|| "cannot start the thread of the object store".to_owned())?;
-        Ok(Requests {
+        Ok(RequestRunner {
             thread: Arc::new(IoThread(Some(runtime))),
             policy,
             given_up: CancellationToken::new(),
@@ -53,20 +53,20 @@ impl Requests {
 
     /// Creates a sender for another job, with its own retry policy and the same I/O thread.
     pub fn with_policy(&self, policy: Policy) -> Self {
-        Requests {
+        RequestRunner {
             thread: self.thread.clone(),
             policy,
             given_up: CancellationToken::new(),
         }
     }
 
-    /// The progress by which the retries of these requests are limited.
+    /// The record of the last progress. Retries end when there has been no progress for too long.
     pub fn progress(&self) -> Progress {
         self.policy.progress.clone()
     }
 
     /// Sends a request and waits for its result; transient errors are retried.
-    pub fn run<T, F>(
+    pub fn run_blocking_with_retries<T, F>(
         &self,
         doing: &'static str,
         request: impl Fn() -> F + Send + Sync + 'static,

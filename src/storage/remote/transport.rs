@@ -22,7 +22,7 @@ use object_store::{ClientConfigKey, ClientOptions};
 use secrecy::ExposeSecret as _;
 
 use super::listing;
-use super::reply::Reply;
+use super::reply::StoreErrorReply;
 use crate::proxy::{self, Proxy};
 use crate::retry::Route;
 use crate::sync::Mutex;
@@ -42,7 +42,7 @@ const USUAL_PART_BYTES: usize = 8 << 20;
 /// The time for an upload doubles after each of its time-outs, at most this often.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 6;
 
-/// The headers with the end of a retention period, and those of a legal hold.
+/// The headers with the end of a retention period.
 const RETENTION_HEADERS: [&str; 3] = [
     "x-amz-object-lock-retain-until-date",
     "x-goog-object-lock-retain-until-date",
@@ -95,7 +95,7 @@ impl HttpService for Transport {
         Box::pin(async move {
             if request.method() == Method::PUT {
                 self.add_checksum(&mut request).await?;
-                close_after_probe(&mut request);
+                add_close_header_to_probe(&mut request);
             }
             let is_listing = listing::is_listing(&request);
             let _under_way = Route::Store.begin_transfer();
@@ -106,10 +106,10 @@ impl HttpService for Transport {
             Route::Store.note_data();
             if response.status() == StatusCode::MOVED_PERMANENTLY {
                 let region = header_text(response.headers(), "x-amz-bucket-region");
-                return Err(to_http_error(Reply {
+                return Err(to_http_error(StoreErrorReply {
                     status: response.status().as_u16(),
                     region: region.unwrap_or_default().to_owned(),
-                    ..Reply::default()
+                    ..StoreErrorReply::default()
                 }));
             }
             if let Some(lock) = LockedUntil::of(response.headers()) {
@@ -209,7 +209,11 @@ impl Transport {
         let for_reply = self.options.get_config_value(&ClientConfigKey::ReadTimeout);
         let for_reply = humantime::parse_duration(&for_reply?).ok()?;
         let time_outs = self.time_outs.lock().get(request.uri().path()).copied();
-        Some(upload_time(bytes, for_reply, time_outs.unwrap_or(0)))
+        Some(compute_upload_timeout(
+            bytes,
+            for_reply,
+            time_outs.unwrap_or(0),
+        ))
     }
 
     async fn upload(
@@ -235,7 +239,7 @@ impl Transport {
     }
 }
 
-fn upload_time(bytes: usize, for_reply: Duration, time_outs: u32) -> Duration {
+fn compute_upload_timeout(bytes: usize, for_reply: Duration, time_outs: u32) -> Duration {
     let at_slowest =
         for_reply.saturating_add(Duration::from_secs((bytes / MIN_UPLOAD_RATE) as u64));
     let stall = if for_reply > READ_TIMEOUT {
@@ -249,7 +253,7 @@ fn upload_time(bytes: usize, for_reply: Duration, time_outs: u32) -> Duration {
 
 /// Adds `Connection: close` to an empty conditional write. MinIO closes the connection after a condition that does not
 /// hold, and does not say so. The next request would fail.
-fn close_after_probe(request: &mut HttpRequest) {
+fn add_close_header_to_probe(request: &mut HttpRequest) {
     let headers = request.headers();
     let is_conditional = headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH);
     if is_conditional && request.body().content_length() == 0 {
@@ -303,7 +307,8 @@ mod tests {
             (80, 90, 0, 600),
             (4, 300, 0, 300),
         ] {
-            let time = upload_time(mebibytes << 20, Duration::from_secs(for_reply), time_outs);
+            let time =
+                compute_upload_timeout(mebibytes << 20, Duration::from_secs(for_reply), time_outs);
             assert_eq!(time.as_secs(), seconds);
         }
     }

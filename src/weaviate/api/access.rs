@@ -17,11 +17,11 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::Reply;
 
 /// A name that is unlikely to match any pattern in a permission but `*`.
-const UNMATCHED_NAME: &str = "ELYSIACTL_no_such_name";
+const PERMISSION_PROBE_NAME: &str = "ELYSIACTL_no_such_name";
 /// The built-in roles that the API can assign.
 const ASSIGNABLE_BUILT_IN_ROLES: [&str; 2] = ["admin", "viewer"];
 /// The built-in roles that only the server's environment assigns.
-const ENVIRONMENT_ROLES: [&str; 2] = ["root", "read-only"];
+const ROLES_ASSIGNED_BY_ENVIRONMENT: [&str; 2] = ["root", "read-only"];
 
 #[derive(Deserialize)]
 struct ListedRole {
@@ -49,9 +49,9 @@ impl Client {
     /// All roles, users and assignments. Refuses a server without RBAC, and a key that may not read all of them.
     pub(crate) async fn access_rules(&self) -> Result<AccessRules> {
         let roles = self.roles().await?;
-        self.probe_permission_status(&format!("users/db/{UNMATCHED_NAME}"), "read_users")
+        self.probe_permission_status(&format!("users/db/{PERMISSION_PROBE_NAME}"), "read_users")
             .await?;
-        let groups = format!("authz/groups/{UNMATCHED_NAME}/roles/oidc");
+        let groups = format!("authz/groups/{PERMISSION_PROBE_NAME}/roles/oidc");
         // Older servers have no such path.
         let has_groups = self
             .probe_permission_status(&groups, "read_groups")
@@ -64,7 +64,7 @@ impl Client {
             rules.users.insert(user.user_id, User { is_active });
         }
         for ListedRole { name, permissions } in roles {
-            if ENVIRONMENT_ROLES.contains(&name.as_str()) {
+            if ROLES_ASSIGNED_BY_ENVIRONMENT.contains(&name.as_str()) {
                 continue;
             }
             rules
@@ -95,8 +95,11 @@ impl Client {
     async fn roles(&self) -> Result<Vec<ListedRole>> {
         let reply = self.get("authz/roles").await?;
         let roles: Option<Vec<ListedRole>> = self.parse("list roles", &reply)?;
-        self.probe_permission_status(&format!("authz/roles/{UNMATCHED_NAME}"), "read_roles")
-            .await?;
+        self.probe_permission_status(
+            &format!("authz/roles/{PERMISSION_PROBE_NAME}"),
+            "read_roles",
+        )
+        .await?;
         // With RBAC there are always the built-in ones.
         roles.filter(|roles| !roles.is_empty()).ok_or_else(|| {
             let message = format!("{} has no roles: RBAC is not enabled", self.address());
@@ -138,7 +141,7 @@ impl Client {
 
     /// False if the server runs without `AUTHENTICATION_DB_USERS_ENABLED`.
     pub(crate) async fn has_database_users(&self) -> Result<bool> {
-        let path = format!("users/db/{UNMATCHED_NAME}");
+        let path = format!("users/db/{PERMISSION_PROBE_NAME}");
         Ok(self.probe_permission_status(&path, "read_users").await?
             != StatusCode::UNPROCESSABLE_ENTITY)
     }
@@ -181,7 +184,7 @@ impl Client {
         self.require_success_or_conflict("deactivate a user", &self.post(&path, &json!({})).await?)
     }
 
-    pub(crate) async fn assign(&self, assignment: &Assignment) -> Result<()> {
+    pub(crate) async fn assign_role(&self, assignment: &Assignment) -> Result<()> {
         let (holders, member, kind) = match assignment.kind {
             HolderKind::User => ("users", "userType", "db"),
             HolderKind::OidcUser => ("users", "userType", "oidc"),
@@ -196,7 +199,7 @@ impl Client {
             // The status is 500, but a retry does not help.
             Err(error) if assignment.kind == HolderKind::OidcUser && !self.has_oidc().await? => {
                 let message = format!("{} has no OIDC", self.address());
-                Err(self.refused(message).with_cause(error))
+                Err(self.refusal_error(message).with_cause(error))
             }
             reply => self.expect_ok("assign a role", &reply?),
         }

@@ -4,19 +4,19 @@ use bytes::Bytes;
 
 use crate::error::Result;
 use crate::model::{CollectionName, ObjectId, Tenant};
-use crate::weaviate::wire::protobuf::{AddFields, Fields, Wire, malformed};
+use crate::weaviate::wire::protobuf::{ProtobufFields, WireValue, WriteProtobufFields, malformed};
 
 /// The objects of one tenant to be counted.
 pub(in crate::weaviate) struct CountRequest<'a> {
     pub collection: &'a CollectionName,
     pub tenant: &'a Tenant,
     /// The range of ids to count; `None` counts all objects.
-    pub ids: Option<Ids>,
+    pub ids: Option<CountedIdRange>,
 }
 
 /// A range of ids.
 #[derive(Clone, Copy)]
-pub(in crate::weaviate) struct Ids {
+pub(in crate::weaviate) struct CountedIdRange {
     /// The exclusive start of the range; `None` starts at the first possible id.
     pub after: Option<ObjectId>,
     /// The inclusive end of the range.
@@ -34,7 +34,7 @@ impl<'a> CountRequest<'a> {
     }
 
     /// Encodes an AggregateRequest.
-    pub fn message(&self) -> Bytes {
+    pub fn to_grpc_message(&self) -> Bytes {
         let mut message = Vec::with_capacity(96);
         message.add_bytes(1, self.collection.as_str().as_bytes());
         if let Some(tenant) = self.tenant.name() {
@@ -43,15 +43,15 @@ impl<'a> CountRequest<'a> {
         // Without this field, the reply is 0 without an error.
         message.add_bool(20, true);
         if let Some(ids) = &self.ids {
-            message.add_message(40, |filters| ids.write(filters));
+            message.add_message(40, |filters| ids.encode_as_filters(filters));
         }
         message.into()
     }
 }
 
-impl Ids {
+impl CountedIdRange {
     /// Encodes the bounds as Filters; each bound is an operand.
-    fn write(&self, filters: &mut Vec<u8>) {
+    fn encode_as_filters(&self, filters: &mut Vec<u8>) {
         const GREATER_THAN: u64 = 3;
         const LESS_THAN_EQUAL: u64 = 6;
         const AND: u64 = 7;
@@ -82,12 +82,12 @@ pub(in crate::weaviate) fn read_count(reply: &[u8]) -> Result<u64> {
     const SINGLE: u64 = 2;
     const OBJECTS: u64 = 1;
     let mut count = None;
-    for field in Fields::of(reply) {
-        let (SINGLE, Wire::Bytes(single)) = field? else {
+    for field in ProtobufFields::of(reply) {
+        let (SINGLE, WireValue::Bytes(single)) = field? else {
             continue;
         };
-        for field in Fields::of(single) {
-            if let (OBJECTS, Wire::Varint(number)) = field? {
+        for field in ProtobufFields::of(single) {
+            if let (OBJECTS, WireValue::Varint(number)) = field? {
                 count = Some(number);
             }
         }

@@ -131,7 +131,7 @@ impl Client {
         }
         if let Collection::Found(_) = self.collection(&CollectionName::parse(alias)?).await? {
             let message = format!("a collection has the name of alias `{alias}` of `{name}`");
-            return Err(self.refused(message).with_hint(
+            return Err(self.refusal_error(message).with_hint(
                 "if an application has created it and it holds nothing that you need, delete it, and run this command again with --resume",
             ));
         }

@@ -12,9 +12,9 @@ use crate::weaviate::api::restrictions::hint_for_refusal;
 use crate::weaviate::api::schema_comparison::SettingDifference;
 use crate::weaviate::checks::replicas::Shard;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::Reply;
-use crate::weaviate::replicas::options::Level;
+use crate::weaviate::replicas::options::ConsistencyLevel;
 pub use crate::weaviate::tenant_memory::{TenantState, TenantStatus};
 
 /// The server's information about itself.
@@ -74,7 +74,7 @@ impl Client {
     /// Version and limits. This is the first call of a run, so it also distinguishes an unreachable server from a
     /// refusal.
     pub async fn meta(&self) -> Result<Meta> {
-        if let Some(meta) = self.known_meta() {
+        if let Some(meta) = self.reuse_cached_meta() {
             return Ok(meta);
         }
         let reply = self.get("meta").await?;
@@ -89,7 +89,7 @@ impl Client {
 
     /// The reply that an earlier client got from [`Client::meta`]; `None` if there is none, or if it may be out of
     /// date.
-    fn known_meta(&self) -> Option<Meta> {
+    fn reuse_cached_meta(&self) -> Option<Meta> {
         let is_doubted = self
             .answers
             .are_doubted
@@ -157,7 +157,7 @@ impl Client {
             return Ok(Collection::Missing);
         }
         self.expect_ok("show a schema", &reply)?;
-        let definition = self.definition(&reply)?;
+        let definition = self.parse_and_record_definition(&reply)?;
         let real = definition.name()?;
         Ok(if real == *name {
             Collection::Found(definition)
@@ -189,9 +189,11 @@ impl Client {
     pub async fn create(&self, definition: &Value) -> Result<Definition> {
         let reply = self.post("schema", definition).await?;
         self.expect_schema_accepted("create a collection", &reply, definition)?;
-        let stored = self.definition(&reply)?;
+        let stored = self.parse_and_record_definition(&reply)?;
         self.replicated.note_new_collection(stored.name()?);
-        self.replicated.learn(&stored).map(|()| stored)
+        self.replicated
+            .update_from_definition(&stored)
+            .map(|()| stored)
     }
 
     /// The difference in the background repair of replicas between the definition that was `asked` for and the one that
@@ -218,7 +220,7 @@ impl Client {
         let reply = self.put(&format!("schema/{name}"), definition).await?;
         self.expect_schema_accepted("change a collection", &reply, definition)?;
         // The reply contains the definition. An empty reply with status 200 means that nothing changed.
-        self.definition(&reply).map(drop)
+        self.parse_and_record_definition(&reply).map(drop)
     }
 
     /// Adds a property to a collection. False if a property with this name exists, whatever its type.
@@ -242,7 +244,7 @@ impl Client {
                 Method::DELETE,
                 &format!("schema/{name}"),
                 None,
-                Patience::Write,
+                TimeoutKind::Write,
             )
             .await?;
         self.expect_ok("delete a collection", &reply)
@@ -264,7 +266,8 @@ impl Client {
     ) -> Result<Vec<Shard>> {
         let reply = self.get(&format!("schema/{name}/shards")).await?;
         let mut shards: Vec<Shard> = self.parse("list shards", &reply)?;
-        self.check_shards(name, &shards, replicas).await?;
+        self.require_shard_replicas_available(name, &shards, replicas)
+            .await?;
         shards.sort_by(|one, two| one.name.cmp(&two.name));
         Ok(shards)
     }
@@ -275,7 +278,7 @@ impl Client {
         name: &CollectionName,
         tenants: &[TenantState],
     ) -> Result<()> {
-        (self.tenant_lists).widen_focus(name, tenants.iter().map(|it| &it.name));
+        (self.tenant_lists).extend_tracked_tenants(name, tenants.iter().map(|it| &it.name));
         let reply = self
             .post(&format!("schema/{name}/tenants"), &json!(tenants))
             .await?;
@@ -285,10 +288,10 @@ impl Client {
     /// Sets the status of tenants, at most 100 in each call, which is the server's limit.
     pub async fn set_tenants(&self, name: &CollectionName, tenants: &[TenantState]) -> Result<()> {
         if tenants.iter().any(|it| it.status == TenantStatus::Hot) {
-            self.shared.abandoned.keep();
+            self.shared.abandoned.keep_running_when_dropped();
         }
         self.shared.abandoned.wait().await;
-        (self.tenant_lists).widen_focus(name, tenants.iter().map(|it| &it.name));
+        (self.tenant_lists).extend_tracked_tenants(name, tenants.iter().map(|it| &it.name));
         for some in tenants.chunks(100) {
             let activated = some
                 .iter()
@@ -326,18 +329,18 @@ impl Client {
     }
 
     /// The next objects of a collection, as the server returned them.
-    pub(in crate::weaviate) async fn list(
+    pub(in crate::weaviate) async fn fetch_raw_page(
         &self,
         of: &PageRequest<'_>,
         with_vectors: bool,
     ) -> Result<Bytes> {
-        self.list_with_patience(Patience::Read, of, with_vectors)
+        self.fetch_raw_page_with_timeout(TimeoutKind::Read, of, with_vectors)
             .await
     }
 
-    pub(in crate::weaviate) async fn list_with_patience(
+    pub(in crate::weaviate) async fn fetch_raw_page_with_timeout(
         &self,
-        patience: Patience,
+        patience: TimeoutKind,
         of: &PageRequest<'_>,
         with_vectors: bool,
     ) -> Result<Bytes> {
@@ -352,36 +355,36 @@ impl Client {
                 .contains("query maximum results exceeded") =>
             {
                 Err(self
-                    .unexpected("list objects", &reply)
+                    .unexpected_reply_error("list objects", &reply)
                     .with_reaction(Reaction::TooLarge))
             }
-            _ => Err(self.unexpected("list objects", &reply)),
+            _ => Err(self.unexpected_reply_error("list objects", &reply)),
         }
     }
 
     /// Stores a batch and returns the reply, which the caller must evaluate. If the whole batch is refused, the error
     /// asks to split it.
-    pub(in crate::weaviate) async fn store(&self, body: Bytes) -> Result<Bytes> {
-        self.store_at_level(None, body).await
+    pub(in crate::weaviate) async fn post_batch(&self, body: Bytes) -> Result<Bytes> {
+        self.post_batch_with_consistency(None, body).await
     }
 
-    /// Like [`Client::store`], at this consistency level; `None` is the server's default.
-    pub(in crate::weaviate) async fn store_at_level(
+    /// Like [`Client::post_batch`], at this consistency level; `None` is the server's default.
+    pub(in crate::weaviate) async fn post_batch_with_consistency(
         &self,
-        level: Option<Level>,
+        level: Option<ConsistencyLevel>,
         body: Bytes,
     ) -> Result<Bytes> {
         let query = level.map(|it| format!("?consistency_level={}", it.name()));
         let path = format!("batch/objects{}", query.unwrap_or_default());
         let reply = self
-            .send(Method::POST, &path, Some(body), Patience::Write)
+            .send(Method::POST, &path, Some(body), TimeoutKind::Write)
             .await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),
             StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Err(self
-                .unexpected("store a batch", &reply)
+                .unexpected_reply_error("store a batch", &reply)
                 .with_reaction(Reaction::Split)),
-            _ => Err(self.unexpected("store a batch", &reply)),
+            _ => Err(self.unexpected_reply_error("store a batch", &reply)),
         }
     }
 
@@ -403,23 +406,23 @@ impl Client {
             {
                 Ok(None)
             }
-            _ => Err(self.unexpected("show an object", &reply)),
+            _ => Err(self.unexpected_reply_error("show an object", &reply)),
         }
     }
 
     pub(in crate::weaviate) async fn post(&self, path: &str, body: &Value) -> Result<Reply> {
-        self.send_json(Method::POST, path, body, Patience::Write)
+        self.send_json(Method::POST, path, body, TimeoutKind::Write)
             .await
     }
 
     pub(in crate::weaviate) async fn put(&self, path: &str, body: &Value) -> Result<Reply> {
-        self.send_json(Method::PUT, path, body, Patience::Write)
+        self.send_json(Method::PUT, path, body, TimeoutKind::Write)
             .await
     }
 
     /// Sends a GraphQL request, which only reads.
     pub(in crate::weaviate) async fn graphql(&self, body: &Value) -> Result<Reply> {
-        self.send_json(Method::POST, "graphql", body, Patience::Read)
+        self.send_json(Method::POST, "graphql", body, TimeoutKind::Read)
             .await
     }
 
@@ -429,7 +432,7 @@ impl Client {
         method: Method,
         path: &str,
         body: &Value,
-        patience: Patience,
+        patience: TimeoutKind,
     ) -> Result<Reply> {
         self.send(method, path, Some(body.to_string().into()), patience)
             .await
@@ -439,7 +442,7 @@ impl Client {
         if reply.status.is_success() {
             Ok(())
         } else {
-            Err(self.unexpected(doing, reply))
+            Err(self.unexpected_reply_error(doing, reply))
         }
     }
 
@@ -456,15 +459,15 @@ impl Client {
         reply: &Reply,
     ) -> Result<T> {
         self.expect_ok(doing, reply)?;
-        serde_json::from_slice(&reply.body).map_err(|_| self.unexpected(doing, reply))
+        serde_json::from_slice(&reply.body).map_err(|_| self.unexpected_reply_error(doing, reply))
     }
 
-    fn definition(&self, reply: &Reply) -> Result<Definition> {
+    fn parse_and_record_definition(&self, reply: &Reply) -> Result<Definition> {
         let text = String::from_utf8(reply.body.to_vec())
-            .map_err(|_| self.unexpected("show a schema", reply))?;
+            .map_err(|_| self.unexpected_reply_error("show a schema", reply))?;
         let definition = Definition::parse(text.trim().to_owned())
-            .map_err(|_| self.unexpected("show a schema", reply))?;
-        self.replicated.learn(&definition)?;
+            .map_err(|_| self.unexpected_reply_error("show a schema", reply))?;
+        self.replicated.update_from_definition(&definition)?;
         Ok(definition)
     }
 }
@@ -484,7 +487,7 @@ pub(in crate::weaviate) struct ObjectRequest<'a> {
 
 impl<'a> ObjectRequest<'a> {
     /// A request for the object with its vectors.
-    pub fn whole(collection: &'a CollectionName, key: &'a Key) -> Self {
+    pub fn including_vectors(collection: &'a CollectionName, key: &'a Key) -> Self {
         ObjectRequest {
             collection,
             key,
@@ -493,7 +496,7 @@ impl<'a> ObjectRequest<'a> {
     }
 
     /// A request for the smallest reply that has the object's creation and update times.
-    pub fn times(collection: &'a CollectionName, key: &'a Key) -> Self {
+    pub fn for_timestamps(collection: &'a CollectionName, key: &'a Key) -> Self {
         ObjectRequest {
             collection,
             key,

@@ -17,7 +17,9 @@ use serde_json::{Value, json};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::sync::erased;
-use crate::weaviate::api::aggregate::{CountRequest, Ids, is_plausible_count, read_count};
+use crate::weaviate::api::aggregate::{
+    CountRequest, CountedIdRange, is_plausible_count, read_count,
+};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
@@ -62,14 +64,14 @@ impl Client {
         let after = None;
         let until = ObjectId::MAX;
         CountRequest {
-            ids: avoids_node.then_some(Ids { after, until }),
+            ids: avoids_node.then_some(CountedIdRange { after, until }),
             ..CountRequest::all(name, tenant)
         }
     }
 
     /// The number of objects with an id after `after` and up to `until`. Only ids are evaluated, so this also works
     /// for objects that cannot be read, unless they have to be listed.
-    pub(in crate::weaviate) async fn count_ids(
+    pub(in crate::weaviate) async fn count_in_id_range(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
@@ -79,7 +81,7 @@ impl Client {
         let range = CountRequest {
             collection: name,
             tenant,
-            ids: Some(Ids { after, until }),
+            ids: Some(CountedIdRange { after, until }),
         };
         self.count_by_any_method(&range).await
     }
@@ -109,7 +111,7 @@ impl Client {
     /// Returns true once, after objects had to be listed in order to count them, which takes much longer.
     pub fn has_news_of_listing(&self) -> bool {
         self.count_methods
-            .step(COUNT_BY_LISTING_USED, COUNT_BY_LISTING_REPORTED)
+            .advance_listing_fallback_state(COUNT_BY_LISTING_USED, COUNT_BY_LISTING_REPORTED)
     }
 
     async fn count_each(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
@@ -136,15 +138,18 @@ impl Client {
         if let Some(counts) = self.count_over_graphql(&some).await? {
             return Ok(counts);
         }
-        let messages = some.iter().map(CountRequest::message).collect();
-        if let Some(counts) = self.aggregate_each(name, messages).await? {
+        let messages = some.iter().map(CountRequest::to_grpc_message).collect();
+        if let Some(counts) = self.count_each_over_grpc(name, messages).await? {
             return Ok(counts);
         }
         Ok(vec![self.count_by_any_method(&some[0]).await?])
     }
 
     async fn count_by_any_method(&self, of: &CountRequest<'_>) -> Result<u64> {
-        if let Some(count) = self.count_over_grpc(of.collection, of.message()).await? {
+        if let Some(count) = self
+            .count_over_grpc(of.collection, of.to_grpc_message())
+            .await?
+        {
             return Ok(count);
         }
         if let Some([count]) = self
@@ -155,7 +160,9 @@ impl Client {
             return Ok(*count);
         }
         if self.confirm_grpc_for_count(of).await?
-            && let Some(count) = self.count_over_grpc(of.collection, of.message()).await?
+            && let Some(count) = self
+                .count_over_grpc(of.collection, of.to_grpc_message())
+                .await?
         {
             return Ok(count);
         }
@@ -163,7 +170,7 @@ impl Client {
         // An empty collection cannot confirm gRPC, and its listing costs no more than a count.
         if count > 0 {
             self.count_methods
-                .step(COUNT_BY_LISTING_UNUSED, COUNT_BY_LISTING_USED);
+                .advance_listing_fallback_state(COUNT_BY_LISTING_UNUSED, COUNT_BY_LISTING_USED);
         }
         Ok(count)
     }
@@ -173,7 +180,7 @@ impl Client {
 impl Client {
     /// Sends an encoded count over gRPC. `None` if gRPC is not confirmed or cannot count.
     async fn count_over_grpc(&self, name: &CollectionName, message: Bytes) -> Result<Option<u64>> {
-        let Some(grpc) = self.grpc_for(name) else {
+        let Some(grpc) = self.confirmed_grpc_for(name) else {
             return Ok(None);
         };
         if self.count_methods.has_no_aggregate.load(Ordering::Relaxed) {
@@ -189,7 +196,7 @@ impl Client {
         read_count(&reply).map(Some)
     }
 
-    async fn aggregate_each(
+    async fn count_each_over_grpc(
         &self,
         name: &CollectionName,
         messages: Vec<Bytes>,
@@ -207,7 +214,10 @@ impl Client {
             // An error is ignored here, because REST can count too.
             let _ = self.reach_grpc(limit).await;
         }
-        match self.confirm_grpc_by_objects(of.collection, of.tenant).await {
+        match self
+            .confirm_grpc_at_several_cursors(of.collection, of.tenant)
+            .await
+        {
             Err(error) if error.is_transient() => Err(error),
             Err(_) => Ok(false),
             confirmed => confirmed,
@@ -243,7 +253,7 @@ impl Client {
         if let Some(message) = value.pointer("/errors/0/message").and_then(Value::as_str) {
             let name = each.first().map_or("", |of| of.collection.as_str());
             let refused = self.count_refused_error(name, message);
-            return Err(self.recheck_error(refused).await);
+            return Err(self.reclassify_error_by_server_state(refused).await);
         }
         let count = |at: usize| {
             let count = value.pointer(&format!("/data/Aggregate/t{at}/0/meta/count"));
@@ -252,7 +262,7 @@ impl Client {
                 .filter(|count| is_plausible_count(*count))
         };
         let counts: Option<Vec<u64>> = (0..fields.len()).map(count).collect();
-        let counts = counts.ok_or_else(|| self.unexpected("count objects", &reply))?;
+        let counts = counts.ok_or_else(|| self.unexpected_reply_error("count objects", &reply))?;
         Ok(Some(counts))
     }
 }
@@ -276,7 +286,7 @@ fn graphql_count_field(at: usize, of: &CountRequest<'_>) -> String {
 }
 
 /// The bounds as a GraphQL filter.
-fn graphql_id_filter(ids: &Ids) -> String {
+fn graphql_id_filter(ids: &CountedIdRange) -> String {
     let bound = |operator: &str, id: ObjectId| {
         format!("{{path:[\"id\"],operator:{operator},valueText:\"{id}\"}}")
     };

@@ -31,7 +31,7 @@ enum SettingLevel {
 }
 
 /// A setting that only newer servers know.
-struct Feature {
+struct VersionedSetting {
     needs: Capability,
     place: SettingLevel,
     pointer: &'static str,
@@ -41,8 +41,8 @@ struct Feature {
     loss: Loss,
 }
 
-const FEATURES: [Feature; 14] = [
-    Feature {
+const FEATURES: [VersionedSetting; 14] = [
+    VersionedSetting {
         needs: Capability::BlockMaxWand,
         place: SettingLevel::Class,
         pointer: "/invertedIndexConfig/usingBlockMaxWAND",
@@ -50,7 +50,7 @@ const FEATURES: [Feature; 14] = [
         means: None,
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::MultiVectors,
         place: SettingLevel::Index,
         pointer: "/multivector",
@@ -58,7 +58,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_enabled),
         loss: Loss::Data,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::Muvera,
         place: SettingLevel::Index,
         pointer: "/multivector/muvera",
@@ -66,7 +66,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_enabled),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::RotationalQuantization,
         place: SettingLevel::Index,
         pointer: "/rq",
@@ -74,7 +74,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_enabled),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::OneBitRotationalQuantization,
         place: SettingLevel::Index,
         pointer: "/rq",
@@ -82,7 +82,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_one_bit),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::FourBitRotationalQuantization,
         place: SettingLevel::Index,
         pointer: "/rq",
@@ -90,7 +90,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_four_bits),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::FlatRotationalQuantization,
         place: SettingLevel::Flat,
         pointer: "/rq",
@@ -98,7 +98,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_enabled),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::SkipDefaultQuantization,
         place: SettingLevel::Index,
         pointer: "/skipDefaultQuantization",
@@ -106,7 +106,7 @@ const FEATURES: [Feature; 14] = [
         means: None,
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::FlatSkipDefaultQuantization,
         place: SettingLevel::Flat,
         pointer: "/skipDefaultQuantization",
@@ -114,7 +114,7 @@ const FEATURES: [Feature; 14] = [
         means: None,
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::TokenizerDictionary,
         place: SettingLevel::Class,
         pointer: "/invertedIndexConfig/tokenizerUserDict",
@@ -122,7 +122,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_set),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::StopwordPresets,
         place: SettingLevel::Class,
         pointer: "/invertedIndexConfig/stopwordPresets",
@@ -130,7 +130,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_set),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::TextAnalyzer,
         place: SettingLevel::Property,
         pointer: "/textAnalyzer",
@@ -138,7 +138,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_set),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::TimeToLive,
         place: SettingLevel::Class,
         pointer: "/objectTtlConfig",
@@ -146,7 +146,7 @@ const FEATURES: [Feature; 14] = [
         means: Some(is_enabled),
         loss: Loss::Setting,
     },
-    Feature {
+    VersionedSetting {
         needs: Capability::UniqueReferences,
         place: SettingLevel::Property,
         pointer: "/disableDuplicatedReferences",
@@ -192,12 +192,12 @@ pub fn version_numbers(text: &str) -> Option<(u32, u32)> {
 
 /// Adapts a definition to a server with this version.
 pub fn fit_to(definition: &Definition, version: (u32, u32)) -> Result<Fitted> {
-    Fitted::to(definition, version.into())
+    Fitted::for_release(definition, version.into())
 }
 
 impl Fitted {
     /// Adapts a definition to a server of this release.
-    pub(crate) fn to(definition: &Definition, version: Release) -> Result<Fitted> {
+    pub(crate) fn for_release(definition: &Definition, version: Release) -> Result<Fitted> {
         let mut value = definition.value()?;
         let mut lacks = Vec::new();
         let mut has_changed = false;
@@ -206,7 +206,7 @@ impl Fitted {
             .filter(|feature| !feature.needs.is_in(version))
         {
             for (owner, settings) in parts_holding_setting(&mut value, feature.place) {
-                has_changed |= feature.remove_if_unsupported(&owner, settings, &mut lacks);
+                has_changed |= feature.remove_or_report_unsupported(&owner, settings, &mut lacks);
             }
         }
         if !Capability::MixedVectors.is_in(version) && has_named_and_unnamed_vectors(&value) {
@@ -225,9 +225,10 @@ impl Fitted {
     }
 }
 
-impl Feature {
-    /// Removes the setting if the server does not know it; true if it was removed.
-    fn remove_if_unsupported(
+impl VersionedSetting {
+    /// For a server without this feature: reports the setting in `lacks` if it has an effect. Otherwise removes it,
+    /// unless older servers know it too. True if it was removed.
+    fn remove_or_report_unsupported(
         &self,
         owner: &str,
         settings: &mut Value,
@@ -253,7 +254,8 @@ impl Feature {
 
     /// True if older servers know the setting, but not all of its values.
     fn extends_older_setting(&self) -> bool {
-        let is_same = |other: &Feature| (other.place, other.pointer) == (self.place, self.pointer);
+        let is_same =
+            |other: &VersionedSetting| (other.place, other.pointer) == (self.place, self.pointer);
         FEATURES
             .iter()
             .any(|other| is_same(other) && other.needs.since() < self.needs.since())
@@ -293,7 +295,7 @@ fn index_settings_of_types(
     let kind = vector_index_type(class);
     for (name, member) in class.as_object_mut().into_iter().flatten() {
         match name.as_str() {
-            "vectorIndexConfig" => found.push(Index {
+            "vectorIndexConfig" => found.push(VectorIndexSettings {
                 owner: String::new(),
                 kind: kind.clone(),
                 config: member,
@@ -303,7 +305,7 @@ fn index_settings_of_types(
                     let kind = vector_index_type(vector);
                     let owner = format!(" (vector `{name}`)");
                     let config = vector.get_mut("vectorIndexConfig");
-                    found.extend(config.map(|config| Index {
+                    found.extend(config.map(|config| VectorIndexSettings {
                         owner,
                         kind,
                         config,
@@ -324,22 +326,22 @@ fn vector_index_type(vector: &Value) -> String {
 }
 
 /// A vector index in a definition.
-struct Index<'a> {
+struct VectorIndexSettings<'a> {
     /// The words that name its vector in a message; empty for the unnamed vector.
     owner: String,
     kind: String,
     config: &'a mut Value,
 }
 
-fn split_dynamic_index(index: Index<'_>) -> Vec<Index<'_>> {
+fn split_dynamic_index(index: VectorIndexSettings<'_>) -> Vec<VectorIndexSettings<'_>> {
     if index.kind != "dynamic" {
         return vec![index];
     }
-    let Index { owner, config, .. } = index;
+    let VectorIndexSettings { owner, config, .. } = index;
     let parts = config.as_object_mut().into_iter().flatten();
     let parts = parts.filter(|(_, part)| part.is_object());
     parts
-        .map(|(kind, part)| Index {
+        .map(|(kind, part)| VectorIndexSettings {
             owner: owner.clone(),
             kind: kind.clone(),
             config: part,

@@ -45,7 +45,9 @@ impl Incarnation {
             }
         };
         if listed.is_none() {
-            client.check_nodes(name, replicas).await?;
+            client
+                .require_nodes_up_if_replicated(name, replicas)
+                .await?;
         }
         let shards = listed.unwrap_or_default();
         client

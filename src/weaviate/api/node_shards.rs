@@ -43,7 +43,9 @@ struct Replica {
 impl Client {
     /// The collection and the name of each read-only replica; `None` if the nodes show this key no shards. Fails if a whole
     /// node refuses writes: it calls its shards ready, and none can be set ready through it.
-    pub(crate) async fn read_only_on_nodes(&self) -> Result<Option<Vec<(String, String)>>> {
+    pub(crate) async fn read_only_shards_from_nodes(
+        &self,
+    ) -> Result<Option<Vec<(String, String)>>> {
         let mut nodes = Vec::new();
         // The second list needs fewer permissions, and has no shards.
         for path in ["nodes?output=verbose", "nodes"] {
@@ -63,7 +65,7 @@ impl Client {
                 let names = some_of(&names);
                 let message = format!("OPERATIONAL_MODE={mode} refuses all writes on {names}");
                 return Err(self
-                    .refused(message)
+                    .refusal_error(message)
                     .with_remedy(Remedy::EndReadOnlyMode, END_READ_ONLY_MODE_HINT));
             }
         }

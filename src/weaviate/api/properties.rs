@@ -8,7 +8,7 @@ use crate::model::{DataType, PropertyType};
 
 /// The conversion for the values of a property.
 #[derive(Clone, Debug, PartialEq)]
-enum Rule {
+enum PropertyConversion {
     /// `int` is stored as f64. -2^63 is returned as `-9223372036854776000`, which REST refuses, so the value is
     /// limited to int64.
     Int,
@@ -20,18 +20,18 @@ enum Rule {
     /// A reference. It is not written here, because references are written after all objects exist.
     Reference,
     /// An object with members that need a conversion.
-    Object(HashMap<String, Rule>),
+    Object(HashMap<String, PropertyConversion>),
 }
 
 /// The conversions for a collection. Properties without one are written unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct PropertyRules {
-    rules: HashMap<String, Rule>,
+    rules: HashMap<String, PropertyConversion>,
 }
 
 /// How a value is written.
 #[derive(Debug, PartialEq)]
-pub(in crate::weaviate) enum Spelling {
+pub(in crate::weaviate) enum ValueToWrite {
     /// The value is written unchanged.
     AsRead,
     /// This JSON text is written instead of the value.
@@ -44,51 +44,55 @@ impl PropertyRules {
     /// The conversions for these properties.
     pub fn of(properties: &[PropertyType]) -> Self {
         PropertyRules {
-            rules: rules(properties),
+            rules: conversions_by_property(properties),
         }
     }
 
     /// Makes the rules pass references on unchanged. Otherwise they are left out.
     pub(in crate::weaviate) fn keep_references(&mut self) {
         self.rules
-            .retain(|_, rule| !matches!(rule, Rule::Reference));
+            .retain(|_, rule| !matches!(rule, PropertyConversion::Reference));
     }
 
-    pub(in crate::weaviate) fn normalize_value(&self, name: &str, json: &str) -> Result<Spelling> {
+    pub(in crate::weaviate) fn normalize_value(
+        &self,
+        name: &str,
+        json: &str,
+    ) -> Result<ValueToWrite> {
         let Some(rule) = self.rules.get(name) else {
-            return Ok(Spelling::AsRead);
+            return Ok(ValueToWrite::AsRead);
         };
         match rule {
-            Rule::BlobHash | Rule::Reference => Ok(Spelling::Omit),
-            Rule::Int if is_plain_int(json) => Ok(Spelling::AsRead),
+            PropertyConversion::BlobHash | PropertyConversion::Reference => Ok(ValueToWrite::Omit),
+            PropertyConversion::Int if is_plain_int(json) => Ok(ValueToWrite::AsRead),
             rule => {
                 let mut value: Value = serde_json::from_str(json).map_err(|cause| {
                     Error::new(Kind::Failed, format!("property `{name}` holds no JSON"))
                         .with_cause(cause)
                 })?;
-                apply(rule, &mut value);
-                Ok(Spelling::Other(value.to_string()))
+                apply_conversion(rule, &mut value);
+                Ok(ValueToWrite::Other(value.to_string()))
             }
         }
     }
 }
 
-fn rules(properties: &[PropertyType]) -> HashMap<String, Rule> {
+fn conversions_by_property(properties: &[PropertyType]) -> HashMap<String, PropertyConversion> {
     properties
         .iter()
-        .filter_map(|property| Some((property.name.clone(), rule_for_property(property)?)))
+        .filter_map(|property| Some((property.name.clone(), conversion_for_property(property)?)))
         .collect()
 }
 
-fn rule_for_property(property: &PropertyType) -> Option<Rule> {
+fn conversion_for_property(property: &PropertyType) -> Option<PropertyConversion> {
     match &property.data_type {
-        DataType::Reference(_) => Some(Rule::Reference),
-        DataType::Int => Some(Rule::Int),
-        DataType::PhoneNumber => Some(Rule::Phone),
-        DataType::BlobHash => Some(Rule::BlobHash),
+        DataType::Reference(_) => Some(PropertyConversion::Reference),
+        DataType::Int => Some(PropertyConversion::Int),
+        DataType::PhoneNumber => Some(PropertyConversion::Phone),
+        DataType::BlobHash => Some(PropertyConversion::BlobHash),
         DataType::Object => {
-            let nested = rules(&property.nested);
-            (!nested.is_empty()).then_some(Rule::Object(nested))
+            let nested = conversions_by_property(&property.nested);
+            (!nested.is_empty()).then_some(PropertyConversion::Object(nested))
         }
         _ => None,
     }
@@ -100,10 +104,12 @@ fn is_plain_int(json: &str) -> bool {
     (1..=18).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-fn apply(rule: &Rule, value: &mut Value) {
+fn apply_conversion(rule: &PropertyConversion, value: &mut Value) {
     match (rule, value) {
-        (rule, Value::Array(list)) => list.iter_mut().for_each(|element| apply(rule, element)),
-        (Rule::Int, value @ Value::Number(_)) => {
+        (rule, Value::Array(list)) => list
+            .iter_mut()
+            .for_each(|element| apply_conversion(rule, element)),
+        (PropertyConversion::Int, value @ Value::Number(_)) => {
             if let Some(number) = value
                 .as_i64()
                 .or_else(|| value.as_f64().and_then(whole_number_as_int64))
@@ -111,14 +117,15 @@ fn apply(rule: &Rule, value: &mut Value) {
                 *value = Value::from(number);
             }
         }
-        (Rule::Phone, Value::Object(phone)) => {
+        (PropertyConversion::Phone, Value::Object(phone)) => {
             phone.retain(|name, _| matches!(name.as_str(), "input" | "defaultCountry"));
         }
-        (Rule::Object(rules), Value::Object(members)) => {
-            members.retain(|name, _| !matches!(rules.get(name), Some(Rule::BlobHash)));
+        (PropertyConversion::Object(rules), Value::Object(members)) => {
+            members
+                .retain(|name, _| !matches!(rules.get(name), Some(PropertyConversion::BlobHash)));
             for (name, member) in members.iter_mut() {
                 if let Some(rule) = rules.get(name) {
-                    apply(rule, member);
+                    apply_conversion(rule, member);
                 }
             }
         }
@@ -138,7 +145,7 @@ mod tests {
     use super::*;
     use crate::model::Definition;
 
-    fn spelled(name: &str, json: &str) -> Spelling {
+    fn spelled(name: &str, json: &str) -> ValueToWrite {
         let definition = Definition::parse(
             r#"{"class":"A","properties":[{"name":"t","dataType":["text"]},{"name":"i","dataType":["int"]},{"name":"is","dataType":["int[]"]},
             {"name":"p","dataType":["phoneNumber"]},{"name":"h","dataType":["blobHash"]},{"name":"r","dataType":["A"]},
@@ -150,13 +157,13 @@ mod tests {
             .unwrap()
     }
 
-    fn other(json: &str) -> Spelling {
-        Spelling::Other(json.to_owned())
+    fn other(json: &str) -> ValueToWrite {
+        ValueToWrite::Other(json.to_owned())
     }
 
     #[test]
     fn ints_are_written_as_digits_and_limited_to_int64() {
-        assert_eq!(spelled("i", "-42"), Spelling::AsRead);
+        assert_eq!(spelled("i", "-42"), ValueToWrite::AsRead);
         assert_eq!(
             spelled("i", "-9223372036854776000"),
             other("-9223372036854775808")
@@ -176,13 +183,13 @@ mod tests {
             spelled("p", r#"{"input":"1","defaultCountry":"DE","valid":true}"#),
             other(r#"{"defaultCountry":"DE","input":"1"}"#)
         );
-        assert_eq!(spelled("h", "\"abc\""), Spelling::Omit);
-        assert_eq!(spelled("r", "[]"), Spelling::Omit);
+        assert_eq!(spelled("h", "\"abc\""), ValueToWrite::Omit);
+        assert_eq!(spelled("r", "[]"), ValueToWrite::Omit);
     }
 
     #[test]
     fn nested_properties_are_converted_and_others_stay_unchanged() {
-        assert_eq!(spelled("t", r#""é\u0000""#), Spelling::AsRead);
+        assert_eq!(spelled("t", r#""é\u0000""#), ValueToWrite::AsRead);
         assert_eq!(
             spelled("o", r#"[{"i":1e2,"t":null}]"#),
             other(r#"[{"i":100,"t":null}]"#)

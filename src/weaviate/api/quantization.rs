@@ -18,14 +18,14 @@ pub fn declining_quantization(asked: &Definition, made: &Definition) -> Result<O
     let made = made.value()?;
     const CONFIG: &str = "vectorIndexConfig";
     let mut is_declined = match asked.get_mut(CONFIG) {
-        Some(config) => decline_index_quantization(config, &made[CONFIG]),
+        Some(config) => opt_out_of_added_quantization(config, &made[CONFIG]),
         None => false,
     };
     let named = asked.get_mut("vectorConfig").and_then(Value::as_object_mut);
     for (name, vector) in named.into_iter().flatten() {
         let made = &made["vectorConfig"][name.as_str()][CONFIG];
         if let Some(config) = vector.get_mut(CONFIG) {
-            is_declined |= decline_index_quantization(config, made);
+            is_declined |= opt_out_of_added_quantization(config, made);
         }
     }
     if is_declined {
@@ -37,7 +37,7 @@ pub fn declining_quantization(asked: &Definition, made: &Definition) -> Result<O
 
 /// Opts the index settings in `asked` out of the quantization that the server has added in `made`, also for the two
 /// index types of a dynamic index. True if it has set a flag.
-fn decline_index_quantization(asked: &mut Value, made: &Value) -> bool {
+fn opt_out_of_added_quantization(asked: &mut Value, made: &Value) -> bool {
     let is_on = |config: &Value, name: &str| config[name]["enabled"] == true;
     let was_asked = QUANTIZERS.iter().any(|name| is_on(asked, name));
     let was_added = QUANTIZERS
@@ -52,7 +52,7 @@ fn decline_index_quantization(asked: &mut Value, made: &Value) -> bool {
     }
     for inner in ["hnsw", "flat"] {
         if let Some(config) = members.get_mut(inner) {
-            is_declined |= decline_index_quantization(config, &made[inner]);
+            is_declined |= opt_out_of_added_quantization(config, &made[inner]);
         }
     }
     is_declined

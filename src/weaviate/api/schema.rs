@@ -21,28 +21,28 @@ pub struct Creatable {
 /// Converts a definition that was read to one that can be created, with the automatic creation and activation of tenants
 /// turned off.
 pub fn creatable(definition: &Definition) -> Result<Creatable> {
-    to_creatable(definition, disable_auto_tenant_flags)
+    build_creation_requests(definition, disable_auto_tenant_flags)
 }
 
 /// Like [`creatable`], with the final settings. Any later update of the definition would train PQ and SQ for good.
-pub(crate) fn creatable_as_it_is(definition: &Definition) -> Result<Creatable> {
-    to_creatable(definition, |_| {})
+pub(crate) fn creation_requests_with_final_settings(definition: &Definition) -> Result<Creatable> {
+    build_creation_requests(definition, |_| {})
 }
 
 /// Builds the requests that create a collection with this definition. `with_tenants` changes a class that has tenants.
-fn to_creatable(
+fn build_creation_requests(
     definition: &Definition,
     with_tenants: fn(&mut Map<String, Value>),
 ) -> Result<Creatable> {
     let mut value = definition.value()?;
     let mut left_out = Vec::new();
     settings::remove_unsendable_settings(&mut value);
-    let class = with_vectorizer(&mut value)?;
+    let class = default_vectorizer_to_none(&mut value)?;
     if definition.has_tenants()? {
         with_tenants(class);
     }
     remove_dropped_vectors(class, &mut left_out);
-    let then_update = defer_named_vectors(class);
+    let then_update = defer_named_vectors_to_update(class);
     Ok(Creatable {
         create: value,
         then_update,
@@ -50,9 +50,9 @@ fn to_creatable(
     })
 }
 
-/// The members of a class, with the vectorizer `none` if it names neither one nor named vectors. The server would take the
-/// default of its own configuration.
-pub(super) fn with_vectorizer(class: &mut Value) -> Result<&mut Map<String, Value>> {
+/// Sets the vectorizer to `none` if the class has neither a vectorizer nor named vectors, and returns its members.
+/// Otherwise the server would take the default of its own configuration.
+pub(super) fn default_vectorizer_to_none(class: &mut Value) -> Result<&mut Map<String, Value>> {
     let no_object = || Error::new(Kind::Incompatible, "the schema is not a JSON object");
     let class = class.as_object_mut().ok_or_else(no_object)?;
     if !class.contains_key("vectorizer") && !class.contains_key("vectorConfig") {
@@ -152,7 +152,7 @@ pub fn with_automation(read: &Definition, flags: &[(String, bool)]) -> Result<Va
     Ok(value)
 }
 
-fn defer_named_vectors(class: &mut Map<String, Value>) -> Option<Value> {
+fn defer_named_vectors_to_update(class: &mut Map<String, Value>) -> Option<Value> {
     let has_legacy = class
         .get("vectorIndexType")
         .and_then(Value::as_str)

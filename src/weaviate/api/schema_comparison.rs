@@ -9,7 +9,9 @@ use serde_json::Value;
 
 use crate::error::Result;
 use crate::model::{Definition, is_same_setting};
-use crate::weaviate::api::schema::{is_unset_or_empty, remove_dropped_vectors, with_vectorizer};
+use crate::weaviate::api::schema::{
+    default_vectorizer_to_none, is_unset_or_empty, remove_dropped_vectors,
+};
 use crate::weaviate::api::settings::{self, ASYNC_REPLICATION_FLAG};
 use crate::weaviate::capabilities::Release;
 
@@ -63,7 +65,9 @@ impl SettingDifference {
     }
 
     /// Takes the settings out of `differences` that the server has dropped without harm, and returns the warning about them.
-    pub(crate) fn take_dropped_tuning(differences: &mut Vec<SettingDifference>) -> Option<String> {
+    pub(crate) fn take_dropped_tuning_as_warning(
+        differences: &mut Vec<SettingDifference>,
+    ) -> Option<String> {
         let dropped = differences.extract_if(.., |it| it.is_dropped_tuning());
         let dropped = Vec::from_iter(dropped.map(|it| format!("{} was {}", it.path, it.one)));
         (!dropped.is_empty()).then(|| {
@@ -96,7 +100,7 @@ impl SettingDifference {
 
     /// True if a collection with the second value takes the same objects and gives them the same meaning: it differs in
     /// replication, sharding, the tuning of an index, a description, or a module that only serves queries.
-    pub(crate) fn is_operational(&self) -> bool {
+    pub(crate) fn keeps_meaning_of_objects(&self) -> bool {
         let names = self.setting_names();
         let is_candidate = match names[..] {
             ["vectorIndexConfig", ref within @ ..]
@@ -115,11 +119,11 @@ impl SettingDifference {
             ["properties", setting] => setting == "description" || setting.starts_with("index"),
             _ => false,
         };
-        is_candidate && !self.changes_results_for_good()
+        is_candidate && !self.permanently_changes_query_results()
     }
 
     /// True if queries get other results with the second value, and the server does not allow changing it later.
-    pub(crate) fn changes_results_for_good(&self) -> bool {
+    pub(crate) fn permanently_changes_query_results(&self) -> bool {
         const MEANINGS: [&str; 6] = [
             "distance",
             "dataType",
@@ -184,7 +188,7 @@ fn comparable_definition(definition: &Definition) -> Result<Value> {
     let mut value = definition.value()?;
     settings::remove_uncompared_settings(&mut value);
     // Callers report a dropped vector through `Creatable::left_out`.
-    remove_dropped_vectors(with_vectorizer(&mut value)?, &mut Vec::new());
+    remove_dropped_vectors(default_vectorizer_to_none(&mut value)?, &mut Vec::new());
     sort_by_name(value.get_mut("properties"));
     Ok(value)
 }
@@ -211,7 +215,7 @@ fn collect_differences(
     skips_unset: bool,
     differences: &mut Vec<SettingDifference>,
 ) {
-    if let Some(names) = property_names_of_both(one, two) {
+    if let Some(names) = union_of_property_names(one, two) {
         for name in names {
             let path = format!("{path}/{name}");
             let one = property_named(one, name);
@@ -264,7 +268,7 @@ fn collect_differences(
 }
 
 /// The names in both lists of properties; one of the lists may be missing. `None` for other values.
-fn property_names_of_both<'a>(one: &'a Value, two: &'a Value) -> Option<BTreeSet<&'a str>> {
+fn union_of_property_names<'a>(one: &'a Value, two: &'a Value) -> Option<BTreeSet<&'a str>> {
     let names = |list: &'a Value| match list {
         Value::Null => Some(Vec::new()),
         Value::Array(list) => list
@@ -359,7 +363,11 @@ mod tests {
                 one: true.into(),
                 two: false.into(),
             };
-            assert_eq!(difference.is_operational(), is_operational, "{path}");
+            assert_eq!(
+                difference.keeps_meaning_of_objects(),
+                is_operational,
+                "{path}"
+            );
         }
     }
 

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
-use crate::weaviate::api::tenants::for_each_tenant;
+use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::replicas::UNAVAILABLE;
 use crate::weaviate::http::client::Client;
@@ -99,7 +99,7 @@ impl From<ListedShard> for ShardState {
 impl Client {
     /// The shards of a collection, sorted by name. No tenant is activated.
     pub async fn shard_states(&self, name: &CollectionName) -> Result<Vec<ShardState>> {
-        let listed = self.listed_shards(name).await?;
+        let listed = self.list_shards_with_fallback(name).await?;
         let mut shards: Vec<ShardState> = listed.into_iter().map(ShardState::from).collect();
         shards.sort_by(|one, two| one.name.cmp(&two.name));
         Ok(shards)
@@ -112,13 +112,16 @@ impl Client {
         name: &CollectionName,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<bool> {
-        let listed = if self.is_cheaper_one_by_one(name, tenants.len()) {
+        let listed = if self.is_request_per_tenant_cheaper(name, tenants.len()) {
             let path = |tenant: &Tenant| format!("schema/{name}/shards?tenant={tenant}");
-            let lists = for_each_tenant(tenants.iter().map(|it| self.list_shards(path(it)))).await;
+            let lists = run_tenant_requests_concurrently(
+                tenants.iter().map(|it| self.list_shards(path(it))),
+            )
+            .await;
             let lists: Vec<Vec<ListedShard>> = lists.into_iter().collect::<Result<_>>()?;
             lists.into_iter().flatten().collect()
         } else {
-            self.listed_shards(name).await?
+            self.list_shards_with_fallback(name).await?
         };
         Ok(listed.iter().any(|shard| {
             let nodes = shard.per_node_status.iter().flat_map(BTreeMap::values);
@@ -127,7 +130,7 @@ impl Client {
     }
 
     /// True if every node says that it indexes each batch at once, so that no shard has an indexing queue.
-    pub(crate) async fn rules_out_queues(&self) -> Result<bool> {
+    pub(crate) async fn all_nodes_index_synchronously(&self) -> Result<bool> {
         let reply = match self.get("nodes").await {
             Ok(reply) if reply.status.is_success() => reply,
             Err(error) if error.is_transient() => return Err(error),
@@ -140,9 +143,10 @@ impl Client {
         Ok(nodes.is_some_and(|all| all.iter().all(indexes_at_once)))
     }
 
-    /// Tells the client that a collection has inactive tenants beside this many `active` ones. It then avoids the list of
-    /// all shards, during which the server activates and deactivates no tenant of that collection (1.39).
-    pub(crate) fn note_inactive_shards(&self, active: usize) {
+    /// Tells the client that a collection has inactive tenants beside this many `active` ones. If the active ones are
+    /// few, it then avoids the list of all shards, during which the server activates and deactivates no tenant of that
+    /// collection (1.39).
+    pub(crate) fn prefer_per_tenant_shard_requests(&self, active: usize) {
         self.lists_shards_late
             .fetch_or(active <= MAX_SINGLE_SHARD_REQUESTS, Ordering::Relaxed);
     }
@@ -150,13 +154,13 @@ impl Client {
     /// Lists the shards of a collection. A node asks the others for the shard of each inactive tenant, and gives up
     /// after 7 seconds for each of them (1.40). So if the list is late, only the active tenants are asked for, one by
     /// one. With 1.39 the list then fails, and those requests wait for it.
-    async fn listed_shards(&self, name: &CollectionName) -> Result<Vec<ListedShard>> {
+    async fn list_shards_with_fallback(&self, name: &CollectionName) -> Result<Vec<ListedShard>> {
         let of_tenants = || {
             Box::pin(async move {
-                let listed = match self.shards_of_tenants(name).await {
+                let listed = match self.list_shards_tenant_by_tenant(name).await {
                     Ok(listed) => listed?,
                     // A tenant may have been deactivated between the two requests.
-                    Err(_) => self.shards_of_tenants(name).await.ok()??,
+                    Err(_) => self.list_shards_tenant_by_tenant(name).await.ok()??,
                 };
                 self.lists_shards_late.store(true, Ordering::Relaxed);
                 Some(listed)
@@ -187,7 +191,10 @@ impl Client {
 
     /// Asks for the shard of each active tenant separately, and adds those of inactive tenants without a status. `None`
     /// if all tenants are active.
-    async fn shards_of_tenants(&self, name: &CollectionName) -> Result<Option<Vec<ListedShard>>> {
+    async fn list_shards_tenant_by_tenant(
+        &self,
+        name: &CollectionName,
+    ) -> Result<Option<Vec<ListedShard>>> {
         let tenants = self.tenants(name).await?.into_iter();
         let (active, inactive): (Vec<_>, Vec<_>) =
             tenants.partition(|tenant| tenant.status == TenantStatus::Hot);
@@ -219,13 +226,13 @@ impl Client {
         shards: &[String],
         is_read_only: bool,
     ) -> Result<()> {
-        self.set_shards_while(name, shards, is_read_only, &|| true)
+        self.set_shard_statuses_while(name, shards, is_read_only, &|| true)
             .await
     }
 
     /// Like [`Client::set_shards`], but leaves the remaining shards out once `has_time` is false. Every request that was
     /// sent is awaited, also after an error, because it could otherwise block its shard later.
-    pub(crate) async fn set_shards_while(
+    pub(crate) async fn set_shard_statuses_while(
         &self,
         name: &CollectionName,
         shards: &[String],

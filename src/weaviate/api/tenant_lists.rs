@@ -18,14 +18,14 @@ use crate::weaviate::http::client::Client;
 
 /// The longest list of tenants that counts as short. A list of at most this many tenants costs the server less than a
 /// page of objects.
-const MAX_SHORT_LIST_LENGTH: usize = 500;
+const MAX_SHORT_TENANT_LIST_LENGTH: usize = 500;
 /// Over REST, the request for one tenant costs about as much as this many entries of the list.
 const REQUEST_COST_IN_TENANTS: usize = 50;
 /// A request for the state of one shard costs about as much as this many shards in the list of all.
 const REQUEST_COST_IN_SHARDS: usize = 10;
 /// For each request about shards, even for one by its name, a node walks all tenants (1.39). This many of them cost
 /// about as much as one shard in the reply.
-const TENANTS_WALKED_PER_SHARD: usize = 200;
+const SHARD_COST_IN_SCANNED_TENANTS: usize = 200;
 /// Up to this number of tenants are asked for by their names while the length of the list is unknown.
 const MAX_TENANTS_FETCHED_BY_NAME: usize = 20;
 
@@ -34,12 +34,12 @@ impl Client {
     /// [`Client::tenants`] then shows its inactive ones as they were when it was first listed.
     pub(crate) fn focus_on_tenants(&self, name: &CollectionName, tenants: &BTreeSet<Tenant>) {
         let names = tenants.iter().map(Tenant::to_string);
-        self.tenant_lists.set_focus(name, names);
+        self.tenant_lists.track_tenants(name, names);
     }
 
     /// The tenants of a collection that the key may see, sorted by name.
     pub async fn tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
-        match self.tenant_lists.focused_and_active_tenants(name) {
+        match self.tenant_lists.tracked_and_active_tenants(name) {
             Some(watched) if self.is_cheaper_by_name(name, watched.len()) => {
                 let names = Vec::from_iter(watched.iter().cloned());
                 let answer = Box::pin(self.states_of(name, &names)).await?;
@@ -61,7 +61,7 @@ impl Client {
 
     /// The states of those of these tenants that exist and that the key may see, sorted by name. They are asked for by
     /// their names or taken from the list of all tenants, whichever costs less.
-    pub(crate) async fn states_among(
+    pub(crate) async fn fetch_selected_tenant_states(
         &self,
         name: &CollectionName,
         tenants: &BTreeSet<String>,
@@ -79,7 +79,7 @@ impl Client {
 
     /// The states of the tenants that may be active, sorted by name. `shown` are those whose shards the nodes have just
     /// shown. A node that is down shows none, so the active tenants of the last list are asked for, too.
-    pub(crate) async fn states_of_active(
+    pub(crate) async fn states_of_possibly_active_tenants(
         &self,
         name: &CollectionName,
         shown: BTreeSet<String>,
@@ -93,7 +93,7 @@ impl Client {
     }
 
     /// True if it costs less to ask the nodes for the shards of `count` tenants one by one than for all shards.
-    pub(in crate::weaviate) fn is_cheaper_by_shard(
+    pub(in crate::weaviate) fn is_request_per_shard_cheaper(
         &self,
         name: &CollectionName,
         count: usize,
@@ -102,39 +102,39 @@ impl Client {
         are_single_shard_requests_cheaper(
             count,
             lists.shards_avoided_by_filter(name),
-            lists.length(name),
+            lists.tenant_count(name),
         )
     }
 
     /// True if the collection's list of tenants was long.
     pub(crate) fn has_many_tenants(&self, name: &CollectionName) -> bool {
-        self.tenant_lists.length(name) > MAX_SHORT_LIST_LENGTH
+        self.tenant_lists.tenant_count(name) > MAX_SHORT_TENANT_LIST_LENGTH
     }
 
     /// True if the collection's list of tenants was so long that one request for each of `count` tenants costs less.
-    pub(in crate::weaviate) fn is_cheaper_one_by_one(
+    pub(in crate::weaviate) fn is_request_per_tenant_cheaper(
         &self,
         name: &CollectionName,
         count: usize,
     ) -> bool {
-        self.tenant_lists.length(name)
-            > MAX_SHORT_LIST_LENGTH.max(count.saturating_mul(REQUEST_COST_IN_TENANTS))
+        self.tenant_lists.tenant_count(name)
+            > MAX_SHORT_TENANT_LIST_LENGTH.max(count.saturating_mul(REQUEST_COST_IN_TENANTS))
     }
 
     /// True if it costs less to ask for the states of `count` tenants by their names than to list all.
     fn is_cheaper_by_name(&self, name: &CollectionName, count: usize) -> bool {
         // One call over gRPC takes any number of names.
-        let is_few =
-            self.tenant_lists.length(name) > MAX_SHORT_LIST_LENGTH.max(count.saturating_mul(2));
-        self.has_grpc() && is_few || self.is_cheaper_one_by_one(name, count)
+        let is_few = self.tenant_lists.tenant_count(name)
+            > MAX_SHORT_TENANT_LIST_LENGTH.max(count.saturating_mul(2));
+        self.has_grpc() && is_few || self.is_request_per_tenant_cheaper(name, count)
     }
 }
 
 /// True if one request for each of `wanted` shards costs less than one for all `active` shards, in a collection with
 /// this many `tenants`.
 fn are_single_shard_requests_cheaper(wanted: usize, active: usize, tenants: usize) -> bool {
-    let walk = tenants / TENANTS_WALKED_PER_SHARD;
-    active > MAX_SHORT_LIST_LENGTH
+    let walk = tenants / SHARD_COST_IN_SCANNED_TENANTS;
+    active > MAX_SHORT_TENANT_LIST_LENGTH
         && wanted.saturating_mul(REQUEST_COST_IN_SHARDS + walk) < active + walk
 }
 

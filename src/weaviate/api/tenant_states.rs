@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
-use crate::weaviate::wire::protobuf::{AddFields, Fields, Wire, malformed};
+use crate::weaviate::wire::protobuf::{ProtobufFields, WireValue, WriteProtobufFields, malformed};
 
 /// Encodes a TenantsGetRequest. It needs at least one name; otherwise the server refuses it (1.40).
 pub(in crate::weaviate) fn encode_tenants_request(
@@ -25,11 +25,11 @@ pub(in crate::weaviate) fn encode_tenants_request(
 
 /// The tenants in a TenantsGetReply with a known state. The reply omits tenants that no longer exist, and without an
 /// error also those that the key may not see (1.40).
-pub(in crate::weaviate) fn read(reply: &[u8]) -> Result<Vec<TenantState>> {
+pub(in crate::weaviate) fn decode_tenants_reply(reply: &[u8]) -> Result<Vec<TenantState>> {
     const TENANTS: u64 = 2;
     let mut states = Vec::new();
-    for field in Fields::of(reply) {
-        if let (TENANTS, Wire::Bytes(tenant)) = field? {
+    for field in ProtobufFields::of(reply) {
+        if let (TENANTS, WireValue::Bytes(tenant)) = field? {
             states.extend(read_tenant(tenant)?);
         }
     }
@@ -39,10 +39,10 @@ pub(in crate::weaviate) fn read(reply: &[u8]) -> Result<Vec<TenantState>> {
 fn read_tenant(tenant: &[u8]) -> Result<Option<TenantState>> {
     let mut name = "";
     let mut status = None;
-    for field in Fields::of(tenant) {
+    for field in ProtobufFields::of(tenant) {
         match field? {
             (1, value) => name = value.text()?,
-            (2, Wire::Varint(number)) => status = status_of_number(number),
+            (2, WireValue::Varint(number)) => status = status_of_number(number),
             _ => {}
         }
     }
@@ -98,7 +98,7 @@ mod tests {
         ];
         for (number, word) in words {
             let status: TenantStatus = serde_json::from_value(word.into()).unwrap();
-            let states = read(&reply(&[("a", number)])).unwrap();
+            let states = decode_tenants_reply(&reply(&[("a", number)])).unwrap();
             assert_eq!(
                 states,
                 [TenantState {
@@ -115,13 +115,13 @@ mod tests {
         let mut states = reply(&[("a", 0), ("b", 3), ("c", 12), ("d", 1)]);
         // A tenant without a state.
         states.add_message(2, |tenant| tenant.add_bytes(1, b"e"));
-        let names: Vec<String> = read(&states)
+        let names: Vec<String> = decode_tenants_reply(&states)
             .unwrap()
             .into_iter()
             .map(|it| it.name)
             .collect();
         assert_eq!(names, ["d"]);
-        assert_eq!(read(&[]).unwrap(), []);
+        assert_eq!(decode_tenants_reply(&[]).unwrap(), []);
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
             vec![0x12, 3, 0x0a, 1, 0xff],
             b"<html>".to_vec(),
         ] {
-            let error = read(&broken).unwrap_err();
+            let error = decode_tenants_reply(&broken).unwrap_err();
             assert!(error.is_transient(), "{broken:?}: {error}");
         }
     }

@@ -13,7 +13,7 @@ use crate::weaviate::api::calls::TenantState;
 use crate::weaviate::api::tenant_states as told;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::Reply;
 
 /// The number of requests in flight when each of several tenants needs its own.
@@ -21,23 +21,24 @@ pub(in crate::weaviate) const TENANTS_AT_ONCE: usize = 32;
 
 /// Runs requests that are each about one tenant, several at a time, and returns their outcomes in the same order. Every
 /// request runs to its end, because one that is abandoned may activate its tenant later.
-pub(in crate::weaviate) fn for_each_tenant<F: Future>(
+pub(in crate::weaviate) fn run_tenant_requests_concurrently<F: Future>(
     requests: impl IntoIterator<Item = F>,
 ) -> TenantRequests<F> {
     let requests = stream::iter(Vec::from_iter(requests));
     requests.buffered(TENANTS_AT_ONCE).collect()
 }
 
-/// The future of [`for_each_tenant`].
+/// The future of [`run_tenant_requests_concurrently`].
 type TenantRequests<F> = Collect<Buffered<Iter<std::vec::IntoIter<F>>>, Vec<<F as Future>::Output>>;
 
 impl Client {
     /// Deletes tenants with their objects. Unknown ones are ignored.
     pub async fn delete_tenants(&self, name: &CollectionName, tenants: &[String]) -> Result<()> {
-        self.tenant_lists.widen_focus(name, tenants.iter());
+        self.tenant_lists
+            .extend_tracked_tenants(name, tenants.iter());
         let body = json!(tenants);
         let path = format!("schema/{name}/tenants");
-        let reply = self.send_json(Method::DELETE, &path, &body, Patience::Write);
+        let reply = self.send_json(Method::DELETE, &path, &body, TimeoutKind::Write);
         self.expect_ok("delete tenants", &reply.await?)
     }
 
@@ -69,7 +70,7 @@ impl Client {
         if tenants.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let Some(grpc) = self.grpc() else {
+        let Some(grpc) = self.grpc_if_confirmed() else {
             return Ok(BTreeMap::new());
         };
         let request = told::encode_tenants_request(name, tenants);
@@ -77,7 +78,7 @@ impl Client {
         let Some(reply) = asked.await? else {
             return Ok(BTreeMap::new());
         };
-        let states = told::read(&reply)?.into_iter();
+        let states = told::decode_tenants_reply(&reply)?.into_iter();
         let tenants = BTreeSet::from_iter(tenants);
         let asked_for = states.filter(|state| tenants.contains(&state.name));
         Ok(asked_for.map(|state| (state.name.clone(), state)).collect())
@@ -93,7 +94,9 @@ impl Client {
         let mut states = Vec::new();
         for some in tenants.chunks(4 * TENANTS_AT_ONCE) {
             let paths = Vec::from_iter(some.iter().map(|it| format!("schema/{name}/tenants/{it}")));
-            for reply in for_each_tenant(paths.iter().map(|path| self.get(path))).await {
+            for reply in
+                run_tenant_requests_concurrently(paths.iter().map(|path| self.get(path))).await
+            {
                 let reply = reply?;
                 match reply.status {
                     _ if lacks_single_tenant_route(&reply) => {

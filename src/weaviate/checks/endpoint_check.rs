@@ -17,13 +17,13 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::sync::erased;
 use crate::weaviate::api::calls::{Collection, ObjectRequest, PageRequest};
-use crate::weaviate::grpc::Grpc;
+use crate::weaviate::grpc::GrpcClient;
 use crate::weaviate::hints::PASS_GRPC_URL_HINT;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::http::connection::Transport;
-use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::read::search_page::{Parts, SearchPage};
+use crate::weaviate::read::list_page::RestPage;
+use crate::weaviate::read::search_page::{RequestedParts, SearchPage};
 
 /// The number of objects that are compared.
 const OBJECTS_TO_COMPARE: u32 = 16;
@@ -54,12 +54,19 @@ impl Client {
     /// Both protocols must return the same first objects. If there are none, the collection is still read over REST.
     pub async fn confirm_grpc(&self, name: &CollectionName, tenant: &Tenant) -> Result<()> {
         match self.grpc.get() {
-            Some(grpc) if self.grpc_for(name).is_none() => self.confirm(grpc, name, tenant).await,
+            Some(grpc) if self.confirmed_grpc_for(name).is_none() => {
+                self.confirm_grpc_is_same_server(grpc, name, tenant).await
+            }
             _ => Ok(()),
         }
     }
 
-    async fn confirm(&self, grpc: &Grpc, name: &CollectionName, tenant: &Tenant) -> Result<()> {
+    async fn confirm_grpc_is_same_server(
+        &self,
+        grpc: &GrpcClient,
+        name: &CollectionName,
+        tenant: &Tenant,
+    ) -> Result<()> {
         let known = &self.confirmations;
         if let Some(seen) = known.other_server.get() {
             return Err(self.wrong_grpc_server_error(grpc, seen));
@@ -94,7 +101,7 @@ impl Client {
 
     /// True if gRPC is connected, but the objects of this collection have not confirmed it.
     pub(crate) fn awaits_grpc_confirmation(&self, name: &CollectionName) -> bool {
-        self.reaches_grpc() && self.grpc_for(name).is_none()
+        self.reaches_grpc() && self.confirmed_grpc_for(name).is_none()
     }
 
     /// Lets a `tenant` that has objects confirm gRPC, if the collection had shown none before. This is tried once.
@@ -132,7 +139,7 @@ impl Client {
 
     /// Called after `bytes` of objects were moved over REST. If gRPC was unreachable, tries it again from time to time.
     /// It is used only once it shows the same objects as REST. Fails only as [`Client::confirm_grpc_late`] does.
-    pub(in crate::weaviate) async fn retry_grpc(
+    pub(in crate::weaviate) async fn retry_grpc_connection_if_due(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
@@ -142,7 +149,7 @@ impl Client {
         let due = self
             .next_grpc_attempt
             .lock()
-            .take_if(|it| it.is_due_after(bytes));
+            .take_if(|it| it.add_bytes_and_check_due(bytes));
         let (Some(attempt), Some(address)) = (due, &self.connection.grpc_url) else {
             return Ok(());
         };
@@ -150,11 +157,16 @@ impl Client {
         let reach = erased(async {
             let grpc = self.new_grpc(address, attempt.limit)?;
             self.check_grpc(&grpc).await?;
-            self.confirm(&grpc, name, tenant).await.map(|()| grpc)
+            self.confirm_grpc_is_same_server(&grpc, name, tenant)
+                .await
+                .map(|()| grpc)
         });
         match reach.await {
             Ok(grpc) => drop(self.grpc.set(grpc.into())),
-            Err(_) => *self.next_grpc_attempt.lock() = Some(attempt.after(began.elapsed())),
+            Err(_) => {
+                *self.next_grpc_attempt.lock() =
+                    Some(attempt.rescheduled_after_failure(began.elapsed()))
+            }
         }
         Ok(())
     }
@@ -162,24 +174,24 @@ impl Client {
     /// Like [`Client::confirm_grpc`], but compares several positions, and every object must match. It is used if nothing
     /// else is read over REST, so that a copy without some of the objects is detected here. True if gRPC is confirmed
     /// now.
-    pub(in crate::weaviate) async fn confirm_grpc_by_objects(
+    pub(in crate::weaviate) async fn confirm_grpc_at_several_cursors(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<bool> {
         if let Some(grpc) = self.grpc.get()
-            && self.grpc_for(name).is_none()
+            && self.confirmed_grpc_for(name).is_none()
             && self.agrees_at_all_cursors(grpc, name, tenant).await?
         {
             self.confirmations.add(name, SameServerEvidence::Objects);
         }
-        Ok(self.grpc_for(name).is_some())
+        Ok(self.confirmed_grpc_for(name).is_some())
     }
 
     /// Compares the first objects of a tenant over gRPC and REST; `None` if they differ.
     async fn compare_first_objects(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         collection: &CollectionName,
         tenant: &Tenant,
     ) -> Result<Option<SameServerEvidence>> {
@@ -213,7 +225,7 @@ impl Client {
     /// True if there are objects, and both protocols return the same ones at several positions.
     async fn agrees_at_all_cursors(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         collection: &CollectionName,
         tenant: &Tenant,
     ) -> Result<bool> {
@@ -242,7 +254,7 @@ impl Client {
     /// because other clients may write at the same time.
     async fn compare_protocols(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         request: &PageRequest<'_>,
         is_alike: fn(&[KeyWithTimes], &[KeyWithTimes]) -> bool,
     ) -> Result<Option<SameServerEvidence>> {
@@ -253,7 +265,7 @@ impl Client {
             let mut sample = PageRequest { ..request };
             let (listed, found) = tokio::join!(
                 self.list_sample(&mut sample),
-                self.find(grpc, &request, Parts::Keys)
+                self.search_page_over_grpc(grpc, &request, RequestedParts::Keys)
             );
             match listed.and_then(|listed| Ok((listed, found?))) {
                 // Even this small page may exceed the size limit of the server.
@@ -279,7 +291,11 @@ impl Client {
         }
         // gRPC leaves out expired objects, which REST still lists.
         if matches!(self.collection(request.collection).await?, Collection::Found(found) if found.has_ttl()?)
-            && self.find(grpc, &request, Parts::Keys).await?.len() == 0
+            && self
+                .search_page_over_grpc(grpc, &request, RequestedParts::Keys)
+                .await?
+                .len()
+                == 0
         {
             return Ok(Some(SameServerEvidence::Nothing));
         }
@@ -292,10 +308,14 @@ impl Client {
     /// different replicas, of which one is stale.
     async fn grpc_shows_quorum_version(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         request: &PageRequest<'_>,
     ) -> Result<bool> {
-        for (key, times) in times_from_grpc_page(&self.find(grpc, request, Parts::Keys).await?) {
+        for (key, times) in times_from_grpc_page(
+            &self
+                .search_page_over_grpc(grpc, request, RequestedParts::Keys)
+                .await?,
+        ) {
             if self.times(request.collection, &key).await? == Some(times) {
                 return Ok(true);
             }
@@ -304,13 +324,17 @@ impl Client {
     }
 
     /// The error for gRPC that belongs to another server. `seen` tells how that was detected.
-    pub(in crate::weaviate) fn wrong_grpc_server_error(&self, grpc: &Grpc, seen: &str) -> Error {
+    pub(in crate::weaviate) fn wrong_grpc_server_error(
+        &self,
+        grpc: &GrpcClient,
+        seen: &str,
+    ) -> Error {
         let message = format!(
             "gRPC at {} belongs to another server than {}: {seen}",
             grpc.address(),
             self.address()
         );
-        self.refused(message).with_hint(format!(
+        self.refusal_error(message).with_hint(format!(
             "pass the gRPC address of this server {PASS_GRPC_URL_HINT}, or use --transport rest"
         ))
     }
@@ -323,11 +347,11 @@ impl Client {
             creation_time_unix: i64,
             last_update_time_unix: i64,
         }
-        let request = ObjectRequest::times(name, key);
+        let request = ObjectRequest::for_timestamps(name, key);
         if self.replication(name).is_some() {
             return match self.newest_object(request).await {
                 Ok(Some(body)) => Ok(Some(
-                    ListedPage::parse_single_object(body, &key.tenant)?.times(0),
+                    RestPage::parse_single_object(body, &key.tenant)?.times(0),
                 )),
                 Err(error) if error.is_transient() || error.kind() == Kind::Unauthorised => {
                     Err(error)
@@ -350,7 +374,7 @@ impl Client {
     /// The times of an object over gRPC; `None` if it does not exist or has expired.
     pub(in crate::weaviate) async fn times_over_grpc(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         name: &CollectionName,
         key: &Key,
     ) -> Result<Option<Times>> {
@@ -361,7 +385,9 @@ impl Client {
             after: before,
             limit: 1,
         };
-        let found = self.find(grpc, &request, Parts::Keys).await?;
+        let found = self
+            .search_page_over_grpc(grpc, &request, RequestedParts::Keys)
+            .await?;
         let is_it = found.len() > 0 && found.key(0) == key;
         Ok(is_it.then(|| found.times(0)))
     }
@@ -378,7 +404,7 @@ fn first_page_request<'a>(collection: &'a CollectionName, tenant: &'a Tenant) ->
     }
 }
 
-fn times_from_rest_page(page: &ListedPage) -> Vec<KeyWithTimes> {
+fn times_from_rest_page(page: &RestPage) -> Vec<KeyWithTimes> {
     let keys = page.keys().cloned().enumerate();
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use crate::error::{AdvisedOption, Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, matches_glob};
 use crate::weaviate::Capability;
-use crate::weaviate::hints::{KEY_HINT, TOKEN_FLAG};
+use crate::weaviate::hints::{KEY_HINT, TOKEN_FILE_HINT};
 use crate::weaviate::http::client::Client;
 
 /// A tenant name that is unlikely to match any pattern in a permission.
@@ -27,7 +27,7 @@ impl Client {
             KEY_HINT.to_owned()
         } else if said.contains("[OIDC]") {
             format!(
-                "no key was sent, and the server accepts only OIDC; pass {TOKEN_FLAG}, or set `api_key_command` in a profile"
+                "no key was sent, and the server accepts only OIDC; pass {TOKEN_FILE_HINT}, or set `api_key_command` in a profile"
             )
         } else {
             format!("no key was sent; {KEY_HINT}")
@@ -105,11 +105,14 @@ impl Client {
 
     /// True if the key may read every alias of the collection, as far as the server reports its permissions.
     pub async fn sees_aliases(&self, name: &CollectionName) -> Result<bool> {
-        Ok(self.with_hidden_aliases(&[name]).await?.is_empty())
+        Ok(self
+            .collections_with_hidden_aliases(&[name])
+            .await?
+            .is_empty())
     }
 
     /// Those of the collections of which the key may not read every alias, as far as the server reports its permissions.
-    pub(crate) async fn with_hidden_aliases(
+    pub(crate) async fn collections_with_hidden_aliases(
         &self,
         names: &[&CollectionName],
     ) -> Result<Vec<CollectionName>> {
@@ -140,7 +143,7 @@ impl Client {
     }
 
     /// The actions that the server's report of the key's permissions rules out for a collection. Empty in case of doubt.
-    pub(crate) async fn lacking_actions(
+    pub(crate) async fn actions_denied_to_key(
         &self,
         name: &str,
         actions: &[&'static str],
@@ -184,7 +187,7 @@ impl Client {
         if said.contains("authorization, forbidden action") {
             Error::new(Kind::Unauthorised, message).with_hint(self.permissions_hint())
         } else {
-            self.refused(message)
+            self.refusal_error(message)
         }
     }
 }

@@ -22,13 +22,13 @@ impl Client {
     ) -> Result<()> {
         match outcome {
             Err(error) if is_read_only(error.message()) => {
-                Err(self.with_read_only_shards(name, error).await)
+                Err(self.add_read_only_shard_names(name, error).await)
             }
             outcome => outcome,
         }
     }
 
-    async fn with_read_only_shards(&self, name: &CollectionName, error: Error) -> Error {
+    async fn add_read_only_shard_names(&self, name: &CollectionName, error: Error) -> Error {
         // If the key may not list shards, the hint does not contain their names.
         let found = self.read_only_shards(name).await.unwrap_or_default();
         let remedy = |shard: &str| {

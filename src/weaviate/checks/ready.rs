@@ -37,7 +37,7 @@ impl Client {
         self.expect_ready().await
     }
 
-    /// Like [`Client::check_ready`], but remembers that the server was ready until the next transient failure.
+    /// Implements [`Client::check_ready`]. Remembers that the server was ready until the next transient failure.
     pub(in crate::weaviate) async fn expect_ready(&self) -> Result<()> {
         let asked = self.get_unchecked(".well-known/ready");
         let is_ready = match asked.await?.status {
@@ -60,7 +60,7 @@ impl Client {
     pub(in crate::weaviate) async fn expect_all_ready(&self, said: &str) -> Result<()> {
         erased(async move {
             self.expect_ready().await?;
-            self.refuse_missing_index(said).await?;
+            self.fail_on_missing_index_message(said).await?;
             if !self.has_loading_node().await {
                 return Ok(());
             }
@@ -84,7 +84,7 @@ impl Client {
             return false;
         }
         let asked = Instant::now();
-        let Some(found) = self.statistics().await else {
+        let Some(found) = self.fetch_cluster_statistics().await else {
             return false;
         };
         if found.statistics.iter().all(|node| node.ready) {
@@ -94,7 +94,7 @@ impl Client {
     }
 
     /// The states of the nodes. The key may lack the permission, or the server may not support the request.
-    async fn statistics(&self) -> Option<Statistics> {
+    async fn fetch_cluster_statistics(&self) -> Option<Statistics> {
         let asked = self.get_unchecked("cluster/statistics");
         let reply = asked.await.ok()?;
         if reply.status == StatusCode::FORBIDDEN {
@@ -122,12 +122,17 @@ impl Client {
 
     /// True if all nodes report that their collections are loaded.
     async fn are_all_nodes_loaded(&self) -> bool {
-        self.statistics().await.is_some_and(|it| it.is_loaded())
+        self.fetch_cluster_statistics()
+            .await
+            .is_some_and(|it| it.is_loaded())
     }
 
     /// Evaluates an error. After a transient error the server may have been restarted. A refusal counts only if the
     /// server is ready.
-    pub(in crate::weaviate) async fn recheck_error(&self, error: Error) -> Error {
+    pub(in crate::weaviate) async fn reclassify_error_by_server_state(
+        &self,
+        error: Error,
+    ) -> Error {
         erased(async move {
             if error.is_transient() {
                 self.is_known_ready.store(false, Ordering::Relaxed);

@@ -20,7 +20,7 @@ const START_NODE_HINT: &str = "start the node, or pass --allow-degraded to conti
 /// The status of a replica that does not answer. Other servers leave such a replica out.
 pub(in crate::weaviate) const UNAVAILABLE: &str = "UNAVAILABLE";
 
-/// True if the error reports a missing replica, as those of [`Client::lacks`] do.
+/// True if the error reports a missing replica, as those of [`Client::replica_count_if_below`] do.
 pub(in crate::weaviate) fn is_replica_down(error: &Error) -> bool {
     error.remedy() == Some(&Remedy::StartNode)
 }
@@ -47,7 +47,7 @@ impl Shard {
     }
 
     /// The number of nodes with the shard, if it is lower than configured.
-    fn lacks(&self, replicas: usize) -> Option<usize> {
+    fn replica_count_if_below(&self, replicas: usize) -> Option<usize> {
         let nodes = self.nodes().count();
         (self.per_node_status.is_some() && nodes < replicas).then_some(nodes)
     }
@@ -67,7 +67,7 @@ impl Client {
     }
 
     /// Refuses a collection if a shard is unavailable, or if it lacks replicas and that is not allowed.
-    pub(in crate::weaviate) async fn check_shards(
+    pub(in crate::weaviate) async fn require_shard_replicas_available(
         &self,
         name: &CollectionName,
         shards: &[Shard],
@@ -83,24 +83,28 @@ impl Client {
             return Err(Error::transient(message).with_hint("start the node that holds it"));
         }
         if shards.iter().any(|shard| shard.per_node_status.is_none()) {
-            return self.check_nodes(name, replicas).await.map(drop);
+            return self
+                .require_nodes_up_if_replicated(name, replicas)
+                .await
+                .map(drop);
         }
-        let lacking = |shard: &Shard| Some((shard.name.clone(), shard.lacks(replicas)?));
+        let lacking =
+            |shard: &Shard| Some((shard.name.clone(), shard.replica_count_if_below(replicas)?));
         match shards.iter().find_map(lacking) {
             None => Ok(()),
             Some((shard, nodes)) => {
                 let who = self.describe_down_nodes().await;
-                self.lacks(format!(
+                self.fail_unless_degraded_allowed(format!(
                     "shard `{shard}` of `{name}` is on {nodes} of {replicas} nodes{who}"
                 ))
             }
         }
     }
 
-    /// Like [`Client::check_shards`], if the shards do not name their nodes or are too many to list. No node may be down.
+    /// Like [`Client::require_shard_replicas_available`], if the shards do not name their nodes or are too many to list. No node may be down.
     /// Tenants with one replica need no check, because every request for them fails while their node is down. False if
     /// the key may not see the nodes.
-    pub(in crate::weaviate) async fn check_nodes(
+    pub(in crate::weaviate) async fn require_nodes_up_if_replicated(
         &self,
         name: &CollectionName,
         replicas: usize,
@@ -109,9 +113,9 @@ impl Client {
             return Ok(true);
         }
         let members = self.members().await?;
-        let away = members.away();
+        let away = members.down_node_names();
         if !away.is_empty() {
-            self.lacks(format!(
+            self.fail_unless_degraded_allowed(format!(
                 "each shard of `{name}` should be on {replicas} nodes; {}",
                 down_nodes_text(&away)
             ))?;
@@ -145,7 +149,7 @@ impl Client {
     }
 
     /// Fails with a transient error about a missing replica, unless the client may continue without it.
-    pub(in crate::weaviate) fn lacks(&self, what: String) -> Result<()> {
+    pub(in crate::weaviate) fn fail_unless_degraded_allowed(&self, what: String) -> Result<()> {
         if self.allows_degraded() {
             self.missing.lacking.get_or_init(|| what);
             return Ok(());
@@ -162,7 +166,7 @@ impl Client {
 
     /// The members of the cluster that do not respond; empty if the key may not read this.
     async fn down_nodes(&self) -> Result<Vec<String>> {
-        Ok(self.members().await?.away())
+        Ok(self.members().await?.down_node_names())
     }
 
     /// Every node of the cluster with its status, sorted by name. The server stops listing a node some seconds after it
@@ -246,22 +250,22 @@ impl RaftNodeStatistics {
 
 impl Members {
     pub fn is_single(&self) -> bool {
-        self.statistics.len() == 1 && self.away().is_empty()
+        self.statistics.len() == 1 && self.down_node_names().is_empty()
     }
 
     /// True if every member of the cluster is up. False if the key may not see the members.
     pub fn are_all_up(&self) -> bool {
-        !self.statistics.is_empty() && self.away().is_empty()
+        !self.statistics.is_empty() && self.down_node_names().is_empty()
     }
 
     /// A node that answers and has not loaded its collections yet.
-    pub fn starting(&self) -> Option<&str> {
+    pub fn starting_node_name(&self) -> Option<&str> {
         let mut there = self.statistics.iter().filter(|it| it.is_up());
         there.find(|it| !it.db_loaded && !it.ready)?.name.as_deref()
     }
 
     /// For each node that answers, the last change of the schema before its start, as a place in the cluster's log.
-    pub fn starts(&self) -> Vec<(String, u64)> {
+    pub fn log_indexes_at_startup(&self) -> Vec<(String, u64)> {
         let there = self.statistics.iter().filter(|it| it.is_up());
         there
             .filter_map(|it| Some((it.name.clone()?, it.initial_last_applied_index)))
@@ -269,7 +273,7 @@ impl Members {
     }
 
     /// The number of Raft elections so far.
-    pub fn term(&self) -> Option<u64> {
+    pub fn raft_term(&self) -> Option<u64> {
         self.statistics
             .iter()
             .filter_map(|it| it.raft_number("term"))
@@ -277,7 +281,7 @@ impl Members {
     }
 
     /// The length of the cluster's Raft log.
-    pub fn entries(&self) -> Option<u64> {
+    pub fn raft_commit_index(&self) -> Option<u64> {
         self.statistics
             .iter()
             .filter_map(|it| it.raft_number("commitIndex"))
@@ -286,7 +290,7 @@ impl Members {
 
     /// A node that has not applied all of the cluster's Raft log.
     fn lagging_node(&self) -> Option<&str> {
-        let newest = self.entries();
+        let newest = self.raft_commit_index();
         let is_behind = |it: &&RaftNodeStatistics| {
             it.raft_number("appliedIndex") < newest || it.raft_number("fsmPending") > Some(0)
         };
@@ -300,7 +304,7 @@ impl Members {
 
     /// The names of the members that are down, sorted. A node that is down for some time is not listed any more, but
     /// the other nodes still know that it should exist.
-    fn away(&self) -> Vec<String> {
+    fn down_node_names(&self) -> Vec<String> {
         let there = || self.statistics.iter().filter(|member| member.is_up());
         let is_up = |name: &str| there().any(|member| member.name.as_deref() == Some(name));
         let listed = self.statistics.iter().filter_map(|one| one.name.as_deref());
@@ -325,7 +329,9 @@ mod tests {
 
     fn away(statistics: &str) -> Vec<String> {
         let text = format!(r#"{{"statistics":[{statistics}]}}"#);
-        serde_json::from_str::<Members>(&text).unwrap().away()
+        serde_json::from_str::<Members>(&text)
+            .unwrap()
+            .down_node_names()
     }
 
     #[test]
@@ -345,14 +351,26 @@ mod tests {
     fn a_shard_lacks_replicas_only_if_its_nodes_are_reported() {
         let shard = |text: &str| serde_json::from_str::<Shard>(text).unwrap();
         let told = shard(r#"{"name":"s","status":"READY","per_node_status":{"a":"READY"}}"#);
-        assert_eq!((told.lacks(1), told.lacks(2)), (None, Some(1)));
+        assert_eq!(
+            (
+                told.replica_count_if_below(1),
+                told.replica_count_if_below(2)
+            ),
+            (None, Some(1))
+        );
         let older = shard(r#"{"name":"s","status":"READY"}"#);
-        assert_eq!((older.lacks(2), older.is_down()), (None, false));
+        assert_eq!(
+            (older.replica_count_if_below(2), older.is_down()),
+            (None, false)
+        );
         assert!(shard(r#"{"name":"s","per_node_status":{}}"#).is_down());
         let silent = shard(
             r#"{"name":"s","status":"UNAVAILABLE","per_node_status":{"a":"READY","b":"UNAVAILABLE"}}"#,
         );
-        assert_eq!((silent.lacks(2), silent.is_down()), (Some(1), false));
+        assert_eq!(
+            (silent.replica_count_if_below(2), silent.is_down()),
+            (Some(1), false)
+        );
         assert!(
             shard(r#"{"name":"s","status":"UNAVAILABLE","per_node_status":{"b":"UNAVAILABLE"}}"#)
                 .is_down()

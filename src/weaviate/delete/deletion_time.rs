@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::model::{CollectionName, Key};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::replicas::options::Level;
+use crate::weaviate::replicas::options::ConsistencyLevel;
 
 /// The result of a last look at the objects of a deletion. It is empty in a collection without replicas.
 #[derive(Default)]
@@ -42,7 +42,10 @@ impl Client {
             after: None,
             limit: keys.len() as u32,
         };
-        let stamps = match self.stamps_of_keys(Level::One, &request, keys).await {
+        let stamps = match self
+            .update_times_of_keys(ConsistencyLevel::One, &request, keys)
+            .await
+        {
             Err(error) if error.is_transient() => return Err(error),
             // The deletion itself finds out what became of the tenant.
             listed => listed.unwrap_or_default(),

@@ -20,7 +20,7 @@ use crate::pipe::{Appetite, Applied, Page, Portion, Reject, Sink, Suspicion, Tim
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 
 /// The number of objects whose times are asked for at the same time.
 const PARALLEL_TIMESTAMP_READS: usize = 8;
@@ -39,7 +39,7 @@ pub struct CollectionEraser {
     needs_spellings: AtomicBool,
 }
 
-/// True if the whole server accepts no writes at the moment, so that no single object is the cause.
+/// True if the error says that the server or a shard is read-only, so that no single object is the cause.
 pub fn is_closed(error: &Error) -> bool {
     error.message().contains("read-only")
 }
@@ -106,7 +106,7 @@ impl CollectionEraser {
     /// Makes sure that every object is deleted, for a caller that does not check what is left. A batch works through
     /// the index of ids, and a crash of the server during a deletion leaves objects that it lacks (1.39). So if a batch
     /// misses any, all are deleted one by one.
-    pub(crate) fn thorough(self) -> Self {
+    pub(crate) fn with_single_delete_fallback(self) -> Self {
         CollectionEraser {
             is_thorough: true,
             ..self
@@ -139,7 +139,7 @@ impl CollectionEraser {
         Ok(())
     }
 
-    fn portion(&self) -> MutexGuard<'_, Portion> {
+    fn lock_request_size_limit(&self) -> MutexGuard<'_, Portion> {
         self.portion.lock()
     }
 
@@ -151,7 +151,7 @@ impl CollectionEraser {
                 batch.done += 1;
                 continue;
             }
-            let most = self.portion().most();
+            let most = self.lock_request_size_limit().most();
             let left = batch.keys[batch.done..].iter().take(most);
             let count = left.take_while(|key| key.tenant == first.tenant).count();
             let keys = &batch.keys[batch.done..batch.done + count];
@@ -167,19 +167,23 @@ impl CollectionEraser {
                 continue;
             }
             let began = Instant::now();
-            match self.delete(&first.tenant, keys, dated.time).await {
+            match self
+                .delete_by_id_filter(&first.tenant, keys, dated.time)
+                .await
+            {
                 Ok(false) if self.is_thorough => batch.singly_until = batch.done + count,
                 Ok(_) => {
-                    self.portion().went_well(count, began.elapsed());
+                    self.lock_request_size_limit()
+                        .went_well(count, began.elapsed());
                     batch.time_outs.clear();
                     batch.done += count;
                 }
                 Err(error) if error.reaction() == Reaction::TooLarge && count > 1 => {
-                    self.portion().halve(count, began.elapsed());
+                    self.lock_request_size_limit().halve(count, began.elapsed());
                 }
                 Err(error) => {
                     if error.is_time_out() && batch.time_outs.count() {
-                        self.portion().halve(count, began.elapsed());
+                        self.lock_request_size_limit().halve(count, began.elapsed());
                     }
                     return Err(error);
                 }
@@ -202,7 +206,12 @@ impl CollectionEraser {
     }
 
     /// Deletes these objects by a filter on their ids. Returns false if it matched fewer than were asked for.
-    async fn delete(&self, tenant: &Tenant, keys: &[Key], time: Option<i64>) -> Result<bool> {
+    async fn delete_by_id_filter(
+        &self,
+        tenant: &Tenant,
+        keys: &[Key],
+        time: Option<i64>,
+    ) -> Result<bool> {
         // Replicas store the usual spelling, and `choose_deletion_time` has checked the age of no other.
         let has_replicas = self.client.replication(&self.name).is_some();
         let mut deleted = 0;
@@ -239,12 +248,12 @@ impl CollectionEraser {
         };
         let reply = self
             .client
-            .send_json(Method::DELETE, &path, &body, Patience::Write)
+            .send_json(Method::DELETE, &path, &body, TimeoutKind::Write)
             .await?;
         if reply.server_message().contains("tenant not found") {
             // The tenant was deleted in the meantime, and its objects too, unless the server has not loaded it yet.
-            let refused = self.client.unexpected("delete a batch", &reply);
-            let believed = self.client.recheck_error(refused).await;
+            let refused = self.client.unexpected_reply_error("delete a batch", &reply);
+            let believed = self.client.reclassify_error_by_server_state(refused).await;
             return if believed.is_transient() {
                 Err(believed)
             } else {

@@ -61,7 +61,7 @@ impl IdSource {
     }
 
     /// The keys of a page that are returned.
-    fn returned_keys(&self, page: &Page) -> Result<VecDeque<Key>> {
+    fn keys_not_spared(&self, page: &Page) -> Result<VecDeque<Key>> {
         let mut keys: VecDeque<Key> = page.keys.iter().cloned().collect();
         if let Some(until) = self.updated_until {
             let objects = page.times()?.into_iter();
@@ -75,17 +75,17 @@ impl IdSource {
         Ok(keys)
     }
 
-    fn listed(&self) -> MutexGuard<'_, HashMap<LaneId, ListedKeys>> {
+    fn lock_listed_keys(&self) -> MutexGuard<'_, HashMap<LaneId, ListedKeys>> {
         self.listed.lock()
     }
 
     /// A page from earlier listed keys, if they continue at the cursor.
     fn page_from_listed_keys(&self, lane: &Lane, cursor: &Cursor, objects: usize) -> Option<Page> {
-        let mut listed = self.listed();
+        let mut listed = self.lock_listed_keys();
         let kept = listed
             .remove(&lane.id)
             .filter(|kept| kept.after == *cursor)?;
-        let (page, rest) = kept.take(lane, objects);
+        let (page, rest) = kept.split_off_page(lane, objects);
         if let Some(rest) = rest {
             listed.insert(lane.id, rest);
         }
@@ -96,7 +96,7 @@ impl IdSource {
 impl ListedKeys {
     /// Returns the first keys that belong to the lane, which may have been split since the listing, and the remaining
     /// keys.
-    fn take(mut self, lane: &Lane, objects: usize) -> (Page, Option<Self>) {
+    fn split_off_page(mut self, lane: &Lane, objects: usize) -> (Page, Option<Self>) {
         if let Bounds::Keys {
             until: Some(until), ..
         } = &lane.bounds
@@ -156,14 +156,14 @@ impl Source for IdSource {
         let bytes = at_once.is_none().then_some(page.bytes);
         let listed = ListedKeys {
             after: cursor.clone(),
-            keys: self.returned_keys(&page)?,
+            keys: self.keys_not_spared(&page)?,
             end: page.end,
             is_last: page.is_last,
         };
         let unselected = page.unselected;
-        let (page, rest) = listed.take(lane, objects);
+        let (page, rest) = listed.split_off_page(lane, objects);
         if let Some(rest) = rest {
-            self.listed().insert(lane.id, rest);
+            self.lock_listed_keys().insert(lane.id, rest);
         }
         Ok(Page {
             bytes: bytes.unwrap_or(page.bytes),

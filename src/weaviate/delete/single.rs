@@ -6,12 +6,12 @@ use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, Key};
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 
 impl Client {
     /// True if an object with this key exists, even if it cannot be read.
     pub async fn has_object(&self, name: &CollectionName, key: &Key) -> Result<bool> {
-        let request = ObjectRequest::times(name, key);
+        let request = ObjectRequest::for_timestamps(name, key);
         let mut level = "";
         if self.replication(name).is_some() {
             match self.newest_object(request).await {
@@ -22,12 +22,12 @@ impl Client {
             }
         }
         let reply = self
-            .send(Method::HEAD, &request.path(level), None, Patience::Read)
+            .send(Method::HEAD, &request.path(level), None, TimeoutKind::Read)
             .await?;
         match reply.status {
             StatusCode::NO_CONTENT => Ok(true),
             StatusCode::NOT_FOUND => Ok(false),
-            _ => Err(self.unexpected("find an object", &reply)),
+            _ => Err(self.unexpected_reply_error("find an object", &reply)),
         }
     }
 
@@ -39,17 +39,17 @@ impl Client {
 
     /// Deletes one object, whatever form of its id the index has. A missing object is not an error.
     pub async fn delete_object(&self, name: &CollectionName, key: &Key) -> Result<()> {
-        self.delete_at(&ObjectRequest::times(name, key).path(""))
+        self.delete_at(&ObjectRequest::for_timestamps(name, key).path(""))
             .await
     }
 
     pub(in crate::weaviate) async fn delete_at(&self, path: &str) -> Result<()> {
         let reply = self
-            .send(Method::DELETE, path, None, Patience::Write)
+            .send(Method::DELETE, path, None, TimeoutKind::Write)
             .await?;
         match reply.status {
             StatusCode::NO_CONTENT | StatusCode::NOT_FOUND => Ok(()),
-            _ => Err(self.unexpected("delete an object", &reply)),
+            _ => Err(self.unexpected_reply_error("delete an object", &reply)),
         }
     }
 }

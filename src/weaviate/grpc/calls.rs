@@ -9,25 +9,31 @@ use tonic::{Code, Status};
 
 use crate::error::{Error, Remedy, Result};
 use crate::sync::erased;
-use crate::weaviate::grpc::status::{is_unanswered, is_unauthorised, is_unrouted, rate_limit_in};
-use crate::weaviate::grpc::{Grpc, Method, NextRequestBuilder, Pending};
+use crate::weaviate::grpc::status::{
+    is_missing_gateway_route, is_unanswered, is_unauthorised, rate_limit_in,
+};
+use crate::weaviate::grpc::{GrpcClient, Method, NextRequestBuilder, PendingCall};
 use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::{Patience, Transport};
+use crate::weaviate::http::connection::{TimeoutKind, Transport};
 use crate::weaviate::http::text::is_read_only_mode;
-use crate::weaviate::wire::protobuf::Fields;
+use crate::weaviate::wire::protobuf::ProtobufFields;
 
 /// How long each protocol gets to show that it works, after calls have failed.
 const PROTOCOL_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A reply, and the call that was started after it.
-type Answer = Result<(Bytes, Option<Pending>), Status>;
+type ReplyAndNextCall = Result<(Bytes, Option<PendingCall>), Status>;
 
 impl Client {
     /// A gRPC client that keeps the same pace as REST.
-    pub(in crate::weaviate) fn new_grpc(&self, address: &str, limit: Option<u64>) -> Result<Grpc> {
-        let mut grpc = Grpc::new(&self.connection, address, limit)?;
+    pub(in crate::weaviate) fn new_grpc(
+        &self,
+        address: &str,
+        limit: Option<u64>,
+    ) -> Result<GrpcClient> {
+        let mut grpc = GrpcClient::new(&self.connection, address, limit)?;
         grpc.throttle = self.shared.throttle.clone();
         grpc.abandoned = self.shared.abandoned.clone();
         Ok(grpc)
@@ -36,13 +42,13 @@ impl Client {
     /// Calls a method and returns the bytes of its reply.
     pub(in crate::weaviate) async fn call(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         method: Method,
         message: Bytes,
     ) -> Result<Bytes> {
         erased(async move {
-            if method.patience() == Patience::Write {
-                self.may_write(false)?;
+            if method.timeout_kind() == TimeoutKind::Write {
+                self.run_pre_write_check(false)?;
             }
             match self.call_with_key(grpc, method, message.clone()).await {
                 Ok(reply) => Ok(reply),
@@ -55,7 +61,7 @@ impl Client {
     /// Like [`Client::call`]; `None` if the server, or a proxy, does not support the method.
     pub(in crate::weaviate) async fn call_if_supported(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         method: Method,
         message: Bytes,
     ) -> Result<Option<Bytes>> {
@@ -70,16 +76,16 @@ impl Client {
     /// one.
     pub(in crate::weaviate) async fn call_with_read_ahead(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         message: Bytes,
-        before: Option<Pending>,
+        before: Option<PendingCall>,
         next: Option<NextRequestBuilder>,
-    ) -> Result<(Bytes, Option<Pending>)> {
+    ) -> Result<(Bytes, Option<PendingCall>)> {
         let method = Method::Search;
-        let begin = || grpc.begin(method, message.clone(), self.key());
+        let begin = || grpc.start_call(method, message.clone(), self.key());
         let pending = before.unwrap_or_else(begin);
         match self
-            .finish(grpc, method, pending, message.clone(), next)
+            .await_reply_with_retries(grpc, method, pending, message.clone(), next)
             .await
         {
             Ok(replies) => Ok(replies),
@@ -88,8 +94,15 @@ impl Client {
     }
 
     /// The error for a call with this message that has ended with this status.
-    async fn error_for_grpc_status(&self, grpc: &Grpc, message: &[u8], status: &Status) -> Error {
-        let error = self.recheck_error(self.refusal(grpc, status)).await;
+    async fn error_for_grpc_status(
+        &self,
+        grpc: &GrpcClient,
+        message: &[u8],
+        status: &Status,
+    ) -> Error {
+        let error = self
+            .reclassify_error_by_server_state(self.grpc_status_to_error(grpc, status))
+            .await;
         let error = self.explain_call_if_unloaded(message, error).await;
         // One lost call is routine, and worth no further requests.
         let is_lasting = is_unanswered(status) && grpc.is_failing.swap(true, Ordering::Relaxed);
@@ -110,7 +123,7 @@ impl Client {
     }
 
     /// True if the server says over REST that it is ready, and then does not answer over gRPC.
-    async fn is_only_grpc_down(&self, grpc: &Grpc) -> bool {
+    async fn is_only_grpc_down(&self, grpc: &GrpcClient) -> bool {
         let ready = timeout(
             PROTOCOL_PROBE_TIMEOUT,
             self.get_unchecked(".well-known/ready"),
@@ -119,10 +132,10 @@ impl Client {
         if !matches!(ready, Ok(Ok(reply)) if reply.status.is_success()) {
             return false;
         }
-        let health = grpc.begin(Method::Health, Bytes::new(), self.key());
+        let health = grpc.start_call(Method::Health, Bytes::new(), self.key());
         match timeout(
             PROTOCOL_PROBE_TIMEOUT,
-            grpc.finish(Method::Health, health, None),
+            grpc.await_reply(Method::Health, health, None),
         )
         .await
         {
@@ -133,26 +146,28 @@ impl Client {
 
     async fn call_with_key(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         method: Method,
         message: Bytes,
     ) -> Result<Bytes, Status> {
-        let pending = grpc.begin(method, message.clone(), self.key());
-        let replies = self.finish(grpc, method, pending, message, None).await;
+        let pending = grpc.start_call(method, message.clone(), self.key());
+        let replies = self
+            .await_reply_with_retries(grpc, method, pending, message, None)
+            .await;
         replies.map(|(reply, _)| reply)
     }
 
     /// Waits for the reply to a pending call. A refused call is repeated where that is possible.
-    async fn finish(
+    async fn await_reply_with_retries(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         method: Method,
-        pending: Pending,
+        pending: PendingCall,
         message: Bytes,
         next: Option<NextRequestBuilder>,
-    ) -> Answer {
+    ) -> ReplyAndNextCall {
         let key = pending.call().key.clone();
-        let replies = match grpc.finish(method, pending, next).await {
+        let replies = match grpc.await_reply(method, pending, next).await {
             Ok(replies) => replies,
             Err(status) => {
                 erased(self.repeat_refused_call(grpc, method, message, key, status)).await?
@@ -160,7 +175,7 @@ impl Client {
         };
         grpc.is_failing.store(false, Ordering::Relaxed);
         self.shared.routes.mark_as_routed(method);
-        certificates::note_served(&grpc.address);
+        certificates::record_working_address(&grpc.address);
         // The check of health needs no key.
         if method != Method::Health {
             self.key.note_accepted();
@@ -171,19 +186,22 @@ impl Client {
     /// Repeats a call that was refused with `key`, as far as that needs no decision of the caller.
     async fn repeat_refused_call(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         method: Method,
         message: Bytes,
         key: Option<String>,
         status: Status,
-    ) -> Answer {
-        let send =
-            |method, message| grpc.finish(method, grpc.begin(method, message, self.key()), None);
+    ) -> ReplyAndNextCall {
+        let send = |method, message| {
+            grpc.await_reply(method, grpc.start_call(method, message, self.key()), None)
+        };
         let mut answer = Err(status);
-        let mut repeats = self.repeats(method.patience());
+        let mut repeats = self.start_rate_limit_retries(method.timeout_kind());
         while let Err(status) = &answer
             && let Some(limit) = rate_limit_in(status)
-            && repeats.wait(limit, self.refusal(grpc, status)).await
+            && repeats
+                .wait_if_retry_allowed(limit, self.grpc_status_to_error(grpc, status))
+                .await
         {
             answer = send(method, message.clone()).await;
         }
@@ -191,26 +209,26 @@ impl Client {
             answer = send(method, message.clone()).await;
         }
         let mut is_outage = self.shared.routes.has(method);
-        if answer.as_ref().is_err_and(is_unrouted) && !is_outage {
+        if answer.as_ref().is_err_and(is_missing_gateway_route) && !is_outage {
             if method != Method::Health {
                 // A gateway may pass on only some methods, but that of health has worked.
                 let health = send(Method::Health, Bytes::new()).await;
-                is_outage = health.is_err_and(|it| is_unrouted(&it));
+                is_outage = health.is_err_and(|it| is_missing_gateway_route(&it));
             }
             if !is_outage {
                 answer = send(method, message).await;
             }
         }
         match answer {
-            Err(status) if is_outage && is_unrouted(&status) => Err(Status::unavailable(
-                "a gateway returned 404 Not Found on a route that has worked",
-            )),
+            Err(status) if is_outage && is_missing_gateway_route(&status) => Err(
+                Status::unavailable("a gateway returned 404 Not Found on a route that has worked"),
+            ),
             answer => answer,
         }
     }
 
     /// Checks the health of gRPC. An error tells why it cannot be used.
-    pub(in crate::weaviate) async fn check_grpc(&self, grpc: &Grpc) -> Result<()> {
+    pub(in crate::weaviate) async fn check_grpc(&self, grpc: &GrpcClient) -> Result<()> {
         const SERVING: u64 = 1;
         let reply = match self.call_with_key(grpc, Method::Health, Bytes::new()).await {
             Ok(reply) => reply,
@@ -221,10 +239,14 @@ impl Client {
                     .store(true, Ordering::Relaxed);
                 return Ok(());
             }
-            Err(status) => return Err(self.recheck_error(self.refusal(grpc, &status)).await),
+            Err(status) => {
+                return Err(self
+                    .reclassify_error_by_server_state(self.grpc_status_to_error(grpc, &status))
+                    .await);
+            }
         };
         let mut status = 0;
-        for field in Fields::of(&reply) {
+        for field in ProtobufFields::of(&reply) {
             if let (1, value) = field? {
                 status = value.number();
             }

@@ -34,10 +34,10 @@ const GZIP_LEVEL: Compression = Compression::new(3);
 
 /// What is known about the speed of the network link to the server. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Link(Arc<LinkState>);
+pub(super) struct AdaptiveCompression(Arc<AdaptiveCompressionState>);
 
 #[derive(Default)]
-struct LinkState {
+struct AdaptiveCompressionState {
     has_slow_replies: AtomicBool,
     has_slow_requests: AtomicBool,
     refuses_gzip: AtomicBool,
@@ -49,7 +49,7 @@ fn is_slow(bytes: usize, took: Duration) -> bool {
     (bytes as f64) < took.as_secs_f64() * SLOW_BYTES_PER_SECOND
 }
 
-impl Link {
+impl AdaptiveCompression {
     fn is_gzip_useful(&self, is_slow: &AtomicBool) -> bool {
         is_slow.load(Ordering::Relaxed) && !self.0.refuses_gzip.load(Ordering::Relaxed)
     }
@@ -59,7 +59,7 @@ impl Link {
     }
 
     /// Records how long the body of a reply took, to learn the speed of the link.
-    pub fn received(&self, bytes: usize, took: Duration) {
+    pub fn record_reply_speed(&self, bytes: usize, took: Duration) {
         if bytes >= MIN_MEASURED_BYTES {
             self.0
                 .has_slow_replies
@@ -68,13 +68,18 @@ impl Link {
     }
 
     /// Counts a request as unanswered until the result is dropped.
-    pub fn sending(&self) -> Arc<()> {
+    pub fn track_request_in_flight(&self) -> Arc<()> {
         self.0.requests.clone()
     }
 
     /// Records how long a request took, to learn the speed of the link. Buffers may take one at once, so only a quick
     /// answer proves a fast link.
-    pub fn sent(&self, bytes: usize, held_back: Duration, answered: Option<Duration>) {
+    pub fn record_request_speed(
+        &self,
+        bytes: usize,
+        held_back: Duration,
+        answered: Option<Duration>,
+    ) {
         let requests = (Arc::strong_count(&self.0.requests) - 1).max(USUAL_PARALLEL_REQUESTS);
         let is_slow = |took| {
             is_slow(
@@ -90,7 +95,7 @@ impl Link {
     }
 
     /// The compressed request, if that saves time.
-    pub fn pack(&self, message: &[u8]) -> Option<Bytes> {
+    pub fn compress_if_useful(&self, message: &[u8]) -> Option<Bytes> {
         if message.len() < MIN_MEASURED_BYTES / 4 || !self.is_gzip_useful(&self.0.has_slow_requests)
         {
             return None;
@@ -112,7 +117,11 @@ impl Link {
 }
 
 /// Decompresses the message in `packed`, which may have at most `limit` bytes.
-pub(super) fn unpack(packed: &[u8], limit: usize, buffers: &Buffers) -> Result<Bytes, Status> {
+pub(super) fn decompress_gzip(
+    packed: &[u8],
+    limit: usize,
+    buffers: &Buffers,
+) -> Result<Bytes, Status> {
     let mut message = buffers.take(packed.len());
     match GzDecoder::new(packed)
         .take(limit as u64 + 1)
@@ -135,10 +144,14 @@ mod tests {
     #[test]
     fn a_fast_link_is_not_slow_because_many_requests_share_it() {
         for (requests, is_packed) in [(3, true), (8, false)] {
-            let link = Link::default();
-            let _sending = vec![link.sending(); requests];
-            link.sent(2_000_000, Duration::from_secs(2), None);
-            assert_eq!(link.pack(&vec![0; MIN_MEASURED_BYTES]).is_some(), is_packed);
+            let link = AdaptiveCompression::default();
+            let _sending = vec![link.track_request_in_flight(); requests];
+            link.record_request_speed(2_000_000, Duration::from_secs(2), None);
+            assert_eq!(
+                link.compress_if_useful(&vec![0; MIN_MEASURED_BYTES])
+                    .is_some(),
+                is_packed
+            );
         }
     }
 }

@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use crate::error::Result;
 use crate::sync::Mutex;
-use crate::weaviate::http::certificates::ClientCertificate;
+use crate::weaviate::http::certificates::ClientCertificateFingerprint;
 use crate::weaviate::http::connection::Connection;
 
 /// The maximum number of HTTP/2 connections: as many as a job has workers by default for a far server.
 const MAX_CONNECTIONS: usize = 8;
 
 /// The target, the settings, and the current connections.
-pub(super) struct SharedConnection {
+pub(super) struct ConnectionPool {
     connection: Connection,
     address: String,
     pub patience: Duration,
@@ -32,10 +32,10 @@ struct CurrentConnections {
     /// One client for each connection; never empty. Each call holds the one that it uses.
     http: Vec<Arc<reqwest::Client>>,
     number: u64,
-    certificate: ClientCertificate,
+    certificate: ClientCertificateFingerprint,
 }
 
-impl SharedConnection {
+impl ConnectionPool {
     /// Creates the client, which connects with the first request. `patience` is the longest time without any data.
     pub fn new(
         connection: &Connection,
@@ -43,9 +43,9 @@ impl SharedConnection {
         patience: Duration,
         socket: Option<&Path>,
     ) -> Result<Self> {
-        let certificate = ClientCertificate::of(connection);
+        let certificate = ClientCertificateFingerprint::of(connection);
         let http = vec![Arc::new(connection.http2_client(address, socket)?)];
-        Ok(SharedConnection {
+        Ok(ConnectionPool {
             socket: socket.map(Path::to_owned),
             connection: connection.clone(),
             address: address.to_owned(),
@@ -58,12 +58,12 @@ impl SharedConnection {
         })
     }
 
-    /// The least busy connection, and the number for [`SharedConnection::replace`].
-    pub fn take(&self) -> (Arc<reqwest::Client>, u64) {
+    /// The least busy connection, and the number for [`ConnectionPool::reconnect_unless_already_replaced`].
+    pub fn least_busy_connection(&self) -> (Arc<reqwest::Client>, u64) {
         let mut current = self.current();
         if let Some(http) = current
             .certificate
-            .renew(&self.connection, || self.open().ok())
+            .rebuild_client_if_changed(&self.connection, || self.open().ok())
         {
             current.http = vec![http];
         }
@@ -82,7 +82,7 @@ impl SharedConnection {
     }
 
     /// Makes later calls use new connections, unless these were replaced already.
-    pub fn replace(&self, number: u64) {
+    pub fn reconnect_unless_already_replaced(&self, number: u64) {
         let mut current = self.current();
         if current.number != number {
             return;

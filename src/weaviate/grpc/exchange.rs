@@ -10,7 +10,7 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AF
 use reqwest::StatusCode;
 use tonic::{Code, Status};
 
-use super::compression::{ENCODING_HEADER, Link, unpack};
+use super::compression::{AdaptiveCompression, ENCODING_HEADER, decompress_gzip};
 use super::status::{GATEWAY_STATUS_KEY, rate_limit_in};
 use crate::pipe::{Buffer, Buffers};
 use crate::retry::Route;
@@ -19,7 +19,7 @@ use crate::weaviate::http::reply::{means_timed_out, means_unavailable};
 use crate::weaviate::http::text::innermost_cause;
 use crate::weaviate::http::throttle::Throttle;
 use crate::weaviate::http::tls::TlsProblem;
-use crate::weaviate::http::transfer::{LostReply, Transfer};
+use crate::weaviate::http::transfer::{Transfer, TransferError};
 
 /// The bytes before each message: a compression flag and the length.
 const MESSAGE_PREFIX_BYTES: usize = 5;
@@ -29,7 +29,7 @@ const MAX_RESERVED_BYTES: usize = 16 << 20;
 
 /// The settings of one gRPC call: everything except its message.
 #[derive(Clone)]
-pub(super) struct Call {
+pub(super) struct GrpcCallSettings {
     pub http: Arc<reqwest::Client>,
     /// The number of the connection that the call uses.
     pub line: u64,
@@ -40,22 +40,22 @@ pub(super) struct Call {
     /// The maximum size of the reply, in bytes.
     pub limit: usize,
     pub buffers: Buffers,
-    pub link: Link,
+    pub link: AdaptiveCompression,
     pub throttle: Arc<Throttle>,
     pub abandoned: Arc<AbandonedRequests>,
 }
 
-impl Call {
+impl GrpcCallSettings {
     /// Sends a message at the pace that the server allows, and returns the message of the reply.
-    pub async fn make(&self, message: Bytes) -> Result<Bytes, Status> {
+    pub async fn send_throttled(&self, message: Bytes) -> Result<Bytes, Status> {
         let pass = self.throttle.enter().await;
-        let answer = self.send(message).await;
-        pass.end(answer.as_ref().err().and_then(rate_limit_in));
+        let answer = self.send_with_optional_gzip(message).await;
+        pass.release_and_adjust_throttle(answer.as_ref().err().and_then(rate_limit_in));
         answer
     }
 
-    async fn send(&self, message: Bytes) -> Result<Bytes, Status> {
-        let packed = self.link.pack(&message);
+    async fn send_with_optional_gzip(&self, message: Bytes) -> Result<Bytes, Status> {
+        let packed = self.link.compress_if_useful(&message);
         if packed.is_some() || self.link.wants_compressed_replies() {
             let body = packed.map_or_else(
                 || with_message_prefix(message.clone(), false),
@@ -90,11 +90,11 @@ impl Call {
         }
         let mut transfer = Transfer::new(Route::Grpc, self.patience);
         let began = Instant::now();
-        let _sending = self.link.sending();
+        let _sending = self.link.track_request_in_flight();
         let response = transfer.send(request, &body).await;
         let answered = response.is_ok().then(|| began.elapsed());
         self.link
-            .sent(body[1].len(), transfer.upload_time, answered);
+            .record_request_speed(body[1].len(), transfer.upload_time, answered);
         let (head, mut body) = response.map_err(connection_error_status)?.into_parts();
         // A refusal has no message; its status is in the headers.
         if let Some(refusal) = status_in(&head.headers).filter(|status| status.code() != Code::Ok) {
@@ -103,7 +103,7 @@ impl Call {
         if head.status != StatusCode::OK || !is_grpc(&head.headers) {
             return Err(status_from_http_reply(head.status, &head.headers));
         }
-        let mut reply = Reply::new(self.limit, &self.buffers);
+        let mut reply = ReplyAssembler::new(self.limit, &self.buffers);
         reply.may_be_packed = head
             .headers
             .get(ENCODING_HEADER)
@@ -121,7 +121,7 @@ impl Call {
             }
         }
         let arrived = reply.message.as_ref().map_or(0, |(bytes, _)| bytes.len());
-        self.link.received(arrived, began.elapsed());
+        self.link.record_reply_speed(arrived, began.elapsed());
         match status_in(&trailers) {
             Some(status) if status.code() == Code::Ok => reply.message(),
             Some(refusal) => Err(refusal),
@@ -197,11 +197,11 @@ pub(in crate::weaviate) fn status_from_proxy_reply(status: u16) -> Status {
 }
 
 /// The gRPC status for a lost reply. Connection errors are transient, except for a refusal by TLS.
-fn connection_error_status(why: LostReply) -> Status {
+fn connection_error_status(why: TransferError) -> Status {
     let cause = match why {
-        LostReply::Silent => return Status::deadline_exceeded("timed out"),
-        LostReply::Cut(cause) => return Status::deadline_exceeded(innermost_cause(&cause)),
-        LostReply::Failed(cause) => cause,
+        TransferError::Silent => return Status::deadline_exceeded("timed out"),
+        TransferError::Cut(cause) => return Status::deadline_exceeded(innermost_cause(&cause)),
+        TransferError::Failed(cause) => cause,
     };
     match (cause.is_timeout(), cause.is_connect()) {
         (true, true) => return Status::unavailable("timed out"),
@@ -216,7 +216,7 @@ fn connection_error_status(why: LostReply) -> Status {
 }
 
 /// The message of a reply, as far as it has arrived.
-struct Reply<'a> {
+struct ReplyAssembler<'a> {
     limit: usize,
     buffers: &'a Buffers,
     prefix: Vec<u8>,
@@ -225,9 +225,9 @@ struct Reply<'a> {
     message: Option<(Buffer, usize)>,
 }
 
-impl<'a> Reply<'a> {
+impl<'a> ReplyAssembler<'a> {
     fn new(limit: usize, buffers: &'a Buffers) -> Self {
-        Reply {
+        ReplyAssembler {
             limit,
             buffers,
             prefix: Vec::with_capacity(MESSAGE_PREFIX_BYTES),
@@ -279,7 +279,7 @@ impl<'a> Reply<'a> {
     fn message(self) -> Result<Bytes, Status> {
         match self.message {
             Some((buffer, length)) if buffer.len() == length => match self.prefix.first() {
-                Some(1) => unpack(&buffer, self.limit, self.buffers),
+                Some(1) => decompress_gzip(&buffer, self.limit, self.buffers),
                 _ => Ok(buffer.share()),
             },
             _ => Err(Status::unavailable("the reply ended too early")),
@@ -294,7 +294,7 @@ mod tests {
     /// Reads a reply that arrives in these pieces, with a limit of 9 bytes.
     fn read(pieces: &[&[u8]]) -> Result<Bytes, Code> {
         let buffers = Buffers::default();
-        let mut reply = Reply::new(9, &buffers);
+        let mut reply = ReplyAssembler::new(9, &buffers);
         let added = pieces.iter().try_for_each(|piece| reply.add(piece));
         added
             .and_then(|()| reply.message())
@@ -330,7 +330,7 @@ mod tests {
     #[test]
     fn memory_for_a_long_reply_grows_while_it_arrives() {
         let buffers = Buffers::default();
-        let mut reply = Reply::new(256 << 20, &buffers);
+        let mut reply = ReplyAssembler::new(256 << 20, &buffers);
         let mut prefix = vec![0];
         prefix.extend(((256 << 20) as u32).to_be_bytes());
         reply.add(&prefix).unwrap();
@@ -407,7 +407,7 @@ mod tests {
     #[test]
     fn memory_is_allocated_for_received_bytes_and_not_for_the_announced_length() {
         let buffers = Buffers::default();
-        let mut reply = Reply::new(usize::MAX, &buffers);
+        let mut reply = ReplyAssembler::new(usize::MAX, &buffers);
         reply.add(b"\0\xff\xff\xff\xff").unwrap();
         let (buffer, length) = reply.message.as_ref().unwrap();
         assert_eq!(*length, u32::MAX as usize);

@@ -13,16 +13,16 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::error::{IoContext, Result};
 
 /// The thread that runs the gRPC connections. Dropping it ends the thread and all its calls.
-pub(super) struct Network {
-    thread: Thread,
+pub(super) struct NetworkThread {
+    thread: NetworkThreadHandle,
     _alive: oneshot::Sender<()>,
 }
 
 /// A handle for running calls on the thread.
 #[derive(Clone)]
-pub(super) struct Thread(Handle);
+pub(super) struct NetworkThreadHandle(Handle);
 
-impl Thread {
+impl NetworkThreadHandle {
     /// Runs a closure that needs the reactor of the thread.
     pub fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
         let _entered = self.0.enter();
@@ -38,14 +38,14 @@ impl Thread {
     }
 }
 
-impl Network {
+impl NetworkThread {
     pub fn start() -> Result<Self> {
         let doing = || "cannot start a thread for the network".to_owned();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .doing(doing)?;
-        let thread = Thread(runtime.handle().clone());
+        let thread = NetworkThreadHandle(runtime.handle().clone());
         let (alive, is_over) = oneshot::channel();
         std::thread::Builder::new()
             .name("network".to_owned())
@@ -55,13 +55,13 @@ impl Network {
                 crate::sync::shut_down(runtime);
             })
             .doing(doing)?;
-        Ok(Network {
+        Ok(NetworkThread {
             thread,
             _alive: alive,
         })
     }
 
-    pub fn thread(&self) -> &Thread {
+    pub fn thread(&self) -> &NetworkThreadHandle {
         &self.thread
     }
 }
@@ -74,7 +74,7 @@ mod tests {
 
     #[tokio::test]
     async fn calls_run_on_its_thread() {
-        let network = Network::start().unwrap();
+        let network = NetworkThread::start().unwrap();
         let name = network
             .thread()
             .run(async { std::thread::current().name().map(str::to_owned) })
@@ -84,7 +84,7 @@ mod tests {
 
     #[tokio::test]
     async fn dropping_a_call_ends_it_and_dropping_the_network_ends_all() {
-        let network = Network::start().unwrap();
+        let network = NetworkThread::start().unwrap();
         let (mut dropped, held) = oneshot::channel::<()>();
         let mut call = Box::pin(network.thread().run(async move {
             let _held = held;

@@ -9,32 +9,36 @@ use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
-use super::exchange::Call;
-use super::network::Thread;
+use super::exchange::GrpcCallSettings;
+use super::network::NetworkThreadHandle;
 use crate::weaviate::http::abandoned::TrackedRequest;
 
 /// Creates the next request from a reply; `None` if there is none.
 pub(in crate::weaviate) type NextRequestBuilder = Box<dyn FnOnce(&[u8]) -> Option<Bytes> + Send>;
 
 /// A call whose reply was not read yet. Dropping it abandons the call.
-pub(in crate::weaviate) struct Pending {
-    call: Call,
-    answer: TrackedRequest<AbortOnDropHandle<Answer>>,
+pub(in crate::weaviate) struct PendingCall {
+    call: GrpcCallSettings,
+    answer: TrackedRequest<AbortOnDropHandle<ReplyAndNextCall>>,
     next: oneshot::Sender<NextRequestBuilder>,
 }
 
 /// A reply, and the call that was started after it.
-type Answer = Result<(Bytes, Option<Pending>), Status>;
+type ReplyAndNextCall = Result<(Bytes, Option<PendingCall>), Status>;
 
-impl Pending {
+impl PendingCall {
     /// Sends a message from the thread of `network`.
-    pub(super) fn start(network: &Thread, call: Call, message: Bytes) -> Self {
+    pub(super) fn start(
+        network: &NetworkThreadHandle,
+        call: GrpcCallSettings,
+        message: Bytes,
+    ) -> Self {
         let (next, mut word) = oneshot::channel::<NextRequestBuilder>();
         let calling = {
             let network = network.clone();
             let call = call.clone();
             async move {
-                let reply = call.make(message).await?;
+                let reply = call.send_throttled(message).await?;
                 // After this, a function that is sent returns to its sender.
                 word.close();
                 let behind = word.try_recv().ok();
@@ -43,7 +47,7 @@ impl Pending {
                 Ok((reply, behind))
             }
         };
-        Pending {
+        PendingCall {
             answer: call.abandoned.track(network.run(calling)),
             call,
             next,
@@ -51,12 +55,16 @@ impl Pending {
     }
 
     /// The call without its message.
-    pub(super) fn call(&self) -> &Call {
+    pub(super) fn call(&self) -> &GrpcCallSettings {
         &self.call
     }
 
     /// The reply, and the following call if `next` creates one.
-    pub(super) async fn reply(self, network: &Thread, next: Option<NextRequestBuilder>) -> Answer {
+    pub(super) async fn reply(
+        self,
+        network: &NetworkThreadHandle,
+        next: Option<NextRequestBuilder>,
+    ) -> ReplyAndNextCall {
         let too_late = next.and_then(|next| self.next.send(next).err());
         let answered = self
             .answer
@@ -70,21 +78,21 @@ impl Pending {
 }
 
 fn start_following_call(
-    network: &Thread,
-    call: &Call,
+    network: &NetworkThreadHandle,
+    call: &GrpcCallSettings,
     reply: &[u8],
     next: NextRequestBuilder,
-) -> Option<Pending> {
+) -> Option<PendingCall> {
     let message = next(reply)?;
-    Some(Pending::start(network, call.clone(), message))
+    Some(PendingCall::start(network, call.clone(), message))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Grpc, Method};
+    use super::super::{GrpcClient, Method};
     use super::*;
     use crate::sandbox::{Fault, Rule, Sandbox, Settings, When};
-    use crate::weaviate::wire::protobuf::AddFields;
+    use crate::weaviate::wire::protobuf::WriteProtobufFields;
 
     /// Repeats the same request once.
     fn once_more() -> Option<NextRequestBuilder> {
@@ -97,9 +105,9 @@ mod tests {
         message.into()
     }
 
-    async fn begin(sandbox: &Sandbox) -> (Grpc, Pending) {
-        let grpc = Grpc::new(&sandbox.connection(), &sandbox.grpc_url(), None).unwrap();
-        let pending = grpc.begin(Method::Search, message(), None);
+    async fn begin(sandbox: &Sandbox) -> (GrpcClient, PendingCall) {
+        let grpc = GrpcClient::new(&sandbox.connection(), &sandbox.grpc_url(), None).unwrap();
+        let pending = grpc.start_call(Method::Search, message(), None);
         (grpc, pending)
     }
 

@@ -5,21 +5,25 @@ use std::fmt::Display;
 use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Reaction};
-use crate::weaviate::grpc::Grpc;
+use crate::weaviate::grpc::GrpcClient;
 use crate::weaviate::grpc::status::{gateway_status, is_too_large, is_unauthorised};
 use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::parse_retry_after;
-use crate::weaviate::http::text::{clean, is_read_only};
+use crate::weaviate::http::text::{is_read_only, sanitize_and_truncate};
 use crate::weaviate::http::tls::TlsProblem;
 
 impl Client {
     /// Converts a status by its code. If the server uses the same code for everything, the text decides.
-    pub(in crate::weaviate) fn refusal(&self, grpc: &Grpc, status: &Status) -> Error {
-        let said = clean(status.message());
+    pub(in crate::weaviate) fn grpc_status_to_error(
+        &self,
+        grpc: &GrpcClient,
+        status: &Status,
+    ) -> Error {
+        let said = sanitize_and_truncate(status.message());
         let address = &grpc.address;
-        let refused = |what: &str| self.refused(format!("{address} {what}: {said}"));
+        let refused = |what: &str| self.refusal_error(format!("{address} {what}: {said}"));
         let transient = |what: &str| {
             let way = grpc.proxy_note();
             Error::transient(format!("{address} {what}{way}: {said}"))
@@ -39,7 +43,9 @@ impl Client {
         if let Some(name) = missing_class(&said) {
             return self.missing_collection_error(name);
         }
-        if gateway_status(status).is_some_and(|it| certificates::is_gateway_outage(address, it)) {
+        if gateway_status(status)
+            .is_some_and(|it| certificates::is_transient_certificate_refusal(address, it))
+        {
             return transient("is not available").with_hint(certificates::GATEWAY_HINT);
         }
         match status.code() {
@@ -75,7 +81,7 @@ impl Client {
                 transient("failed").with_reaction(Reaction::Suspect)
             }
             Code::FailedPrecondition => match TlsProblem::of(&said) {
-                Some(trouble) => certificates::transient_if_served_before(
+                Some(trouble) => certificates::transient_if_worked_before(
                     address,
                     refused("cannot be used").with_hint(trouble.hint),
                 ),
@@ -88,7 +94,7 @@ impl Client {
     /// The error for a read of a collection that the server does not have.
     pub(in crate::weaviate) fn missing_collection_error(&self, name: impl Display) -> Error {
         let message = format!("collection `{name}` no longer exists");
-        self.refused(message)
+        self.refusal_error(message)
             .with_hint("it was deleted while it was read")
     }
 }
@@ -124,8 +130,8 @@ mod tests {
     fn meaning(status: Status) -> Error {
         let connection = Connection::to("http://localhost:1");
         let client = Client::new(&connection, Role::Source).unwrap();
-        let grpc = Grpc::new(&connection, "http://localhost:2", None).unwrap();
-        client.refusal(&grpc, &status)
+        let grpc = GrpcClient::new(&connection, "http://localhost:2", None).unwrap();
+        client.grpc_status_to_error(&grpc, &status)
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use tonic::{Code, Status};
 
-use crate::weaviate::http::throttle::Limit;
+use crate::weaviate::http::throttle::RateLimitSignal;
 
 /// In the metadata of a status that stands for the reply of a gateway: the HTTP status of that reply.
 pub(super) const GATEWAY_STATUS_KEY: &str = "gateway-status";
@@ -16,12 +16,12 @@ pub(super) fn gateway_status(status: &Status) -> Option<u16> {
 }
 
 /// The kind of limit on requests that may have refused the call, if any.
-pub(super) fn rate_limit_in(status: &Status) -> Option<Limit> {
+pub(super) fn rate_limit_in(status: &Status) -> Option<RateLimitSignal> {
     match (gateway_status(status), status.code()) {
-        (Some(429), _) => Some(Limit::Stated),
-        (Some(503), _) => Some(Limit::Suspected),
+        (Some(429), _) => Some(RateLimitSignal::Stated),
+        (Some(503), _) => Some(RateLimitSignal::Suspected),
         (None, Code::ResourceExhausted) if status.details().is_empty() && !is_too_large(status) => {
-            Some(Limit::Stated)
+            Some(RateLimitSignal::Stated)
         }
         _ => None,
     }
@@ -34,7 +34,7 @@ pub(super) fn is_unanswered(status: &Status) -> bool {
 }
 
 /// True if a gateway has no route for the call. Some translate their 404, but only the server gives a reason.
-pub(super) fn is_unrouted(status: &Status) -> bool {
+pub(super) fn is_missing_gateway_route(status: &Status) -> bool {
     status.code() == Code::Unimplemented
         && (gateway_status(status).is_some() || status.message().is_empty())
 }

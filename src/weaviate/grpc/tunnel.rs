@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::network::Thread;
+use super::network::NetworkThreadHandle;
 use crate::error::{IoContext, Result};
 use crate::proxy::Proxy;
 use crate::sync::Mutex;
@@ -28,7 +28,7 @@ pub(super) struct Tunnel {
 
 impl Tunnel {
     /// Creates a tunnel to `authority` (host and port) without sending anything.
-    pub fn open(thread: &Thread, proxy: &Proxy, authority: &str) -> Result<Self> {
+    pub fn open(thread: &NetworkThreadHandle, proxy: &Proxy, authority: &str) -> Result<Self> {
         let socket = PathBuf::from(format!(
             "\0elysiactl-{}-{:016x}",
             std::process::id(),
@@ -73,7 +73,7 @@ impl Tunnel {
     }
 
     /// Why the last tunnel could not be opened.
-    pub fn trouble(&self) -> Option<String> {
+    pub fn last_connect_error(&self) -> Option<String> {
         let trouble = self.trouble.lock();
         trouble.clone()
     }

@@ -26,7 +26,7 @@ pub(in crate::weaviate) struct AbandonedRequests {
 
 impl AbandonedRequests {
     /// From now on, lets abandoned requests continue instead of cancelling them.
-    pub fn keep(&self) {
+    pub fn keep_running_when_dropped(&self) {
         // A closed tracker still takes tasks, and only a closed one can be waited for.
         self.tasks.close();
         self.are_kept.store(true, Ordering::Release);

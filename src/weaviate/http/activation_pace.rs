@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::sync::Mutex;
 
 /// How long the server reserves the mappings of an activation.
-const MAPPING_RESERVATION_TIME: Duration = Duration::from_secs(62);
+const MEMORY_MAP_RESERVATION_TIME: Duration = Duration::from_secs(62);
 /// The longest pause for one tenant. A command that activates so few is not the cause of a refusal.
 const MAX_PAUSE_PER_TENANT: Duration = Duration::from_secs(2);
 /// The time without a refusal in which the pause halves.
@@ -23,10 +23,10 @@ const PAUSE_HALF_LIFE: Duration = Duration::from_mins(15);
 
 /// The pace of the activations of one command at one server.
 #[derive(Default)]
-pub(in crate::weaviate) struct ActivationPace(Mutex<PaceState>);
+pub(in crate::weaviate) struct TenantActivationThrottle(Mutex<ActivationThrottleState>);
 
 #[derive(Default)]
-struct PaceState {
+struct ActivationThrottleState {
     /// The times of the accepted requests whose mappings may still be reserved, with their numbers of tenants.
     recent: VecDeque<(Instant, u32)>,
     /// The time of the last refusal, and the pause for each tenant from then on.
@@ -34,7 +34,7 @@ struct PaceState {
     next_start: Option<Instant>,
 }
 
-impl ActivationPace {
+impl TenantActivationThrottle {
     /// Waits until this number of `tenants` may be activated.
     pub async fn wait_for_turn(&self, tenants: u32) {
         loop {
@@ -54,7 +54,7 @@ impl ActivationPace {
     }
 }
 
-impl PaceState {
+impl ActivationThrottleState {
     /// Lets the activation of `tenants` start `now`, or returns the time at which to ask again.
     fn take_turn(&mut self, now: Instant, tenants: u32) -> Option<Instant> {
         if self.next_start.is_some_and(|start| start > now) {
@@ -62,7 +62,7 @@ impl PaceState {
         }
         if let Some((refused, gap)) = self.refusal {
             let gap = gap.mul_f64(0.5_f64.powf((now - refused).div_duration_f64(PAUSE_HALF_LIFE)));
-            self.next_start = Some(now + (gap * tenants).min(MAPPING_RESERVATION_TIME));
+            self.next_start = Some(now + (gap * tenants).min(MEMORY_MAP_RESERVATION_TIME));
         }
         None
     }
@@ -75,7 +75,7 @@ impl PaceState {
     fn record_refusal(&mut self, now: Instant) {
         self.forget_expired(now);
         let reserved: u32 = self.recent.iter().map(|(_, tenants)| *tenants).sum();
-        let gap = (MAPPING_RESERVATION_TIME * 2 / reserved.max(1)).min(MAX_PAUSE_PER_TENANT);
+        let gap = (MEMORY_MAP_RESERVATION_TIME * 2 / reserved.max(1)).min(MAX_PAUSE_PER_TENANT);
         // The refused request waits as any retry does.
         self.refusal = Some((now, gap));
         self.next_start = None;
@@ -84,7 +84,7 @@ impl PaceState {
     fn forget_expired(&mut self, now: Instant) {
         let expired = self
             .recent
-            .partition_point(|&(accepted, _)| now - accepted > MAPPING_RESERVATION_TIME);
+            .partition_point(|&(accepted, _)| now - accepted > MEMORY_MAP_RESERVATION_TIME);
         self.recent.drain(..expired);
     }
 }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     /// The tenants that a job activates in the minute from `start` on, if it asks for ten every 10 ms.
-    fn activated_in_a_minute(state: &mut PaceState, start: Instant) -> u32 {
+    fn activated_in_a_minute(state: &mut ActivationThrottleState, start: Instant) -> u32 {
         let mut activated = 0;
         for now in (0..6_200).map(|step| start + Duration::from_millis(10) * step) {
             if state.take_turn(now, 10).is_none() {
@@ -107,10 +107,10 @@ mod tests {
 
     #[test]
     fn a_refusal_halves_the_pace_for_a_while() {
-        let mut state = PaceState::default();
+        let mut state = ActivationThrottleState::default();
         let start = Instant::now();
         assert_eq!(activated_in_a_minute(&mut state, start), 62_000);
-        let refused = start + MAPPING_RESERVATION_TIME * 3;
+        let refused = start + MEMORY_MAP_RESERVATION_TIME * 3;
         state.record_accepted(refused, 1_000);
         state.record_refusal(refused);
         let slowed = activated_in_a_minute(&mut state, refused);
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_refusal_that_others_have_caused_does_not_stall_the_job() {
-        let mut state = PaceState::default();
+        let mut state = ActivationThrottleState::default();
         let now = Instant::now();
         state.record_refusal(now);
         assert_eq!(activated_in_a_minute(&mut state, now), 40);

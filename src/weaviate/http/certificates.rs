@@ -11,26 +11,26 @@ use crate::sync::Mutex;
 use crate::weaviate::http::connection::Connection;
 use crate::weaviate::http::pem::read_pem;
 
-/// The hint for [`is_gateway_outage`].
+/// The hint for [`is_transient_certificate_refusal`].
 pub(in crate::weaviate) const GATEWAY_HINT: &str =
     "check the gateway and the certificates, such as that of --client-cert, then resume";
 
 /// The addresses that have served this process. Later jobs of a command, and its cleanup, get new clients.
 static SERVED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-pub(in crate::weaviate) fn note_served(address: &str) {
-    if !has_served(address) {
+pub(in crate::weaviate) fn record_working_address(address: &str) {
+    if !has_address_worked_before(address) {
         SERVED.lock().insert(address.to_owned());
     }
 }
 
-fn has_served(address: &str) -> bool {
+fn has_address_worked_before(address: &str) -> bool {
     SERVED.lock().contains(address)
 }
 
 /// Makes the `refusal` of a TLS handshake transient if `address` has served this process.
-pub(in crate::weaviate) fn transient_if_served_before(address: &str, refusal: Error) -> Error {
-    if !has_served(address) {
+pub(in crate::weaviate) fn transient_if_worked_before(address: &str, refusal: Error) -> Error {
+    if !has_address_worked_before(address) {
         return refusal;
     }
     refusal
@@ -40,33 +40,33 @@ pub(in crate::weaviate) fn transient_if_served_before(address: &str, refusal: Er
 
 /// True if a gateway's own reply with this HTTP status may refuse a certificate that has worked. nginx answers 400, 495
 /// or 496 for the certificate of a client, and Cloudflare 525 or 526 for that of the server.
-pub(in crate::weaviate) fn is_gateway_outage(address: &str, status: u16) -> bool {
-    matches!(status, 400 | 495 | 496 | 525 | 526) && has_served(address)
+pub(in crate::weaviate) fn is_transient_certificate_refusal(address: &str, status: u16) -> bool {
+    matches!(status, 400 | 495 | 496 | 525 | 526) && has_address_worked_before(address)
 }
 
 /// Identifies the contents that the files of `--client-cert` and `--client-key` had when a client was built.
 #[derive(Clone, Copy)]
-pub(in crate::weaviate) struct ClientCertificate(Option<[blake3::Hash; 2]>);
+pub(in crate::weaviate) struct ClientCertificateFingerprint(Option<[blake3::Hash; 2]>);
 
-impl ClientCertificate {
+impl ClientCertificateFingerprint {
     /// Hashes the current files of the client certificate. Call this before the client is built, so that no later
     /// change of the files is missed.
     pub fn of(connection: &Connection) -> Self {
         let hash = |path| Some(blake3::hash(&read_pem(path).ok()?));
         let files = connection.client_certificate_files();
-        ClientCertificate(files.and_then(|(cert, key)| Some([hash(cert)?, hash(key)?])))
+        ClientCertificateFingerprint(files.and_then(|(cert, key)| Some([hash(cert)?, hash(key)?])))
     }
 
     /// The client that `build` makes, if the files have changed. While a file is missing or does not fit the other one,
     /// the result is `None`, and the old certificate stays in use.
     ///
     /// This is asked before each request, because gateways refuse an expired certificate in many ways.
-    pub fn renew<T>(
+    pub fn rebuild_client_if_changed<T>(
         &mut self,
         connection: &Connection,
         build: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
-        let now = ClientCertificate::of(connection);
+        let now = ClientCertificateFingerprint::of(connection);
         if now.0.is_none() || now.0 == self.0 {
             return None;
         }

@@ -16,14 +16,14 @@ use crate::proxy::Proxy;
 use crate::retry::Policy;
 use crate::sync::Mutex;
 use crate::weaviate::capabilities::Release;
-use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
-use crate::weaviate::http::certificates::ClientCertificate;
+use crate::weaviate::grpc::{GrpcClient, Method as GrpcMethod};
+use crate::weaviate::http::certificates::ClientCertificateFingerprint;
 use crate::weaviate::http::connection::{Connection, Transport};
 use crate::weaviate::http::key::RenewableKey;
 use crate::weaviate::http::loading::CollectionLoadTracker;
 use crate::weaviate::replicas::options::Replicas;
 use crate::weaviate::replicas::state::ReplicatedCollections;
-use crate::weaviate::tenant_memory::TenantLists;
+use crate::weaviate::tenant_memory::TenantListCache;
 
 mod absence;
 pub(in crate::weaviate) mod confirmations;
@@ -33,7 +33,9 @@ mod round_trips;
 pub(in crate::weaviate) mod server_facts;
 
 use confirmations::{GrpcConfirmations, SameServerEvidence};
-use server_facts::{CachedAnswers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
+use server_facts::{
+    CachedAnswers, CountMethodAvailability, MissingReplicas, NextGrpcAttempt, SharedServerState,
+};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +57,7 @@ impl Role {
 }
 
 /// A check that the client calls before each write. Fails with [`Kind::Locked`] if this process may not write any more.
-pub(crate) type Gate = Arc<dyn Fn() -> Result<()> + Send + Sync>;
+pub(crate) type PreWriteCheck = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
 /// A client for one server; cheap to share.
 pub struct Client {
@@ -63,13 +65,13 @@ pub struct Client {
     role: Role,
     pub(in crate::weaviate) connection: Connection,
     http: Mutex<reqwest::Client>,
-    certificate: Mutex<ClientCertificate>,
+    certificate: Mutex<ClientCertificateFingerprint>,
     /// The proxy that is used, for display.
     pub(super) proxy: Option<String>,
     pub(in crate::weaviate) key: Arc<RenewableKey>,
-    pub(in crate::weaviate) grpc: OnceLock<Arc<Grpc>>,
+    pub(in crate::weaviate) grpc: OnceLock<Arc<GrpcClient>>,
     /// The gRPC connection that an earlier client has used. This client must confirm it again.
-    earlier_grpc: Option<Arc<Grpc>>,
+    earlier_grpc: Option<Arc<GrpcClient>>,
     pub(in crate::weaviate) answers: Arc<CachedAnswers>,
     /// True if this client has taken over from an earlier client.
     pub(in crate::weaviate) is_successor: bool,
@@ -79,13 +81,13 @@ pub struct Client {
     pub(in crate::weaviate) confirmations: GrpcConfirmations,
     /// True after a successful call: this address belongs to a Weaviate server.
     pub(super) has_answered: AtomicBool,
-    pub(in crate::weaviate) count_methods: CountMethods,
+    pub(in crate::weaviate) count_methods: CountMethodAvailability,
     pub(in crate::weaviate) missing: MissingReplicas,
     /// True once the server has kept a list of shards waiting for inactive tenants.
     pub(in crate::weaviate) lists_shards_late: AtomicBool,
     /// Whether the first list of a collection's nodes was late, although no node had timed out.
     pub(in crate::weaviate) lists_nodes_late: OnceLock<bool>,
-    pub(in crate::weaviate) tenant_lists: Arc<TenantLists>,
+    pub(in crate::weaviate) tenant_lists: Arc<TenantListCache>,
     pub(in crate::weaviate) loading: CollectionLoadTracker,
     replicas: Replicas,
     /// A client for the address of each node, if they were given.
@@ -102,14 +104,14 @@ pub struct Client {
     is_near: AtomicBool,
     /// When [`Client::reopen_connections_for_checks`] has last opened connections.
     connections_opened: Mutex<Instant>,
-    pub(in crate::weaviate) shared: Arc<SharedFacts>,
+    pub(in crate::weaviate) shared: Arc<SharedServerState>,
     /// True while the server is known to be ready. False at the start and after each transient failure.
     pub(in crate::weaviate) is_known_ready: AtomicBool,
     /// The size of the last reply plus a reserve, in bytes.
     usual_reply: AtomicUsize,
     /// The average size of the objects listed last over REST, in bytes; 0 before the first listing.
     usual_object: AtomicUsize,
-    gate: Option<Gate>,
+    gate: Option<PreWriteCheck>,
     /// The retry policy for requests that a rate limit refuses. Until it is set, they are not repeated.
     policy: OnceLock<Policy>,
 }
@@ -117,12 +119,12 @@ pub struct Client {
 impl Client {
     /// Creates a client for this connection without sending anything.
     pub fn new(connection: &Connection, role: Role) -> Result<Self> {
-        Client::after(None, connection, role)
+        Client::reusing_earlier_client(None, connection, role)
     }
 
     /// A client that takes over the connections of an `earlier` one with the same settings, and what that knows about the
     /// server. It knows nothing about any collection.
-    pub(crate) fn after(
+    pub(crate) fn reusing_earlier_client(
         earlier: Option<&Client>,
         connection: &Connection,
         role: Role,
@@ -133,10 +135,13 @@ impl Client {
         };
         let earlier = earlier.filter(is_sound);
         let certificate = earlier.map_or_else(
-            || ClientCertificate::of(connection),
+            || ClientCertificateFingerprint::of(connection),
             |it| *it.certificate.lock(),
         );
-        let http = earlier.map_or_else(|| connection.http(), |it| Ok(it.http.lock().clone()))?;
+        let http = earlier.map_or_else(
+            || connection.build_http_client(),
+            |it| Ok(it.http.lock().clone()),
+        )?;
         Ok(Client {
             base: connection.checked_base_url()?,
             role,
@@ -153,7 +158,7 @@ impl Client {
             grpc: OnceLock::new(),
             is_grpc_tried: AtomicBool::new(false),
             next_grpc_attempt: Mutex::default(),
-            count_methods: CountMethods::default(),
+            count_methods: CountMethodAvailability::default(),
             missing: MissingReplicas::default(),
             lists_shards_late: AtomicBool::new(false),
             lists_nodes_late: OnceLock::new(),
@@ -166,7 +171,7 @@ impl Client {
             first_reply: OnceLock::new(),
             created: Instant::now(),
             connections_opened: Mutex::new(Instant::now()),
-            is_near: AtomicBool::new(earlier.is_some_and(|it| !it.is_far())),
+            is_near: AtomicBool::new(earlier.is_some_and(|it| !it.has_high_latency())),
             shared: Arc::default(),
             confirmations: GrpcConfirmations::default(),
             has_answered: AtomicBool::new(earlier.is_some()),
@@ -179,18 +184,18 @@ impl Client {
         })
     }
 
-    pub(crate) fn with_shared_state(self, shared: Arc<SharedFacts>) -> Self {
+    pub(crate) fn with_shared_state(self, shared: Arc<SharedServerState>) -> Self {
         shared.began.get_or_init(|| self.created);
         Client { shared, ..self }
     }
 
-    pub(crate) fn with_gate(self, gate: Option<Gate>) -> Self {
+    pub(crate) fn with_pre_write_check(self, gate: Option<PreWriteCheck>) -> Self {
         Client { gate, ..self }
     }
 
-    /// Fails if the [`Gate`] forbids a write. A setting is changed even if the gate cannot tell, because a block must
+    /// Fails if the [`PreWriteCheck`] forbids a write. A setting is changed even if the gate cannot tell, because a block must
     /// end whatever else fails.
-    pub(in crate::weaviate) fn may_write(&self, is_setting: bool) -> Result<()> {
+    pub(in crate::weaviate) fn run_pre_write_check(&self, is_setting: bool) -> Result<()> {
         match self.gate.as_ref().map(|gate| gate()) {
             Some(Err(error)) if error.kind() == Kind::Locked || !is_setting => Err(error),
             _ => Ok(()),
@@ -223,7 +228,9 @@ impl Client {
 
     /// The socket addresses of the server, each with the path; none if its name is unknown here, or if other servers
     /// may have them too: a proxy resolves names itself, and a gateway on port 80 or 443 tells servers apart by their names.
-    pub(in crate::weaviate) async fn sockets(&self) -> BTreeSet<(SocketAddr, String)> {
+    pub(in crate::weaviate) async fn resolve_direct_socket_addresses(
+        &self,
+    ) -> BTreeSet<(SocketAddr, String)> {
         let base = self.base.clone();
         let found = tokio::task::spawn_blocking(move || base.socket_addrs(|| None)).await;
         let found = found.into_iter().flatten().flatten();
@@ -245,15 +252,21 @@ impl Client {
             gate: self.gate.clone(),
             policy: self.policy.clone(),
             shared: self.shared.clone(),
-            ..Client::after(self.is_successor.then_some(self), &connection, self.role)?
-                .with_replicas(&self.replicas)?
+            ..Client::reusing_earlier_client(
+                self.is_successor.then_some(self),
+                &connection,
+                self.role,
+            )?
+            .with_replicas(&self.replicas)?
         })
     }
 
     /// The HTTP client for the next request, with the client certificate that the files have now.
     fn http(&self) -> reqwest::Client {
         let mut certificate = self.certificate.lock();
-        if let Some(http) = certificate.renew(&self.connection, || self.connection.http().ok()) {
+        if let Some(http) = certificate.rebuild_client_if_changed(&self.connection, || {
+            self.connection.build_http_client().ok()
+        }) {
             *self.http.lock() = http;
         }
         self.http.lock().clone()
@@ -261,7 +274,7 @@ impl Client {
 
     /// Makes later reads use new connections, which a balancer may lead to another node.
     pub(crate) fn reconnect(&self) -> Result<()> {
-        *self.http.lock() = self.connection.http()?;
+        *self.http.lock() = self.connection.build_http_client()?;
         self.grpc.get().inspect(|grpc| grpc.reconnect());
         Ok(())
     }
@@ -341,15 +354,15 @@ impl Client {
             }
         }
         let may_return = checked.as_ref().is_err_and(Error::is_unavailable);
-        *self.next_grpc_attempt.lock() =
-            may_return.then(|| NextGrpcAttempt::new(limit).after(began.elapsed()));
+        *self.next_grpc_attempt.lock() = may_return
+            .then(|| NextGrpcAttempt::new(limit).rescheduled_after_failure(began.elapsed()));
         checked?;
         // If another caller was faster, its client is equivalent.
         let _ = self.grpc.set(Arc::new(grpc));
         Ok(())
     }
 
-    /// Uses only REST from now on.
+    /// Keeps the client from connecting to gRPC on its own. An existing gRPC connection stays in use.
     pub fn avoid_grpc(&self) {
         self.is_grpc_tried.store(true, Ordering::Relaxed);
     }
@@ -390,17 +403,21 @@ impl Client {
 
     /// True if the objects of any collection are transferred over gRPC where it is exact.
     pub fn has_grpc(&self) -> bool {
-        self.grpc().is_some()
+        self.grpc_if_confirmed().is_some()
     }
 
-    /// The gRPC client, if any collection has confirmed it. It is not for objects.
-    pub(in crate::weaviate) fn grpc(&self) -> Option<&Grpc> {
+    /// The gRPC client, if any collection has confirmed it. Do not transfer objects with it: they need the
+    /// confirmation of their own collection.
+    pub(in crate::weaviate) fn grpc_if_confirmed(&self) -> Option<&GrpcClient> {
         let grpc = self.grpc.get()?;
         self.confirmations.has_any().then_some(grpc.as_ref())
     }
 
     /// The gRPC client, if the objects of this collection have confirmed it.
-    pub(in crate::weaviate) fn grpc_for(&self, name: &CollectionName) -> Option<&Grpc> {
+    pub(in crate::weaviate) fn confirmed_grpc_for(
+        &self,
+        name: &CollectionName,
+    ) -> Option<&GrpcClient> {
         if self.confirmations.evidence_from(name) != Some(SameServerEvidence::Objects) {
             return None;
         }

@@ -65,7 +65,7 @@ pub struct Connection {
 
 /// How long to wait for a server that sends no data.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::weaviate) enum Patience {
+pub(in crate::weaviate) enum TimeoutKind {
     Read,
     /// Like `Read`, and a large reply is not waited for.
     Probe,
@@ -151,12 +151,12 @@ impl Connection {
     }
 
     /// An HTTP client with the certificates and headers of this connection.
-    pub(in crate::weaviate) fn http(&self) -> Result<reqwest::Client> {
+    pub(in crate::weaviate) fn build_http_client(&self) -> Result<reqwest::Client> {
         let builder = self.builder(&self.url, &[b"h2", b"http/1.1"])?;
         self.build(builder.pool_idle_timeout(IDLE_CONNECTION_TIMEOUT))
     }
 
-    /// Like [`Connection::http`], but uses HTTP/2 from the start, with receive windows that fit pages. If a local
+    /// Like [`Connection::build_http_client`], but uses HTTP/2 from the start, with receive windows that fit pages. If a local
     /// socket is given, it connects to that.
     pub(in crate::weaviate) fn http2_client(
         &self,
@@ -288,7 +288,7 @@ mod tests {
             ca_cert: Some(file.path().to_owned()),
             ..Connection::to("https://h")
         };
-        let error = connection.http().unwrap_err();
+        let error = connection.build_http_client().unwrap_err();
         assert_eq!(error.kind(), Kind::Usage);
         assert!(error.message().ends_with("holds no certificate"), "{error}");
     }

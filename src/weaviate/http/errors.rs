@@ -12,7 +12,7 @@ use crate::weaviate::http::client::{Client, Role};
 use crate::weaviate::http::reply::{Reply, means_timed_out, means_unavailable};
 use crate::weaviate::http::text::{innermost_cause, is_read_only};
 use crate::weaviate::http::tls::TlsProblem;
-use crate::weaviate::http::transfer::LostReply;
+use crate::weaviate::http::transfer::TransferError;
 use crate::weaviate::http::web_page::describe as describe_page;
 
 const LOST_CONNECTION_PREFIX: &str = "lost the connection to";
@@ -21,20 +21,20 @@ const TIMED_OUT: Reaction = Reaction::TimedOut { after: None };
 impl Client {
     /// Fails with a transient error if a gateway refuses a certificate that has worked. Every reply passes here, also
     /// one whose status the caller evaluates itself.
-    pub(super) fn check_gateway(&self, reply: Reply) -> Result<Reply> {
+    pub(super) fn fail_if_gateway_refuses_certificate(&self, reply: Reply) -> Result<Reply> {
         let status = reply.status;
-        if status.is_success() && !reply.is_foreign() {
-            certificates::note_served(self.address());
+        if status.is_success() && !reply.has_non_json_body() {
+            certificates::record_working_address(self.address());
         }
         // Weaviate answers 400, too, and so does a gateway for other reasons, such as the size of a body.
         let blames_certificate = |text: String| {
             describe_page(&text).is_some() && text.to_ascii_lowercase().contains("certificate")
         };
-        if certificates::is_gateway_outage(self.address(), status.as_u16())
-            && (status.as_u16() != 400 || blames_certificate(reply.start()))
+        if certificates::is_transient_certificate_refusal(self.address(), status.as_u16())
+            && (status.as_u16() != 400 || blames_certificate(reply.body_prefix_text()))
         {
             return Err(self
-                .unavailable(&reply)
+                .unavailable_error(&reply)
                 .with_hint(certificates::GATEWAY_HINT));
         }
         Ok(reply)
@@ -42,8 +42,9 @@ impl Client {
 
     pub(in crate::weaviate) fn check_status(&self, reply: Reply) -> Result<Reply> {
         let status = reply.status;
-        if status.is_success() && reply.is_foreign() {
-            let what = describe_page(&reply.start()).unwrap_or_else(|| "a text".to_owned());
+        if status.is_success() && reply.has_non_json_body() {
+            let what =
+                describe_page(&reply.body_prefix_text()).unwrap_or_else(|| "a text".to_owned());
             return Err(self.foreign_reply_error(&format!(
                 "{} returned {what} instead of JSON: {status}",
                 self.address()
@@ -64,7 +65,7 @@ impl Client {
             )
         };
         Err(match status.as_u16() {
-            404 if reply.is_foreign() => return Err(self.missing_route_error(&reply)),
+            404 if reply.has_non_json_body() => return Err(self.missing_route_error(&reply)),
             407 => match &self.proxy {
                 Some(proxy) => proxy::refused(proxy),
                 None => return Ok(reply),
@@ -77,40 +78,40 @@ impl Client {
             403 => Error::new(Kind::Unauthorised, message("does not allow this"))
                 .with_reaction(Reaction::Forbidden)
                 .with_hint(self.permissions_hint()),
-            300..=399 => self.refused(message("redirects elsewhere")).with_hint(
+            300..=399 => self.refusal_error(message("redirects elsewhere")).with_hint(
                 "pass the final address with --url; redirects are not followed, to protect the key",
             ),
             413 => self
-                .refused(message("rejects the request as too large"))
+                .refusal_error(message("rejects the request as too large"))
                 .with_reaction(Reaction::TooLarge),
             429 if reply.is_usage_limit() => self
-                .refused(message("has reached a usage limit"))
+                .refusal_error(message("has reached a usage limit"))
                 .of_object_limit(reply.is_object_limit())
                 .with_hint("raise the usage limit of the server; retrying does not help"),
             400 if was_request_truncated(&said) => {
                 Error::timed_out(message("received an incomplete request"))
             }
             code if means_timed_out(code) => {
-                self.unavailable(&reply).with_reaction(Reaction::TimedOut {
+                self.unavailable_error(&reply).with_reaction(Reaction::TimedOut {
                     after: reply.retry_after,
                 })
             }
-            code if means_unavailable(code) => self.unavailable(&reply),
+            code if means_unavailable(code) => self.unavailable_error(&reply),
             500 if is_read_only(&said) => Error::transient(message("is read-only")),
             500 => Error::transient(message("failed")).with_reaction(Reaction::Suspect),
-            501 | 505..=599 => self.refused(message("failed")),
+            501 | 505..=599 => self.refusal_error(message("failed")),
             _ => return Ok(reply),
         })
     }
 
     /// The error for a refusal by this server. Its kind tells whether the server is the source or the target.
-    pub(in crate::weaviate) fn refused(&self, message: impl Into<String>) -> Error {
+    pub(in crate::weaviate) fn refusal_error(&self, message: impl Into<String>) -> Error {
         Error::new(self.role().refused(), message)
     }
 
     /// The error for a status that asks to try again later.
-    pub(super) fn unavailable(&self, reply: &Reply) -> Error {
-        let what = reply.unavailable();
+    pub(super) fn unavailable_error(&self, reply: &Reply) -> Error {
+        let what = reply.unavailable_message();
         let said = message_suffix(&reply.server_message());
         let after = reply.retry_after;
         Error::transient(format!("{} {what}: {}{said}", self.address(), reply.status))
@@ -134,14 +135,14 @@ impl Client {
         if self.shared.routes.has_rest.load(Ordering::Relaxed) {
             Error::transient(message)
         } else {
-            self.refused(message).with_hint(
+            self.refusal_error(message).with_hint(
                 "check --url: host, port, and the path below which Weaviate is served, if there is one",
             )
         }
     }
 
     /// The error for a reply with an unexpected status or format.
-    pub(in crate::weaviate) fn unexpected(&self, doing: &str, reply: &Reply) -> Error {
+    pub(in crate::weaviate) fn unexpected_reply_error(&self, doing: &str, reply: &Reply) -> Error {
         if reply.status.is_success() {
             // After a panic, the server returns status 200 with an empty body. A proxy may truncate a body.
             let what = if reply.body.is_empty() {
@@ -162,7 +163,7 @@ impl Client {
             reply.status,
             message_suffix(&said)
         );
-        self.with_tenant_hint(self.refused(message), &said)
+        self.with_tenant_hint(self.refusal_error(message), &said)
     }
 
     /// Adds a hint to the error if a tenant was deactivated or deleted while a job uses it.
@@ -182,15 +183,15 @@ impl Client {
         }
     }
 
-    pub(super) fn lost_reply_error(&self, why: LostReply) -> Error {
+    pub(super) fn lost_reply_error(&self, why: TransferError) -> Error {
         match why {
-            LostReply::Silent => self
-                .unreachable(LOST_CONNECTION_PREFIX, "timed out")
+            TransferError::Silent => self
+                .unreachable_error(LOST_CONNECTION_PREFIX, "timed out")
                 .with_reaction(TIMED_OUT),
-            LostReply::Cut(cause) => self
-                .unreachable(LOST_CONNECTION_PREFIX, &innermost_cause(&cause))
+            TransferError::Cut(cause) => self
+                .unreachable_error(LOST_CONNECTION_PREFIX, &innermost_cause(&cause))
                 .with_reaction(TIMED_OUT),
-            LostReply::Failed(cause) => self.no_reply_error(cause),
+            TransferError::Failed(cause) => self.no_reply_error(cause),
         }
     }
 
@@ -202,8 +203,8 @@ impl Client {
                 self.address(),
                 trouble.describe(&why)
             );
-            let refusal = self.refused(message).with_hint(trouble.hint);
-            return certificates::transient_if_served_before(self.address(), refusal);
+            let refusal = self.refusal_error(message).with_hint(trouble.hint);
+            return certificates::transient_if_worked_before(self.address(), refusal);
         }
         if let Some(proxy) = &self.proxy
             && why.contains("proxy authorization")
@@ -212,14 +213,14 @@ impl Client {
         }
         if cause.is_builder() {
             let message = format!("cannot connect to {}: {why}", self.address());
-            return self.refused(message).with_hint("check --url");
+            return self.refusal_error(message).with_hint("check --url");
         }
         if why.contains("invalid HTTP version") && !self.has_answered.load(Ordering::Relaxed) {
             let message = format!(
                 "{} does not answer in HTTP/1; it may be the gRPC port",
                 self.address()
             );
-            return self.refused(message).with_hint(
+            return self.refusal_error(message).with_hint(
                 "pass the REST port, usually 8080, to --url, and the gRPC port to --grpc-url",
             );
         }
@@ -229,13 +230,13 @@ impl Client {
             LOST_CONNECTION_PREFIX
         };
         match (cause.is_timeout(), cause.is_connect()) {
-            (true, true) => self.unreachable(what, "timed out"),
-            (true, false) => self.lost_reply_error(LostReply::Silent),
-            (false, _) => self.unreachable(what, &why),
+            (true, true) => self.unreachable_error(what, "timed out"),
+            (true, false) => self.lost_reply_error(TransferError::Silent),
+            (false, _) => self.unreachable_error(what, &why),
         }
     }
 
-    fn unreachable(&self, what: &str, why: &str) -> Error {
+    fn unreachable_error(&self, what: &str, why: &str) -> Error {
         let way = self.proxy.as_ref().map(|proxy| format!(" through {proxy}"));
         let way = way.unwrap_or_default();
         let error = Error::transient(format!("{what} {}{way}: {why}", self.address()));
@@ -263,7 +264,7 @@ impl Client {
             retry_after: None,
         };
         match self.check_status(reply) {
-            Ok(reply) => self.unexpected("do this", &reply),
+            Ok(reply) => self.unexpected_reply_error("do this", &reply),
             Err(error) => error,
         }
     }

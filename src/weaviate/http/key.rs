@@ -15,7 +15,7 @@ const REFUSED_KEY_GRACE_PERIOD: Duration = Duration::from_mins(2);
 const KEY_RENEWAL_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Returns the current key, if it can. It may block.
-type Source = Arc<dyn Fn() -> Option<SecretString> + Send + Sync>;
+type ApiKeyProvider = Arc<dyn Fn() -> Option<SecretString> + Send + Sync>;
 
 /// The keys that all clients of a connection share. [`Connection`] is a released type that cannot get a field for them,
 /// so they are found by its address and its first key.
@@ -42,7 +42,7 @@ impl Connection {
 
 pub(in crate::weaviate) struct RenewableKey {
     current: Mutex<Option<SecretString>>,
-    source: Option<Source>,
+    source: Option<ApiKeyProvider>,
     /// Held during a renewal, so that calls that are refused together cause only one.
     renewal: tokio::sync::Mutex<()>,
     acceptance: Mutex<KeyAcceptance>,
@@ -67,12 +67,13 @@ impl RenewableKey {
             return key.clone();
         }
         let file = connection.key_file.clone().map(|path| {
-            Arc::new(move || usable_key(&std::fs::read(&path).ok()?, "the key").ok()) as Source
+            Arc::new(move || usable_key(&std::fs::read(&path).ok()?, "the key").ok())
+                as ApiKeyProvider
         });
         RenewableKey::new(connection, file)
     }
 
-    fn new(connection: &Connection, source: Option<Source>) -> Arc<Self> {
+    fn new(connection: &Connection, source: Option<ApiKeyProvider>) -> Arc<Self> {
         Arc::new(RenewableKey {
             current: Mutex::new(connection.api_key.clone()),
             source,
@@ -129,7 +130,7 @@ impl RenewableKey {
     }
 
     /// Records a refusal. True if a new key is worth waiting for.
-    pub fn may_be_renewed(&self) -> bool {
+    pub fn note_refusal_and_check_renewable(&self) -> bool {
         let mut acceptance = self.acceptance.lock();
         if let KeyAcceptance::Accepted = *acceptance {
             *acceptance = KeyAcceptance::RefusedSince(Instant::now());

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use reqwest::StatusCode;
 
 use crate::retry::LONGEST_ASKED;
-use crate::weaviate::http::text::clean;
-use crate::weaviate::http::throttle::Limit;
+use crate::weaviate::http::text::sanitize_and_truncate;
+use crate::weaviate::http::throttle::RateLimitSignal;
 use crate::weaviate::http::web_page::describe as describe_page;
 
 /// Replies up to this size are read without reserving memory.
@@ -23,7 +23,7 @@ pub(in crate::weaviate) struct Reply {
 
 impl Reply {
     /// The text for an unavailable server, with the delay that it requests if that is longer than the maximum.
-    pub fn unavailable(&self) -> String {
+    pub fn unavailable_message(&self) -> String {
         let asked = self.retry_after.filter(|asked| *asked > LONGEST_ASKED);
         let asked = asked.map(|asked| Duration::from_secs(asked.as_secs()));
         match asked {
@@ -37,7 +37,7 @@ impl Reply {
     }
 
     /// The start of the body, as text.
-    pub fn start(&self) -> String {
+    pub fn body_prefix_text(&self) -> String {
         String::from_utf8_lossy(&self.body[..self.body.len().min(SMALL_REPLY_BYTES)]).into_owned()
     }
 
@@ -47,7 +47,7 @@ impl Reply {
         let start = &self.body[..self.body.len().min(SMALL_REPLY_BYTES)];
         let Ok(value) = serde_json::from_slice::<serde_json::Value>(start) else {
             let text = String::from_utf8_lossy(start);
-            return describe_page(&text).unwrap_or_else(|| clean(&text));
+            return describe_page(&text).unwrap_or_else(|| sanitize_and_truncate(&text));
         };
         let list = value.get("error").and_then(|list| list.as_array());
         let messages: Vec<&str> = list
@@ -59,14 +59,14 @@ impl Reply {
             messages.is_empty(),
             value.get("message").and_then(|message| message.as_str()),
         ) {
-            (false, _) => clean(&messages.join("; ")),
-            (true, Some(message)) => clean(message),
-            (true, None) => clean(&value.to_string()),
+            (false, _) => sanitize_and_truncate(&messages.join("; ")),
+            (true, Some(message)) => sanitize_and_truncate(message),
+            (true, None) => sanitize_and_truncate(&value.to_string()),
         }
     }
 
     /// True if the body does not come from Weaviate, which returns JSON or nothing.
-    pub fn is_foreign(&self) -> bool {
+    pub fn has_non_json_body(&self) -> bool {
         let body = self.body.trim_ascii_start();
         !body.is_empty() && !matches!(body[0], b'{' | b'[' | b'"')
     }
@@ -83,19 +83,23 @@ impl Reply {
 
     /// True if the reply reports a limit on what the server may hold. Waiting does not help then.
     pub fn is_usage_limit(&self) -> bool {
-        self.start().contains("USAGE_LIMIT_EXCEEDED")
+        self.body_prefix_text().contains("USAGE_LIMIT_EXCEEDED")
     }
 
     /// True if the reply reports a limit on the number of objects.
     pub fn is_object_limit(&self) -> bool {
-        self.start().contains(r#""limit":"objects""#)
+        self.body_prefix_text().contains(r#""limit":"objects""#)
     }
 
     /// The kind of limit on requests that may have caused this reply, if any.
-    pub fn limit(&self) -> Option<Limit> {
+    pub fn rate_limit_signal(&self) -> Option<RateLimitSignal> {
         match self.status {
-            StatusCode::TOO_MANY_REQUESTS if !self.is_usage_limit() => Some(Limit::Stated),
-            StatusCode::SERVICE_UNAVAILABLE if self.is_foreign() => Some(Limit::Suspected),
+            StatusCode::TOO_MANY_REQUESTS if !self.is_usage_limit() => {
+                Some(RateLimitSignal::Stated)
+            }
+            StatusCode::SERVICE_UNAVAILABLE if self.has_non_json_body() => {
+                Some(RateLimitSignal::Suspected)
+            }
             _ => None,
         }
     }

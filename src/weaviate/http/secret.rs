@@ -18,7 +18,7 @@ pub fn usable_key(bytes: &[u8], what: &str) -> Result<SecretString> {
     }
 }
 
-/// Checks the value of a header. Quotes may be part of the value, but must not enclose it.
+/// Checks the value of a header. Quotes may be part of the value, but not its first or last character.
 pub fn usable_header_value(bytes: &[u8], what: &str) -> Result<SecretString> {
     let text = validate_secret(bytes, what)?;
     if text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']) {

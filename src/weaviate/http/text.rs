@@ -1,7 +1,7 @@
 //! Cleans texts of a server or a library for display, and recognises those that the transport must act on.
 
 /// The text for display: at most 300 characters, without control characters.
-pub(in crate::weaviate) fn clean(text: &str) -> String {
+pub(in crate::weaviate) fn sanitize_and_truncate(text: &str) -> String {
     let mut words: String = text
         .trim()
         .chars()

@@ -15,11 +15,11 @@ use crate::sync::Mutex;
 const INITIAL_REQUEST_GAP: Duration = Duration::from_millis(10);
 const MIN_REQUEST_GAP: Duration = Duration::from_millis(1);
 const MAX_REQUEST_GAP: Duration = Duration::from_secs(2);
-/// Each answer shortens the gap between requests by this fraction.
+/// Each answer shortens the gap between requests by the gap divided by this number.
 const GAP_DECAY_DIVISOR: u32 = 32;
 /// The number of answers after which one more request is sent at once. It doubles each time that proves too much.
-const MIN_ANSWERS_TO_WIDEN: u32 = 8;
-const MAX_ANSWERS_TO_WIDEN: u32 = 256;
+const MIN_REPLIES_TO_RAISE_CONCURRENCY: u32 = 8;
+const MAX_REPLIES_TO_RAISE_CONCURRENCY: u32 = 256;
 /// From this number of requests at once on, there is no limit.
 const UNTHROTTLED_CONCURRENCY: usize = 64;
 /// A request that hangs keeps the others waiting for no longer than this.
@@ -27,7 +27,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(10);
 
 /// How a reply shows that a limit has refused the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::weaviate) enum Limit {
+pub(in crate::weaviate) enum RateLimitSignal {
     /// Status 429 or its equivalent in gRPC. The request has had no effect.
     Stated,
     /// A gateway's own status 503, which nginx uses for its limits by default. It may also mean that the server is down, or
@@ -99,7 +99,7 @@ impl Throttle {
 
 impl RequestPermit {
     /// Ends a request that has got a reply.
-    pub fn end(self, limit: Option<Limit>) {
+    pub fn release_and_adjust_throttle(self, limit: Option<RateLimitSignal>) {
         let mut state = self.0.state.lock();
         match limit {
             Some(_) => state.slow_down(),
@@ -131,8 +131,10 @@ impl ThrottleState {
             }
         } else {
             let factor = 1 + u32::from(std::mem::take(&mut self.is_widened));
-            self.answers_to_widen =
-                (self.answers_to_widen * factor).clamp(MIN_ANSWERS_TO_WIDEN, MAX_ANSWERS_TO_WIDEN);
+            self.answers_to_widen = (self.answers_to_widen * factor).clamp(
+                MIN_REPLIES_TO_RAISE_CONCURRENCY,
+                MAX_REPLIES_TO_RAISE_CONCURRENCY,
+            );
             self.max_in_flight = Some(
                 self.max_in_flight
                     .map_or(others, |max_in_flight| max_in_flight.min(others)),
@@ -153,7 +155,8 @@ impl ThrottleState {
         self.answers += 1;
         if self.answers >= self.answers_to_widen {
             if self.is_widened {
-                self.answers_to_widen = MIN_ANSWERS_TO_WIDEN.max(self.answers_to_widen / 2);
+                self.answers_to_widen =
+                    MIN_REPLIES_TO_RAISE_CONCURRENCY.max(self.answers_to_widen / 2);
             }
             self.answers = 0;
             self.is_widened = true;
@@ -207,7 +210,8 @@ mod tests {
             (state.max_in_flight, state.gap),
             (Some(1), INITIAL_REQUEST_GAP)
         );
-        (0..UNTHROTTLED_CONCURRENCY as u32 * MIN_ANSWERS_TO_WIDEN).for_each(|_| state.speed_up());
+        (0..UNTHROTTLED_CONCURRENCY as u32 * MIN_REPLIES_TO_RAISE_CONCURRENCY)
+            .for_each(|_| state.speed_up());
         assert_eq!((state.max_in_flight, state.gap), (None, Duration::ZERO));
     }
 
@@ -230,7 +234,10 @@ mod tests {
     async fn a_request_waits_until_another_one_has_ended() {
         let throttle = Arc::<Throttle>::default();
         let first = throttle.enter().await;
-        throttle.enter().await.end(Some(Limit::Stated));
+        throttle
+            .enter()
+            .await
+            .release_and_adjust_throttle(Some(RateLimitSignal::Stated));
         let mut second = pin!(throttle.enter());
         assert!(second.as_mut().now_or_never().is_none());
         drop(first);

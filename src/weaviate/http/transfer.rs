@@ -21,8 +21,8 @@ use crate::sync::Mutex;
 use crate::weaviate::http::text::innermost_cause;
 use crate::weaviate::http::tls::TlsProblem;
 
-/// A body is sent in pieces of this size. If it is a single one, the HTTP client can repeat the request on a connection
-/// that was being closed.
+/// A body is sent in pieces of this size. If it fits into one piece, the HTTP client can repeat a request that it
+/// sent on a connection that was being closed.
 const UPLOAD_CHUNK_BYTES: usize = 64 << 10;
 
 /// The size from which a transfer counts as large. If a connection breaks under a smaller transfer, its size is not the
@@ -30,7 +30,7 @@ const UPLOAD_CHUNK_BYTES: usize = 64 << 10;
 const LARGE_TRANSFER_BYTES: usize = 32 << 10;
 
 /// Why a reply is missing or incomplete.
-pub(in crate::weaviate) enum LostReply {
+pub(in crate::weaviate) enum TransferError {
     /// No byte has moved for too long.
     Silent,
     /// The connection broke under a large transfer. A smaller one may pass.
@@ -63,7 +63,7 @@ impl Transfer {
         &mut self,
         request: RequestBuilder,
         parts: &[Bytes],
-    ) -> Result<http::Response<Body>, LostReply> {
+    ) -> Result<http::Response<Body>, TransferError> {
         let began = Instant::now();
         let moved = Arc::new(Mutex::new(began));
         let length: usize = parts.iter().map(Bytes::len).sum();
@@ -71,7 +71,7 @@ impl Transfer {
         let request = match parts {
             [] => request,
             _ if length <= UPLOAD_CHUNK_BYTES => request.body(parts.concat()),
-            _ => request.body(Body::wrap(Upload {
+            _ => request.body(Body::wrap(TrackedUploadBody {
                 parts: parts.iter().cloned().collect(),
                 moved: moved.clone(),
                 route: self.under_way.0,
@@ -87,18 +87,21 @@ impl Transfer {
                     self.under_way.0.note_data();
                     return Ok(reply.into());
                 }
-                Ok(Err(cause)) => return Err(self.lost(cause)),
-                Err(_) if left.is_zero() => return Err(LostReply::Silent),
+                Ok(Err(cause)) => return Err(self.classify_transfer_error(cause)),
+                Err(_) if left.is_zero() => return Err(TransferError::Silent),
                 Err(_) => {}
             }
         }
     }
 
     /// The next piece of the reply; `None` at its end.
-    pub async fn receive(&mut self, body: &mut Body) -> Result<Option<Frame<Bytes>>, LostReply> {
+    pub async fn receive(
+        &mut self,
+        body: &mut Body,
+    ) -> Result<Option<Frame<Bytes>>, TransferError> {
         let frame = timeout(self.patience, body.frame()).await;
-        let frame = frame.map_err(|_| LostReply::Silent)?.transpose();
-        let frame = frame.map_err(|cause| self.lost(cause))?;
+        let frame = frame.map_err(|_| TransferError::Silent)?.transpose();
+        let frame = frame.map_err(|cause| self.classify_transfer_error(cause))?;
         self.under_way.0.note_data();
         self.bytes += frame
             .as_ref()
@@ -107,26 +110,26 @@ impl Transfer {
         Ok(frame)
     }
 
-    fn lost(&self, cause: reqwest::Error) -> LostReply {
+    fn classify_transfer_error(&self, cause: reqwest::Error) -> TransferError {
         let is_refused = cause.is_connect()
             || cause.is_builder()
             || TlsProblem::of(&innermost_cause(&cause)).is_some();
         if self.bytes >= LARGE_TRANSFER_BYTES && !is_refused {
-            LostReply::Cut(cause)
+            TransferError::Cut(cause)
         } else {
-            LostReply::Failed(cause)
+            TransferError::Failed(cause)
         }
     }
 }
 
 /// A body that records when the connection last took a piece of it.
-struct Upload {
+struct TrackedUploadBody {
     parts: VecDeque<Bytes>,
     moved: Arc<Mutex<Instant>>,
     route: Route,
 }
 
-impl http_body::Body for Upload {
+impl http_body::Body for TrackedUploadBody {
     type Data = Bytes;
     type Error = Infallible;
 

@@ -126,7 +126,8 @@ impl ServerCertVerifier for CertificateVerifier {
                     if is_named
                         && (is_ca_as_end_entity(&error) || lacks_alternative_names(&error)) =>
                 {
-                    has_name(end_entity, server_name).map(|()| ServerCertVerified::assertion())
+                    verify_certificate_host_name(end_entity, server_name)
+                        .map(|()| ServerCertVerified::assertion())
                 }
                 judged => judged,
             }
@@ -178,7 +179,10 @@ fn lacks_alternative_names(error: &rustls::Error) -> bool {
 }
 
 /// Checks the list of names, or without one the common name, like OpenSSL.
-fn has_name(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), rustls::Error> {
+fn verify_certificate_host_name(
+    certificate: &CertificateDer<'_>,
+    name: &ServerName<'_>,
+) -> Result<(), rustls::Error> {
     let parsed = ParsedCertificate::try_from(certificate)?;
     match verify_server_name(&parsed, name) {
         Err(error) if lacks_alternative_names(&error) => match common_name(certificate) {
@@ -287,7 +291,7 @@ mod tests {
     }
 
     fn read_certificate(input: &[u8]) -> bool {
-        let _ = has_name(&input.into(), &"localhost".try_into().unwrap());
+        let _ = verify_certificate_host_name(&input.into(), &"localhost".try_into().unwrap());
         common_name(input).is_some()
     }
 

@@ -1,7 +1,7 @@
 //! Describes HTML pages that are returned instead of Weaviate's replies, such as a login page or the error page of a
 //! proxy.
 
-use crate::weaviate::http::text::clean;
+use crate::weaviate::http::text::sanitize_and_truncate;
 
 /// A description of the page; `None` if the text is not an HTML page.
 pub(in crate::weaviate) fn describe(text: &str) -> Option<String> {
@@ -43,7 +43,7 @@ fn title(text: &str, lower: &str) -> Option<String> {
     let open = lower.find("<title")?;
     let begin = open + lower[open..].find('>')? + 1;
     let end = begin + lower[begin..].find("</title")?;
-    let title = clean(&text[begin..end]);
+    let title = sanitize_and_truncate(&text[begin..end]);
     (!title.is_empty()).then_some(title)
 }
 

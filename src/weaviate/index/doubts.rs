@@ -4,7 +4,7 @@
 //! stored the object without indexing it. The object may also still have a *nudge*: a one-bit change of a vector or of
 //! coordinates that makes the server index the object again.
 //!
-//! A job remembers its doubts across a crash, besides the intents in its journal. `mender.rs` resolves them, and
+//! A job remembers its doubts across a crash, besides the intents in its journal. `reindexer.rs` resolves them, and
 //! `commands/live/indexes/interrupted.rs` stores them in the job's folder.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,8 +68,9 @@ impl Doubts {
         })
     }
 
-    /// The objects whose nudge was not undone, sorted.
-    pub fn nudged(&self) -> Vec<Key> {
+    /// The sorted keys of the objects that may still have a nudge: a temporary change of one bit in a vector or in
+    /// coordinates, which makes the server index the object again.
+    pub fn keys_with_altered_values(&self) -> Vec<Key> {
         let open = self
             .nudges
             .iter()
@@ -102,7 +103,7 @@ impl Doubts {
     }
 
     /// Records that the object has its true value and is indexed. True if it was nudged.
-    pub(super) fn settle(&mut self, key: &Key) -> bool {
+    pub(super) fn mark_restored_and_indexed(&mut self, key: &Key) -> bool {
         self.unfinished.remove(key);
         let Some((nudge, progress)) = self.nudges.remove(key) else {
             return false;

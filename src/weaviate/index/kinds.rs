@@ -146,7 +146,7 @@ impl VectorIndex {
 
 /// The indexes of a collection that are written after an object is stored.
 #[derive(Clone, Debug)]
-pub(crate) struct Indexes {
+pub(crate) struct VectorAndGeoIndexes {
     pub vectors: Vec<VectorIndex>,
     /// The properties with coordinates.
     pub geo: Vec<String>,
@@ -156,7 +156,7 @@ pub(crate) struct Indexes {
     pub(super) modules: Vec<(String, String)>,
 }
 
-impl Indexes {
+impl VectorAndGeoIndexes {
     pub fn of(definition: &Definition) -> Result<Self> {
         let value = definition.value()?;
         let vectors = definition.vectors()?;
@@ -174,7 +174,7 @@ impl Indexes {
         let mut geo = definition.properties()?;
         geo.retain(|it| it.data_type == DataType::GeoCoordinates && is_filterable(&it.name));
         let shards = value["shardingConfig"]["actualCount"].as_u64();
-        Ok(Indexes {
+        Ok(VectorAndGeoIndexes {
             shards: shards
                 .and_then(|it| u32::try_from(it).ok())
                 .unwrap_or(1)
@@ -194,7 +194,7 @@ impl Indexes {
 
     /// True if these indexes are durable once the indexing queue is empty. False if a crash can lose vectors that have
     /// left the queue of `ASYNC_INDEXING`, which flushes only the logs of graphs.
-    pub fn are_flushed_by_queue(&self, server: &Client) -> bool {
+    pub fn are_durable_once_queue_empties(&self, server: &Client) -> bool {
         let recovers = Capability::QuantizerRecovery.is_in(server.version());
         self.vectors
             .iter()
@@ -209,7 +209,7 @@ impl Indexes {
 
     /// How long after a write searches may still find objects that it has cut off. They pass through replaced
     /// coordinates until the server drops those from its memory.
-    pub fn settling_time(&self, server: &Client) -> Duration {
+    pub fn stale_geo_results_duration(&self, server: &Client) -> Duration {
         if !self.lose_replaced_coordinates(server) {
             return Duration::ZERO;
         }

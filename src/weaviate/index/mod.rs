@@ -7,9 +7,9 @@
 
 pub(in crate::weaviate) mod doubts;
 pub(in crate::weaviate) mod kinds;
-pub(in crate::weaviate) mod mender;
 pub(in crate::weaviate) mod outages;
 pub(in crate::weaviate) mod points;
 pub(in crate::weaviate) mod quantizers;
+pub(in crate::weaviate) mod reindexer;
 pub(in crate::weaviate) mod search;
 pub(in crate::weaviate) mod state;

@@ -78,7 +78,7 @@ pub(super) struct NodeObservation {
 
 impl Outages {
     /// Evaluates a check of the nodes, and returns the new number of outages.
-    pub fn add(&mut self, seen: NodeObservation) -> u64 {
+    pub fn record_observation(&mut self, seen: NodeObservation) -> u64 {
         let own = seen.own_changes.saturating_sub(self.own_changes);
         let has_grown = self.count.is_some() && seen.entries > self.entries.saturating_add(own);
         let mut is_certain = seen.is_replica_down;
@@ -151,7 +151,7 @@ mod tests {
                 own_changes,
                 is_replica_down: false,
             };
-            assert_eq!(outages.add(seen), count, "{what}");
+            assert_eq!(outages.record_observation(seen), count, "{what}");
         }
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use crate::error::Result;
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit, Walk, decode_vector};
-use crate::weaviate::index::kinds::{Index, Indexes};
+use crate::weaviate::index::kinds::{Index, VectorAndGeoIndexes};
 
 /// The numbers of a vector, of a multi-vector, or of coordinates.
 #[derive(Clone, Debug, Default)]
@@ -109,25 +109,28 @@ impl Nudge {
 
 /// The vectors and the coordinates of one object.
 #[derive(Clone, Debug)]
-pub(crate) struct Points {
+pub(crate) struct ObjectEmbeddings {
     pub key: Key,
     /// The update time, in Unix milliseconds by the server's clock.
     pub updated: i64,
     pub values: BTreeMap<Index, Embedding>,
 }
 
-impl Points {
+impl ObjectEmbeddings {
     /// The vectors and coordinates of each of the objects, in order. `geo` names the properties with coordinates.
-    pub fn of(objects: &dyn Walk, geo: &[String]) -> Result<Vec<Points>> {
+    pub fn of(objects: &dyn Walk, geo: &[String]) -> Result<Vec<ObjectEmbeddings>> {
         let all = Vec::new();
-        let mut collector = PointsCollector { geo, all };
+        let mut collector = EmbeddingCollector { geo, all };
         objects.walk(&mut collector)?;
         Ok(collector.all)
     }
 
     /// Changes one bit of a vector, or else of coordinates, so that the server indexes the object again. `None` if the
     /// object has neither.
-    pub(in crate::weaviate) fn nudge(&mut self, indexes: &Indexes) -> Option<(Index, Nudge)> {
+    pub(in crate::weaviate) fn flip_bit_to_force_reindex(
+        &mut self,
+        indexes: &VectorAndGeoIndexes,
+    ) -> Option<(Index, Nudge)> {
         let mut values = self.values.iter_mut();
         let (index, value) = values.find(|(index, _)| indexes.is_stored_as_sent(index))?;
         value.flip_lowest_bit();
@@ -135,7 +138,7 @@ impl Points {
     }
 
     /// Undoes a nudge. `None` if the object does not have the nudged value.
-    pub(super) fn undo(&mut self, nudge: Nudge) -> Option<Index> {
+    pub(super) fn undo_bit_flip(&mut self, nudge: Nudge) -> Option<Index> {
         let mut values = self.values.iter_mut();
         let (index, value) = values.find(|(index, value)| Nudge::of(index, value) == nudge)?;
         value.flip_lowest_bit();
@@ -143,12 +146,12 @@ impl Points {
     }
 }
 
-struct PointsCollector<'a> {
+struct EmbeddingCollector<'a> {
     geo: &'a [String],
-    all: Vec<Points>,
+    all: Vec<ObjectEmbeddings>,
 }
 
-impl PointsCollector<'_> {
+impl EmbeddingCollector<'_> {
     fn add(&mut self, index: Index, value: Option<Embedding>) {
         if let Some((points, value)) = self.all.last_mut().zip(value) {
             points.values.insert(index, value);
@@ -156,9 +159,9 @@ impl PointsCollector<'_> {
     }
 }
 
-impl Visit for PointsCollector<'_> {
+impl Visit for EmbeddingCollector<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.all.push(Points {
+        self.all.push(ObjectEmbeddings {
             key: key.clone(),
             updated: times.updated,
             values: BTreeMap::new(),
@@ -194,28 +197,28 @@ impl Visit for PointsCollector<'_> {
 }
 
 /// Objects in some of which one vector or one pair of coordinates is replaced.
-pub(super) struct ObjectsWithReplacedPoints {
+pub(super) struct ObjectsWithReplacedEmbeddings {
     pub objects: Arc<dyn Walk>,
     pub values: BTreeMap<Key, (Index, Embedding)>,
 }
 
-impl Walk for ObjectsWithReplacedPoints {
+impl Walk for ObjectsWithReplacedEmbeddings {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         self.objects
-            .walk(&mut PointReplacer::new(&self.values, visit))
+            .walk(&mut EmbeddingReplacer::new(&self.values, visit))
     }
 }
 
 /// A visitor that passes objects on, and replaces at most one vector or one pair of coordinates in each.
-pub(in crate::weaviate) struct PointReplacer<'a> {
+pub(in crate::weaviate) struct EmbeddingReplacer<'a> {
     values: &'a BTreeMap<Key, (Index, Embedding)>,
     current: Option<&'a (Index, Embedding)>,
     visit: &'a mut dyn Visit,
 }
 
-impl<'a> PointReplacer<'a> {
+impl<'a> EmbeddingReplacer<'a> {
     pub fn new(values: &'a BTreeMap<Key, (Index, Embedding)>, visit: &'a mut dyn Visit) -> Self {
-        PointReplacer {
+        EmbeddingReplacer {
             values,
             current: None,
             visit,
@@ -223,7 +226,7 @@ impl<'a> PointReplacer<'a> {
     }
 }
 
-impl Visit for PointReplacer<'_> {
+impl Visit for EmbeddingReplacer<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.current = self.values.get(key);
         self.visit.object(key, times)

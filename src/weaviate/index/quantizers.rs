@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
-use crate::weaviate::index::kinds::{Indexes, TrainableQuantizer};
+use crate::weaviate::index::kinds::{TrainableQuantizer, VectorAndGeoIndexes};
 use crate::weaviate::index::state::ShardIndexes;
 
 /// The quantizers of one collection that need training.
 #[derive(Clone, Debug)]
-pub(crate) struct Quantizers {
+pub(crate) struct TrainableQuantizers {
     /// The quantizers that need training, by the name of their vector.
     learners: BTreeMap<String, TrainableQuantizer>,
     /// The number of vectors with a quantizer of any kind.
@@ -22,13 +22,13 @@ pub(crate) struct Quantizers {
     has_tenants: bool,
 }
 
-impl Quantizers {
+impl TrainableQuantizers {
     /// The quantizers in a definition; `None` if none needs training.
     pub fn of(definition: &Definition) -> Result<Option<Self>> {
-        let Indexes {
+        let VectorAndGeoIndexes {
             vectors, shards, ..
-        } = Indexes::of(definition)?;
-        let quantizers = Quantizers {
+        } = VectorAndGeoIndexes::of(definition)?;
+        let quantizers = TrainableQuantizers {
             quantized: vectors.iter().filter(|it| it.is_quantized).count(),
             learners: vectors
                 .into_iter()
@@ -47,17 +47,18 @@ impl Quantizers {
     }
 
     /// True if both have the same kinds of quantizers.
-    pub fn has_same_kinds(&self, other: &Quantizers) -> bool {
+    pub fn has_same_kinds(&self, other: &TrainableQuantizers) -> bool {
         self.names() == other.names()
     }
 
     /// The number of objects that a tenant needs for each of its shards to have about `trainingLimit`.
-    pub fn limit(&self) -> u64 {
-        self.total_over_shards(|it| it.limit).max(self.least())
+    pub fn objects_for_full_training(&self) -> u64 {
+        self.total_over_shards(|it| it.limit)
+            .max(self.min_objects_for_training())
     }
 
     /// The minimum number of objects in a tenant. With fewer, a training fails.
-    pub fn least(&self) -> u64 {
+    pub fn min_objects_for_training(&self) -> u64 {
         self.total_over_shards(|it| it.least)
     }
 
@@ -76,8 +77,8 @@ impl Quantizers {
     }
 
     /// Whether each tenant is trained, as far as its loaded shards agree and tell. A shard has one flag for all its vectors.
-    pub fn states(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
-        let mut states = self.flags(shards);
+    pub fn is_trained_by_tenant(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
+        let mut states = self.compressed_flags_by_tenant(shards);
         states.retain(|_, is_compressed| !*is_compressed || self.quantized == 1);
         states
     }
@@ -86,13 +87,13 @@ impl Quantizers {
     /// another quantizer sets it from the start.
     pub fn trained_by_update(&self, shards: &[ShardIndexes]) -> Option<BTreeSet<Tenant>> {
         let trained = self
-            .flags(shards)
+            .compressed_flags_by_tenant(shards)
             .into_iter()
             .filter(|(_, is_trained)| *is_trained);
         (self.quantized == self.learners.len()).then(|| trained.map(|(tenant, _)| tenant).collect())
     }
 
-    fn flags(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
+    fn compressed_flags_by_tenant(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
         let mut flags = BTreeMap::new();
         for shard in shards.iter().filter(|it| it.is_loaded()) {
             let own = Some(shard.compressed);
@@ -112,12 +113,12 @@ mod tests {
 
     use super::*;
 
-    fn with(kinds: &[&str]) -> Option<Quantizers> {
+    fn with(kinds: &[&str]) -> Option<TrainableQuantizers> {
         let vector = |kind: &&str| json!({"vectorIndexConfig": {*kind: {"enabled": true}}});
         let named = kinds.iter().enumerate();
         let vectors = Value::from_iter(named.map(|(at, it)| (format!("v{at}"), vector(it))));
         let definition = json!({"class": "A", "vectorConfig": vectors});
-        Quantizers::of(&Definition::parse(definition.to_string()).unwrap()).unwrap()
+        TrainableQuantizers::of(&Definition::parse(definition.to_string()).unwrap()).unwrap()
     }
 
     #[test]
@@ -137,8 +138,12 @@ mod tests {
             let definition =
                 json!({"class": "A", "vectorIndexType": "hnsw", "vectorIndexConfig": {"rq": rq}});
             let definition = Definition::parse(definition.to_string()).unwrap();
-            let quantizers = Quantizers::of(&definition).unwrap();
-            assert_eq!(quantizers.map(|it| it.limit()), limit, "{rq}");
+            let quantizers = TrainableQuantizers::of(&definition).unwrap();
+            assert_eq!(
+                quantizers.map(|it| it.objects_for_full_training()),
+                limit,
+                "{rq}"
+            );
         }
     }
 
@@ -161,7 +166,10 @@ mod tests {
             let quantizers = with(kinds).unwrap();
             let case = format!("{kinds:?} {shards}");
             let shards: Vec<ShardIndexes> = serde_json::from_value(shards).unwrap();
-            let found = quantizers.states(&shards).get(&Tenant::NONE).copied();
+            let found = quantizers
+                .is_trained_by_tenant(&shards)
+                .get(&Tenant::NONE)
+                .copied();
             assert_eq!(found, state, "{case}");
             let updated = quantizers.trained_by_update(&shards);
             assert_eq!(updated.map(|it| !it.is_empty()), is_updated, "{case}");

@@ -11,19 +11,19 @@ use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::points::Embedding;
-use crate::weaviate::read::search_page::{Parts, SearchPage, add_id_filter};
-use crate::weaviate::wire::protobuf::AddFields;
+use crate::weaviate::read::search_page::{RequestedParts, SearchPage, add_id_filter};
+use crate::weaviate::wire::protobuf::WriteProtobufFields;
 
 /// The radius of a search by coordinates, in metres.
 const GEO_SEARCH_RADIUS_METRES: f32 = 1.0;
 
 /// A search in one tenant.
 #[derive(Clone, Copy)]
-pub(crate) struct Query<'a> {
+pub(crate) struct IndexQuery<'a> {
     pub collection: &'a CollectionName,
     pub tenant: &'a Tenant,
     pub index: &'a Index,
-    /// The vector or the coordinates; ignored for [`Index::Ids`].
+    /// The vector or the coordinates; ignored for [`Index::CountedIdRange`].
     pub near: &'a Embedding,
     /// Only objects with these ids, unless it is empty; ignored for [`Index::Geo`].
     pub among: &'a [String],
@@ -41,7 +41,7 @@ pub(crate) struct Hit {
     pub distance: f32,
 }
 
-impl Query<'_> {
+impl IndexQuery<'_> {
     /// Encodes a SearchRequest, in the fields that every supported version knows.
     fn encode_search_request(&self) -> Bytes {
         const MULTI_FP32: u64 = 2;
@@ -53,7 +53,7 @@ impl Query<'_> {
             after: None,
             limit: self.limit,
         };
-        let mut message = page.search(Parts::Keys).to_vec();
+        let mut message = page.encode_grpc_search(RequestedParts::Keys).to_vec();
         if self.with_distances {
             // The parts of a repeated message are merged.
             message.add_message(21, |metadata| metadata.add_bool(5, true));
@@ -134,10 +134,10 @@ impl Query<'_> {
 impl Client {
     /// The objects that a search finds, the nearest first. The reaction is [`Reaction::Forbidden`] if the server
     /// answers no searches for this client.
-    pub(crate) async fn hits(&self, query: Query<'_>) -> Result<Vec<Hit>> {
+    pub(crate) async fn search_index(&self, query: IndexQuery<'_>) -> Result<Vec<Hit>> {
         self.confirm_grpc_late(query.collection, query.tenant)
             .await?;
-        if let Some(grpc) = self.grpc_for(query.collection) {
+        if let Some(grpc) = self.confirmed_grpc_for(query.collection) {
             let reply = self.call(grpc, GrpcMethod::Search, query.encode_search_request());
             let page = SearchPage::parse(reply.await?, query.tenant)?;
             let hit = |at| Hit {
@@ -149,7 +149,7 @@ impl Client {
         let reply = self.graphql(&query.graphql()).await?;
         if reply.status.is_client_error() {
             return Err(self
-                .unexpected("search", &reply)
+                .unexpected_reply_error("search", &reply)
                 .with_reaction(Reaction::Forbidden)
                 .with_hint(format!(
                     "a search needs GraphQL or gRPC; {CHECK_GRPC_URL_HINT}"
@@ -160,9 +160,11 @@ impl Client {
             let address = self.address();
             let name = query.collection;
             let message = format!("{address} cannot search `{name}`: {said}");
-            let refused = self.refused(message);
+            let refused = self.refusal_error(message);
             return Err(self
-                .recheck_error(refused.with_reaction(reaction_to_search_error(said)))
+                .reclassify_error_by_server_state(
+                    refused.with_reaction(reaction_to_search_error(said)),
+                )
                 .await);
         }
         let hit = |it: &Value| {
@@ -174,7 +176,7 @@ impl Client {
         };
         let found = value.pointer("/data/Get/found").and_then(Value::as_array);
         let hits = found.and_then(|found| found.iter().map(hit).collect());
-        hits.ok_or_else(|| self.unexpected("search", &reply))
+        hits.ok_or_else(|| self.unexpected_reply_error("search", &reply))
     }
 
     /// This client, and that of each given node if the collection has replicas.
@@ -192,16 +194,16 @@ impl Client {
             .is_some_and(|it| self.nodes.len() < it.factor)
     }
 
-    /// Like [`Client::hits`] at one of [`Client::clients_to_search`]; `None` if it is a node that may be down.
-    pub(crate) async fn hits_at_node(
+    /// Like [`Client::search_index`] at one of [`Client::clients_to_search`]; `None` if it is a node that may be down.
+    pub(crate) async fn search_index_at_node(
         &self,
         node: &Client,
-        query: Query<'_>,
+        query: IndexQuery<'_>,
     ) -> Result<Option<Vec<Hit>>> {
         if std::ptr::eq(self, node) {
-            return self.hits(query).await.map(Some);
+            return self.search_index(query).await.map(Some);
         }
-        self.tolerate_down_node(|| node.hits(query)).await
+        self.tolerate_down_node(|| node.search_index(query)).await
     }
 }
 

@@ -9,16 +9,16 @@ use serde_json::{Value, json};
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
-use crate::weaviate::api::tenants::for_each_tenant;
+use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
 use crate::weaviate::delete::eraser::is_closed;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::text::is_read_only;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::outages::Uptime;
 use crate::weaviate::index::points::Embedding;
-use crate::weaviate::index::search::Query;
-use crate::weaviate::replicas::options::Level;
+use crate::weaviate::index::search::IndexQuery;
+use crate::weaviate::replicas::options::ConsistencyLevel;
 
 /// The number of ids to use for each shard in order to reach all shards. One is then missed once in a million times.
 const IDS_PER_SHARD: u32 = 14;
@@ -58,22 +58,22 @@ impl ShardIndexes {
 impl Client {
     /// The state of the cluster by which a later call detects a restart. `None` if the server does not tell this key,
     /// or if a node is down.
-    pub(crate) async fn uptime(&self) -> Result<Option<Uptime>> {
+    pub(crate) async fn cluster_restart_state(&self) -> Result<Option<Uptime>> {
         let members = self.members().await?;
-        let term = members.term();
+        let term = members.raft_term();
         Ok(members.are_all_up().then(|| Uptime {
-            starts: members.starts().into_iter().collect(),
+            starts: members.log_indexes_at_startup().into_iter().collect(),
             // A single node holds an election whenever it starts, so changes of the schema need not count.
             entries: if term.is_some() && members.is_single() {
                 None
             } else {
-                members.entries()
+                members.raft_commit_index()
             },
             term,
         }))
     }
 
-    /// Every replica of every active shard; `None` if the server does not tell this key.
+    /// Every replica of every active shard; `None` if the server does not show them to this API key.
     pub(crate) async fn shard_indexes(
         &self,
         name: &CollectionName,
@@ -93,7 +93,7 @@ impl Client {
         if tenants.contains(&Tenant::NONE) {
             return self.shard_indexes(name).await;
         }
-        if self.is_cheaper_by_shard(name, tenants.len())
+        if self.is_request_per_shard_cheaper(name, tenants.len())
             && let Some(shards) = Box::pin(self.shards_by_name(name, tenants)).await?
         {
             return Ok(Some(shards));
@@ -117,7 +117,7 @@ impl Client {
         let mut all = Vec::new();
         for some in [first, others] {
             let requests = some.iter().map(|it| self.ask_for_shards(name, Some(it)));
-            let replies = for_each_tenant(requests).await;
+            let replies = run_tenant_requests_concurrently(requests).await;
             for (tenant, reply) in some.iter().zip(replies) {
                 let Some(shards) = reply? else {
                     return Ok(None);
@@ -175,7 +175,7 @@ impl Client {
     /// Makes the shards of a tenant write the logs of their indexes to their files. A batch does that before its own
     /// vectors are indexed, so a crash of the server would lose the last ones. The dry run of a deletion is the only
     /// request that flushes them and changes nothing. False if the key or the state of a shard does not allow it.
-    pub(crate) async fn flush(
+    pub(crate) async fn flush_index_logs(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
@@ -198,11 +198,11 @@ impl Client {
                 Err(error) => break Err(error),
             }
         };
-        self.is_flushed(flushed)
+        self.interpret_flush_result(flushed)
     }
 
-    /// Like [`Client::flush`], for the shards with these stored objects of one tenant.
-    pub(in crate::weaviate) async fn flush_objects(
+    /// Like [`Client::flush_index_logs`], for the shards with these stored objects of one tenant.
+    pub(in crate::weaviate) async fn flush_index_logs_for_keys(
         &self,
         name: &CollectionName,
         keys: &[Key],
@@ -211,10 +211,10 @@ impl Client {
         let enough = keys
             .len()
             .min(shards.saturating_mul(IDS_PER_SHARD) as usize);
-        self.is_flushed(self.delete_by_filter(name, &keys[..enough], true).await)
+        self.interpret_flush_result(self.delete_by_filter(name, &keys[..enough], true).await)
     }
 
-    fn is_flushed(&self, dry_run: Result<bool>) -> Result<bool> {
+    fn interpret_flush_result(&self, dry_run: Result<bool>) -> Result<bool> {
         match dry_run {
             Err(error) if error.reaction() == Reaction::Forbidden => Ok(false),
             Err(error) if is_read_only(error.message()) => Ok(false),
@@ -235,7 +235,7 @@ impl Client {
         tenant: &Tenant,
         limit: u32,
     ) -> Result<Vec<Key>> {
-        if self.grpc_for(collection).is_none() {
+        if self.confirmed_grpc_for(collection).is_none() {
             let page = PageRequest {
                 collection,
                 tenant,
@@ -251,7 +251,7 @@ impl Client {
         }
         let index = &Index::Ids;
         let near = &Embedding::default();
-        let query = Query {
+        let query = IndexQuery {
             collection,
             tenant,
             index,
@@ -260,11 +260,12 @@ impl Client {
             limit,
             with_distances: false,
         };
-        let hits = self.hits(query).await?.into_iter();
+        let hits = self.search_index(query).await?.into_iter();
         Ok(hits.map(|hit| Key::of(hit.id).in_tenant(tenant)).collect())
     }
 
-    /// Deletes those of these objects of one tenant that the index of ids has. True if the server's limit has left some.
+    /// Deletes those of these objects of one tenant that the index of ids has; a dry run deletes nothing. True if the
+    /// server's limit was reached, so that some may be left.
     pub(in crate::weaviate) async fn delete_by_filter(
         &self,
         name: &CollectionName,
@@ -282,7 +283,7 @@ impl Client {
         let path = self
             .with_write_consistency(name, format!("batch/objects{}", tenant.unwrap_or_default()));
         let reply = self
-            .send_json(Method::DELETE, &path, &body, Patience::Write)
+            .send_json(Method::DELETE, &path, &body, TimeoutKind::Write)
             .await?;
         let doing = if is_dry_run {
             "flush the indexes"
@@ -304,7 +305,8 @@ impl Client {
     /// Deletes an object at every replica, even if the index of ids lacks it.
     pub(crate) async fn delete_everywhere(&self, name: &CollectionName, key: &Key) -> Result<()> {
         self.expect_all_replicas_up(name, &key.tenant).await?;
-        let path = self.with_write_consistency(name, ObjectRequest::times(name, key).path(""));
+        let path =
+            self.with_write_consistency(name, ObjectRequest::for_timestamps(name, key).path(""));
         self.delete_at(&path).await
     }
 
@@ -320,7 +322,7 @@ impl Client {
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<()> {
-        match self.checked(name) {
+        match self.collection_if_replicas_checked(name) {
             Some(collection) => self.check_all_up(&collection, tenant).await.map(drop),
             None => Ok(()),
         }
@@ -331,8 +333,9 @@ impl Client {
     pub(in crate::weaviate) fn write_consistency_level(
         &self,
         name: &CollectionName,
-    ) -> Option<Level> {
-        self.checked(name).map(|_| self.highest_level())
+    ) -> Option<ConsistencyLevel> {
+        self.collection_if_replicas_checked(name)
+            .map(|_| self.highest_consistency_level())
     }
 
     /// Adds the consistency level of [`Client::write_consistency_level`] to the path of a request.

@@ -10,17 +10,17 @@ use serde_json::value::RawValue;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{Key, ObjectId, Tenant, Times, is_too_deep};
 use crate::pipe::{Vector, Visit, Walk};
-use crate::weaviate::http::text::clean;
-use crate::weaviate::wire::members::members;
+use crate::weaviate::http::text::sanitize_and_truncate;
+use crate::weaviate::wire::members::for_each_json_member;
 
 /// A reply of the server with objects of one tenant.
-pub(in crate::weaviate) struct ListedPage {
+pub(in crate::weaviate) struct RestPage {
     text: String,
-    objects: Vec<ListedObject>,
+    objects: Vec<RestObjectSpans>,
 }
 
 /// The positions of an object's parts in the text.
-struct ListedObject {
+struct RestObjectSpans {
     key: Key,
     times: Times,
     properties: Option<Range<usize>>,
@@ -52,7 +52,7 @@ struct Object<'a> {
 /// The error for a reply that is not the expected page.
 pub(in crate::weaviate) fn invalid_page_error(why: &str) -> Error {
     // The reason may contain text of the reply, which may be long.
-    let why = clean(why);
+    let why = sanitize_and_truncate(why);
     Error::transient(format!("the server sent a page that cannot be read: {why}"))
         .with_reaction(Reaction::Suspect)
 }
@@ -65,9 +65,9 @@ fn text_of(body: Bytes) -> Result<String> {
     }
 }
 
-impl ListedObject {
+impl RestObjectSpans {
     fn parse(object: Object<'_>, text: &str, tenant: &Tenant) -> Result<Self> {
-        Ok(ListedObject {
+        Ok(RestObjectSpans {
             key: Key {
                 tenant: tenant.clone(),
                 id: ObjectId::parse(&object.id)
@@ -84,7 +84,7 @@ impl ListedObject {
     }
 }
 
-impl ListedPage {
+impl RestPage {
     /// Parses a reply. If it is not the expected JSON, it is an error and never an empty page. After a panic, or with
     /// a NaN in a vector, the server returns status 200 with an empty body.
     pub fn parse(body: Bytes, tenant: &Tenant) -> Result<Self> {
@@ -93,9 +93,9 @@ impl ListedPage {
             serde_json::from_str(&text).map_err(|cause| invalid_page_error(&cause.to_string()))?;
         let mut objects = Vec::with_capacity(listed.objects.len());
         for object in listed.objects {
-            objects.push(ListedObject::parse(object, &text, tenant)?);
+            objects.push(RestObjectSpans::parse(object, &text, tenant)?);
         }
-        Ok(ListedPage { text, objects })
+        Ok(RestPage { text, objects })
     }
 
     /// Parses the reply to a request for one object, as a page.
@@ -103,8 +103,8 @@ impl ListedPage {
         let text = text_of(body)?;
         let object: Object<'_> =
             serde_json::from_str(&text).map_err(|cause| invalid_page_error(&cause.to_string()))?;
-        let objects = vec![ListedObject::parse(object, &text, tenant)?];
-        Ok(ListedPage { text, objects })
+        let objects = vec![RestObjectSpans::parse(object, &text, tenant)?];
+        Ok(RestPage { text, objects })
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
@@ -116,7 +116,7 @@ impl ListedPage {
     }
 
     pub fn bytes(&self) -> usize {
-        self.text.len() + self.objects.len() * size_of::<ListedObject>()
+        self.text.len() + self.objects.len() * size_of::<RestObjectSpans>()
     }
 }
 
@@ -126,7 +126,7 @@ fn byte_range_within(text: &str, raw: &RawValue) -> Range<usize> {
     start..start + raw.get().len()
 }
 
-impl ListedPage {
+impl RestPage {
     pub fn times(&self, index: usize) -> Times {
         self.objects[index].times
     }
@@ -146,7 +146,7 @@ impl ListedPage {
         }
     }
 
-    fn walk_vectors(&self, object: &ListedObject, visit: &mut dyn Visit) -> Result<()> {
+    fn walk_vectors(&self, object: &RestObjectSpans, visit: &mut dyn Visit) -> Result<()> {
         if let Some(vector) = &object.vector {
             visit.vector(None, Vector::Json(&self.text[vector.clone()]))?;
         }
@@ -182,14 +182,14 @@ impl ListedPage {
     }
 }
 
-impl Walk for ListedPage {
+impl Walk for RestPage {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         (0..self.objects.len()).try_for_each(|index| self.walk_one(index, visit))
     }
 }
 
 fn each_member(json: &str, take: impl FnMut(&str, &str) -> Result<()>) -> Result<()> {
-    members(json, take, |cause| {
+    for_each_json_member(json, take, |cause| {
         Error::transient("the server sent an object that cannot be read")
             .with_reaction(Reaction::Suspect)
             .with_cause(cause)
@@ -222,8 +222,8 @@ mod tests {
         }
     }
 
-    fn parse(text: &str) -> Result<ListedPage> {
-        ListedPage::parse(Bytes::copy_from_slice(text.as_bytes()), &Tenant::named("t"))
+    fn parse(text: &str) -> Result<RestPage> {
+        RestPage::parse(Bytes::copy_from_slice(text.as_bytes()), &Tenant::named("t"))
     }
 
     #[test]

@@ -14,13 +14,13 @@ use crate::error::{Reaction, Result};
 use crate::model::{DataType, Definition, Key, PropertyType, TOO_DEEP};
 use crate::pipe::{Reject, Visit, Walk};
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::grpc::{Grpc, Method};
+use crate::weaviate::grpc::{GrpcClient, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::requests::MAX_SAMPLE_BYTES;
-use crate::weaviate::http::connection::Patience;
-use crate::weaviate::read::list_page::ListedPage;
+use crate::weaviate::http::connection::TimeoutKind;
+use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::read_ahead::{NextPageRequest, ReadAhead};
-use crate::weaviate::read::search_page::{Parts, Scratch, SearchPage};
+use crate::weaviate::read::search_page::{RequestedParts, Scratch, SearchPage};
 
 /// The requested parts of each object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub enum ReadPlan {
 impl ReadPlan {
     /// The fastest plan that is exact for this definition and that the client supports.
     pub fn choose(client: &Client, definition: &Definition, wanted: Wanted) -> Result<Self> {
-        let has_grpc = client.grpc_for(&definition.name()?).is_some();
+        let has_grpc = client.confirmed_grpc_for(&definition.name()?).is_some();
         Self::choose_for(has_grpc, definition, wanted)
     }
 
@@ -120,21 +120,23 @@ impl Client {
         request: &PageRequest<'_>,
         read_ahead: &mut ReadAhead,
     ) -> Result<ReadPage> {
-        let page = match (plan, self.grpc_for(request.collection)) {
+        let page = match (plan, self.confirmed_grpc_for(request.collection)) {
             (ReadPlan::Grpc, Some(grpc)) => {
-                let searched = self.search_with_read_ahead(grpc, request, Parts::All, read_ahead);
+                let searched =
+                    self.search_with_read_ahead(grpc, request, RequestedParts::All, read_ahead);
                 ReadPage::from_grpc_page(searched.await?)
             }
             (ReadPlan::KeysOverGrpc, Some(grpc)) => {
-                let searched = self.search_with_read_ahead(grpc, request, Parts::Keys, read_ahead);
+                let searched =
+                    self.search_with_read_ahead(grpc, request, RequestedParts::Keys, read_ahead);
                 ReadPage::from_grpc_page(searched.await?)
             }
             (ReadPlan::Joined, Some(grpc)) => {
                 let (listed, searched) = tokio::join!(
                     self.list_page(request, false),
-                    self.find(grpc, request, Parts::Vectors)
+                    self.search_page_over_grpc(grpc, request, RequestedParts::Vectors)
                 );
-                ReadPage::joined(listed?, searched?)
+                ReadPage::join_rest_and_grpc(listed?, searched?)
             }
             (ReadPlan::PropertiesOverRest, _) => {
                 ReadPage::from_rest_page(self.list_page(request, false).await?)
@@ -151,14 +153,14 @@ impl Client {
             .map(ReadPage::mark_too_deep_unreadable)
     }
 
-    pub(in crate::weaviate) async fn find(
+    pub(in crate::weaviate) async fn search_page_over_grpc(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         request: &PageRequest<'_>,
-        parts: Parts,
+        parts: RequestedParts,
     ) -> Result<SearchPage> {
         let reply = self
-            .call(grpc, Method::Search, request.search(parts))
+            .call(grpc, Method::Search, request.encode_grpc_search(parts))
             .await?;
         SearchPage::parse(reply, request.tenant)
     }
@@ -166,17 +168,17 @@ impl Client {
     /// Returns the page that was requested ahead if it matches, and requests the following one.
     async fn search_with_read_ahead(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         request: &PageRequest<'_>,
-        parts: Parts,
+        parts: RequestedParts,
         read_ahead: &mut ReadAhead,
     ) -> Result<SearchPage> {
-        let (before, follow) = read_ahead.step(request, parts);
-        let next = follow.clone().map(NextPageRequest::next);
-        let turn = self.call_with_read_ahead(grpc, request.search(parts), before, next);
+        let (before, follow) = read_ahead.take_prefetched_and_plan_next(request, parts);
+        let next = follow.clone().map(NextPageRequest::into_request_builder);
+        let turn = self.call_with_read_ahead(grpc, request.encode_grpc_search(parts), before, next);
         let (reply, behind) = turn.await?;
         let page = SearchPage::parse(reply, request.tenant)?;
-        read_ahead.keep(follow, &page, behind);
+        read_ahead.store_prefetched(follow, &page, behind);
         Ok(page)
     }
 
@@ -184,9 +186,9 @@ impl Client {
         &self,
         request: &PageRequest<'_>,
         with_vectors: bool,
-    ) -> Result<ListedPage> {
-        let body = self.list(request, with_vectors).await?;
-        let page = ListedPage::parse(body, request.tenant)?;
+    ) -> Result<RestPage> {
+        let body = self.fetch_raw_page(request, with_vectors).await?;
+        let page = RestPage::parse(body, request.tenant)?;
         self.note_object_sizes(page.len(), page.bytes());
         Ok(page)
     }
@@ -196,19 +198,19 @@ impl Client {
     pub(in crate::weaviate) async fn list_sample(
         &self,
         request: &mut PageRequest<'_>,
-    ) -> Result<ListedPage> {
+    ) -> Result<RestPage> {
         let fitting = MAX_SAMPLE_BYTES / self.typical_object_bytes().max(1);
         request.limit = request.limit.min(fitting as u32).max(1);
         while request.limit > 1 {
             match self
-                .list_with_patience(Patience::Probe, request, false)
+                .fetch_raw_page_with_timeout(TimeoutKind::Probe, request, false)
                 .await
             {
                 Err(error) if error.reaction() == Reaction::TooLarge => {
                     request.limit = request.limit.div_ceil(4)
                 }
                 body => {
-                    let page = ListedPage::parse(body?, request.tenant)?;
+                    let page = RestPage::parse(body?, request.tenant)?;
                     self.note_object_sizes(page.len(), page.bytes());
                     return Ok(page);
                 }
@@ -229,8 +231,11 @@ impl Client {
                 continue;
             }
             let key = page.objects[index].0.clone();
-            page.objects[index].1 = match self.object(request.collection, &key).await? {
-                Some(body) => ObjectOrigin::Alone(Box::new(ListedPage::parse_single_object(
+            page.objects[index].1 = match self
+                .fetch_object_with_vectors(request.collection, &key)
+                .await?
+            {
+                Some(body) => ObjectOrigin::Alone(Box::new(RestPage::parse_single_object(
                     body,
                     request.tenant,
                 )?)),
@@ -246,7 +251,7 @@ impl Client {
 /// Objects of one tenant, ordered by id, from either protocol.
 pub(in crate::weaviate) struct ReadPage {
     objects: Vec<(Key, ObjectOrigin)>,
-    listed: Option<ListedPage>,
+    listed: Option<RestPage>,
     searched: Option<SearchPage>,
     /// The number of objects that the server returned, including those left out.
     returned: usize,
@@ -263,7 +268,7 @@ enum ObjectOrigin {
         listed: usize,
         searched: usize,
     },
-    Alone(Box<ListedPage>),
+    Alone(Box<RestPage>),
     /// The object must be read again separately.
     Unknown,
     Gone,
@@ -282,7 +287,7 @@ impl ReadPage {
         }
     }
 
-    fn from_rest_page(listed: ListedPage) -> Self {
+    fn from_rest_page(listed: RestPage) -> Self {
         ReadPage {
             objects: listed
                 .keys()
@@ -298,7 +303,7 @@ impl ReadPage {
 
     fn from_grpc_page(searched: SearchPage) -> Self {
         let place = |index| {
-            if searched.is_doubtful(index) {
+            if searched.may_be_inexact(index) {
                 ObjectOrigin::Unknown
             } else {
                 ObjectOrigin::Searched(index)
@@ -318,7 +323,7 @@ impl ReadPage {
     }
 
     /// The objects in the REST page, each with the vectors of the same version of the object.
-    fn joined(listed: ListedPage, searched: SearchPage) -> Self {
+    fn join_rest_and_grpc(listed: RestPage, searched: SearchPage) -> Self {
         let mut partners = (0..searched.len()).peekable();
         let mut objects = Vec::with_capacity(listed.len());
         for (index, key) in listed.keys().enumerate() {
@@ -373,7 +378,7 @@ impl ReadPage {
     }
 
     /// The keys of the objects that are visited.
-    pub fn shown(&self) -> impl Iterator<Item = &Key> {
+    pub fn readable_keys(&self) -> impl Iterator<Item = &Key> {
         let shown = |(_, place): &&(Key, ObjectOrigin)| !matches!(place, ObjectOrigin::TooDeep);
         self.objects.iter().filter(shown).map(|(key, _)| key)
     }
@@ -393,7 +398,7 @@ impl ReadPage {
 
     /// The number of objects that the server returned. It is larger than [`ReadPage::len`] if some were deleted in
     /// the meantime.
-    pub fn returned(&self) -> usize {
+    pub fn returned_count(&self) -> usize {
         self.returned
     }
 
@@ -408,7 +413,7 @@ impl ReadPage {
             ObjectOrigin::Alone(page) => page.bytes(),
             _ => 0,
         };
-        self.listed.as_ref().map_or(0, ListedPage::bytes)
+        self.listed.as_ref().map_or(0, RestPage::bytes)
             + self.searched.as_ref().map_or(0, SearchPage::bytes)
             + self
                 .objects

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::pipe::Page;
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::grpc::{NextRequestBuilder, Pending};
-use crate::weaviate::read::search_page::{PageExtent, Parts, SearchPage};
+use crate::weaviate::grpc::{NextRequestBuilder, PendingCall};
+use crate::weaviate::read::search_page::{PageExtent, RequestedParts, SearchPage};
 
 /// The reading state of a lane.
 #[derive(Default)]
@@ -23,7 +23,7 @@ pub(in crate::weaviate) struct ReadAhead {
 struct PrefetchedPage {
     tenant: Tenant,
     place: PagePosition,
-    reply: Pending,
+    reply: PendingCall,
 }
 
 /// The parameters that change from page to page.
@@ -42,7 +42,7 @@ struct NextPageLimits {
 impl ReadAhead {
     /// The number of objects to request after an id, at most `most`. If the page was requested ahead, it is the same
     /// number as then; otherwise about as many as are left in the range.
-    pub fn limit(
+    pub fn next_page_size(
         &self,
         tenant: &Tenant,
         after: Option<ObjectId>,
@@ -62,11 +62,11 @@ impl ReadAhead {
     }
 
     /// The page for this search if it was requested ahead, and the parameters for requesting the following one.
-    pub fn step(
+    pub fn take_prefetched_and_plan_next(
         &mut self,
         request: &PageRequest<'_>,
-        parts: Parts,
-    ) -> (Option<Pending>, Option<NextPageRequest>) {
+        parts: RequestedParts,
+    ) -> (Option<PendingCall>, Option<NextPageRequest>) {
         let ahead = self.ahead.take();
         let ahead = ahead.filter(|ahead| ahead.is_after(request.tenant, request.after));
         let follow = self.next_limits.take().map(|next_limits| NextPageRequest {
@@ -82,11 +82,11 @@ impl ReadAhead {
     }
 
     /// Stores the request that was sent after a page.
-    pub fn keep(
+    pub fn store_prefetched(
         &mut self,
         follow: Option<NextPageRequest>,
         page: &SearchPage,
-        reply: Option<Pending>,
+        reply: Option<PendingCall>,
     ) {
         let place = follow
             .as_ref()
@@ -128,18 +128,18 @@ impl PrefetchedPage {
 pub(in crate::weaviate) struct NextPageRequest {
     collection: CollectionName,
     tenant: Tenant,
-    parts: Parts,
+    parts: RequestedParts,
     /// The number of objects that the previous page requested.
     asked: u32,
     next_limits: NextPageLimits,
 }
 
 impl NextPageRequest {
-    /// Creates the request as soon as the reply has arrived.
-    pub fn next(self) -> NextRequestBuilder {
+    /// Returns a function that builds the next page's request from a reply, as soon as that has arrived.
+    pub fn into_request_builder(self) -> NextRequestBuilder {
         Box::new(move |reply| {
             let place = self.next_page_position(&SearchPage::extent_of(reply)?)?;
-            Some(self.message(place))
+            Some(self.encode_request_at(place))
         })
     }
 
@@ -157,14 +157,14 @@ impl NextPageRequest {
         Some(PagePosition { after, limit })
     }
 
-    fn message(&self, place: PagePosition) -> Bytes {
+    fn encode_request_at(&self, place: PagePosition) -> Bytes {
         let request = PageRequest {
             collection: &self.collection,
             tenant: &self.tenant,
             after: Some(place.after),
             limit: place.limit,
         };
-        request.search(self.parts)
+        request.encode_grpc_search(self.parts)
     }
 }
 
@@ -216,7 +216,7 @@ mod tests {
         let follow = |until: Option<u128>| NextPageRequest {
             collection: CollectionName::parse("Article").unwrap(),
             tenant: Tenant::NONE,
-            parts: Parts::All,
+            parts: RequestedParts::All,
             asked: 10,
             next_limits: NextPageLimits {
                 until: until.map(ObjectId::from_u128),

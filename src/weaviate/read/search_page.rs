@@ -9,47 +9,47 @@ use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, Visit};
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::replicas::options::Level;
-use crate::weaviate::wire::protobuf::{AddFields, Fields, Wire, malformed};
+use crate::weaviate::replicas::options::ConsistencyLevel;
+use crate::weaviate::wire::protobuf::{ProtobufFields, WireValue, WriteProtobufFields, malformed};
 use crate::weaviate::wire::values::{
     has_possibly_inexact_int, is_too_deep, may_be_too_deep, may_hold_inexact_int, write_value,
 };
 
 /// The requested parts of each object, in addition to its id and times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::weaviate) enum Parts {
+pub(in crate::weaviate) enum RequestedParts {
     /// Properties and vectors.
     All,
     Vectors,
     /// No other parts.
     Keys,
     /// Whether the replicas of this level agree on the object.
-    KeysAt(Level),
+    KeysAt(ConsistencyLevel),
 }
 
 impl PageRequest<'_> {
     /// Encodes a SearchRequest.
-    pub fn search(&self, parts: Parts) -> Bytes {
+    pub fn encode_grpc_search(&self, parts: RequestedParts) -> Bytes {
         let mut message = Vec::with_capacity(160);
         message.add_bytes(1, self.collection.as_str().as_bytes());
         if let Some(tenant) = self.tenant.name() {
             message.add_bytes(10, tenant.as_bytes());
         }
-        if let Parts::KeysAt(level) = parts {
+        if let RequestedParts::KeysAt(level) = parts {
             message.add_number(11, level as u64);
         }
-        if parts != Parts::All {
+        if parts != RequestedParts::All {
             // An empty field requests no properties. Without the field, the server returns all that gRPC supports.
             message.add_message(20, |_| ());
         }
         message.add_message(21, |metadata| {
-            let with_vectors = matches!(parts, Parts::All | Parts::Vectors);
+            let with_vectors = matches!(parts, RequestedParts::All | RequestedParts::Vectors);
             // uuid, creation_time_unix, last_update_time_unix
             for field in [1, 3, 4] {
                 metadata.add_bool(field, true);
             }
             metadata.add_bool(2, with_vectors);
-            if matches!(parts, Parts::KeysAt(_)) {
+            if matches!(parts, RequestedParts::KeysAt(_)) {
                 metadata.add_bool(9, true);
             }
         });
@@ -113,8 +113,8 @@ impl SearchPage {
     /// Parses a SearchReply.
     pub fn parse(message: Bytes, tenant: &Tenant) -> Result<Self> {
         let mut objects = Vec::new();
-        for field in Fields::of(&message) {
-            if let (2, Wire::Bytes(result)) = field? {
+        for field in ProtobufFields::of(&message) {
+            if let (2, WireValue::Bytes(result)) = field? {
                 objects.push(SearchObject::parse(&message, result, tenant)?);
             }
         }
@@ -133,8 +133,8 @@ impl SearchPage {
 
     /// The extent of an encoded reply; `None` if it has no objects or cannot be parsed.
     pub fn extent_of(message: &[u8]) -> Option<PageExtent> {
-        let results = Fields::of(message).filter_map(|field| match field {
-            Ok((2, Wire::Bytes(result))) => Some(result),
+        let results = ProtobufFields::of(message).filter_map(|field| match field {
+            Ok((2, WireValue::Bytes(result))) => Some(result),
             _ => None,
         });
         let mut ends = None;
@@ -173,21 +173,21 @@ impl SearchPage {
 
     /// True if gRPC may not return a value of the object exactly. An `int` of 2^63 looks like -2^63, and deeply
     /// nested values are not visited.
-    pub fn is_doubtful(&self, index: usize) -> bool {
+    pub fn may_be_inexact(&self, index: usize) -> bool {
         self.objects[index].is_doubtful
     }
 
     /// True if the server says that its replicas agree on the object.
     pub fn is_consistent(&self, index: usize) -> bool {
         const IS_CONSISTENT: u64 = 15;
-        let mut fields = Fields::of(&self.message[self.objects[index].metadata.clone()]);
-        fields.any(|field| matches!(field, Ok((IS_CONSISTENT, Wire::Varint(1)))))
+        let mut fields = ProtobufFields::of(&self.message[self.objects[index].metadata.clone()]);
+        fields.any(|field| matches!(field, Ok((IS_CONSISTENT, WireValue::Varint(1)))))
     }
 
     /// The distance to the vector of the search; 0 unless it was requested.
     pub fn distance(&self, index: usize) -> f32 {
         const DISTANCE: u64 = 7;
-        let fields = Fields::of(&self.message[self.objects[index].metadata.clone()]);
+        let fields = ProtobufFields::of(&self.message[self.objects[index].metadata.clone()]);
         let found = fields.flatten().find(|(field, _)| *field == DISTANCE);
         found.map_or(0.0, |(_, value)| value.float())
     }
@@ -228,11 +228,11 @@ impl SearchPage {
         let mut legacy = &[][..];
         let mut floats = &[][..];
         let mut named = Vec::new();
-        for field in Fields::of(&self.message[self.objects[index].metadata.clone()]) {
+        for field in ProtobufFields::of(&self.message[self.objects[index].metadata.clone()]) {
             match field? {
-                (FLOATS, Wire::Bytes(packed)) => floats = packed,
-                (BYTES, Wire::Bytes(bytes)) => legacy = bytes,
-                (NAMED, Wire::Bytes(vector)) => named.push(NamedVector::parse(vector)?),
+                (FLOATS, WireValue::Bytes(packed)) => floats = packed,
+                (BYTES, WireValue::Bytes(bytes)) => legacy = bytes,
+                (NAMED, WireValue::Bytes(vector)) => named.push(NamedVector::parse(vector)?),
                 _ => {}
             }
         }
@@ -260,10 +260,10 @@ pub(in crate::weaviate) struct Scratch<'a> {
 fn properties_and_metadata(result: &[u8]) -> Result<(&[u8], &[u8])> {
     let mut properties = &[][..];
     let mut metadata = &[][..];
-    for field in Fields::of(result) {
+    for field in ProtobufFields::of(result) {
         match field? {
-            (1, Wire::Bytes(bytes)) => properties = bytes,
-            (2, Wire::Bytes(bytes)) => metadata = bytes,
+            (1, WireValue::Bytes(bytes)) => properties = bytes,
+            (2, WireValue::Bytes(bytes)) => metadata = bytes,
             _ => {}
         }
     }
@@ -285,14 +285,14 @@ impl SearchObject {
                 id,
             },
             times,
-            is_doubtful: is_doubtful(properties)?,
+            is_doubtful: may_have_inexact_values(properties)?,
             properties: byte_range_within(message, properties),
             metadata: byte_range_within(message, metadata),
         })
     }
 }
 
-fn is_doubtful(properties: &[u8]) -> Result<bool> {
+fn may_have_inexact_values(properties: &[u8]) -> Result<bool> {
     let ints = may_hold_inexact_int(properties);
     let depth = may_be_too_deep(properties);
     let mut is_doubtful = false;
@@ -309,7 +309,7 @@ fn is_doubtful(properties: &[u8]) -> Result<bool> {
 fn read_metadata(metadata: &[u8]) -> Result<(ObjectId, Times)> {
     let mut id = None;
     let mut times = Times::default();
-    for field in Fields::of(metadata) {
+    for field in ProtobufFields::of(metadata) {
         match field? {
             // `id_as_bytes` is not used, because up to 1.37 it lacks leading zeros.
             (1, value) => {
@@ -341,8 +341,8 @@ fn each_member<'a>(
     mut take: impl FnMut(&'a str, &'a [u8]) -> Result<()>,
 ) -> Result<()> {
     const PLAIN: u64 = 11;
-    for field in Fields::of(properties) {
-        if let (PLAIN, Wire::Bytes(plain)) = field? {
+    for field in ProtobufFields::of(properties) {
+        if let (PLAIN, WireValue::Bytes(plain)) = field? {
             crate::weaviate::wire::values::each_field(plain, &mut take)?;
         }
     }
@@ -373,7 +373,7 @@ impl<'a> NamedVector<'a> {
             bytes: &[],
             is_multi: false,
         };
-        for field in Fields::of(message) {
+        for field in ProtobufFields::of(message) {
             match field? {
                 (1, value) => vector.name = value.text()?,
                 (3, value) => vector.bytes = value.bytes(),

@@ -20,7 +20,7 @@ use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Convert, Page, Selection, Source, StrayStamps, TenantMove};
 use crate::sync::{Mutex, erased};
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::api::tenants::for_each_tenant;
+use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
@@ -133,7 +133,7 @@ impl CollectionSource {
         CollectionSource { conversion, ..self }
     }
 
-    fn shown(&self, page: Page) -> Page {
+    fn to_output_page(&self, page: Page) -> Page {
         let mut page = self.stamps.hide_in(page);
         if let Some(conversion) = &self.conversion {
             page = conversion.clone().page(page);
@@ -145,7 +145,7 @@ impl CollectionSource {
     }
 
     /// A page of this source with the keys that the server knows, which differ if the tenant is renamed.
-    pub(crate) fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+    pub(crate) fn with_original_tenant<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         match &self.moved {
             Some(moved) => Cow::Owned(page.clone().in_tenant(&moved.from)),
             None => Cow::Borrowed(page),
@@ -176,8 +176,8 @@ impl CollectionSource {
         const MAX_KEYS: usize = 10_000;
         const LEAST: usize = 100;
         const OBJECT_BYTES: usize = 64 << 20;
-        let is_cheap =
-            self.plan == ReadPlan::KeysOverGrpc && self.client.grpc_for(&self.name).is_some();
+        let is_cheap = self.plan == ReadPlan::KeysOverGrpc
+            && self.client.confirmed_grpc_for(&self.name).is_some();
         let fitting = OBJECT_BYTES / self.client.typical_object_bytes().max(1);
         is_cheap.then_some(fitting.clamp(LEAST, MAX_KEYS) as u32)
     }
@@ -199,26 +199,30 @@ impl CollectionSource {
         let asked = asked.min(self.cap.load(Ordering::Relaxed));
         // Only the ids of all replicas show what lies beyond the page, unless the count is that of their majority.
         let client = &self.client;
-        let is_credible = client.checked(&self.name).is_none_or(|collection| {
-            client.counts_majority() && !client.lists_each_node() && !collection.is_blocked()
-        });
+        let is_credible = client
+            .collection_if_replicas_checked(&self.name)
+            .is_none_or(|collection| {
+                client.counts_by_replica_majority()
+                    && !client.has_node_urls()
+                    && !collection.are_writes_blocked()
+            });
         is_credible
             && returned < asked as usize
             && self.count_of(tenant, recent) == Some(returned as u64)
     }
 
-    async fn list(
+    async fn list_from_any_replica(
         &self,
         tenant: &Tenant,
         after: Option<ObjectId>,
         limit: u32,
         plan: ReadPlan,
     ) -> Result<ReadPage> {
-        self.list_for(tenant, after, limit, ListingPurpose::Probe(plan))
+        self.list_with_fallbacks(tenant, after, limit, ListingPurpose::Probe(plan))
             .await
     }
 
-    async fn list_for(
+    async fn list_with_fallbacks(
         &self,
         tenant: &Tenant,
         after: Option<ObjectId>,
@@ -229,7 +233,7 @@ impl CollectionSource {
             let plan = match purpose {
                 ListingPurpose::Probe(plan) => plan,
                 ListingPurpose::Page(_) => match self.later_plan {
-                    Some(later) if self.client.grpc_for(&self.name).is_some() => later,
+                    Some(later) if self.client.confirmed_grpc_for(&self.name).is_some() => later,
                     _ => self.plan,
                 },
             };
@@ -271,7 +275,7 @@ impl CollectionSource {
         purpose: &mut ListingPurpose<'_>,
     ) -> Result<ReadPage> {
         let client = &self.client;
-        match (purpose, client.checked(&self.name)) {
+        match (purpose, client.collection_if_replicas_checked(&self.name)) {
             (ListingPurpose::Probe(_), _) => {
                 client
                     .read_page(plan, request, &mut ReadAhead::default())
@@ -288,7 +292,7 @@ impl CollectionSource {
 
     /// Adds the objects of a page to the evidence about replicas.
     fn add_to_replica_evidence(&self, page: &Page) -> Result<()> {
-        let Some(collection) = self.client.checked(&self.name) else {
+        let Some(collection) = self.client.collection_if_replicas_checked(&self.name) else {
             return Ok(());
         };
         let created = page.times()?.into_iter().map(|(_, times)| times.created);
@@ -303,17 +307,23 @@ impl CollectionSource {
     }
 
     /// Reads the ids of all its tenants, and fails with a transient error if the replica that answers lacks objects.
-    pub(crate) async fn check_replica(&self) -> Result<()> {
+    pub(crate) async fn check_replica_is_complete(&self) -> Result<()> {
         let client = &self.client;
         let name = &self.name;
-        if client.checked(name).is_none() || client.lists_each_node() {
+        if client.collection_if_replicas_checked(name).is_none() || client.has_node_urls() {
             return Ok(());
         }
-        let checks = self.tenants.iter().map(|it| self.check_replica_of(it));
-        for_each_tenant(checks).await.into_iter().collect()
+        let checks = self
+            .tenants
+            .iter()
+            .map(|it| self.check_tenant_listing_matches_count(it));
+        run_tenant_requests_concurrently(checks)
+            .await
+            .into_iter()
+            .collect()
     }
 
-    async fn check_replica_of(&self, tenant: &Tenant) -> Result<()> {
+    async fn check_tenant_listing_matches_count(&self, tenant: &Tenant) -> Result<()> {
         let name = &self.name;
         let Some(listed) = self.count_by_listing(tenant).await? else {
             // The read itself finds the object that is the cause.
@@ -336,7 +346,10 @@ impl CollectionSource {
         loop {
             let read_ahead = &mut ReadAhead::default();
             let purpose = ListingPurpose::Page(read_ahead);
-            let page = match self.list_for(tenant, after, 1_000, purpose).await {
+            let page = match self
+                .list_with_fallbacks(tenant, after, 1_000, purpose)
+                .await
+            {
                 Err(error) if is_unreadable(&error) => return Ok(None),
                 page => page?,
             };
@@ -375,7 +388,7 @@ impl CollectionSource {
         budget: Budget,
         counts: &BTreeMap<Tenant, u64>,
     ) -> Result<Page> {
-        let (from, until) = range(lane, cursor)?;
+        let (from, until) = remaining_key_range(lane, cursor)?;
         if let Some(ids) = self.ids_to_read_directly() {
             return self.page_of_ids(ids, from, until, budget).await;
         }
@@ -390,14 +403,14 @@ impl CollectionSource {
                 && let Some(key) = page.keys.last()
             {
                 self.client
-                    .retry_grpc(&self.name, &key.tenant, page.bytes)
+                    .retry_grpc_connection_if_due(&self.name, &key.tenant, page.bytes)
                     .await?;
             }
             self.add_to_replica_evidence(page)?;
             read_ahead.learn_id_spacing(page);
         }
         self.read_aheads().insert(lane.id, read_ahead);
-        Ok(self.shown(self.selection.of(page?)?))
+        Ok(self.to_output_page(self.selection.of(page?)?))
     }
 
     async fn page_after(
@@ -431,23 +444,27 @@ impl CollectionSource {
                 let (limit, listed) = if let Some(reply) = early.take(tenant, after) {
                     (reply.limit, reply.page)
                 } else {
-                    let limit = read_ahead.limit(tenant, after, end, room);
+                    let limit = read_ahead.next_page_size(tenant, after, end, room);
                     if budget.prefetch_next {
                         let most = budget.objects.min(self.cap.load(Ordering::Relaxed));
                         read_ahead.allow_prefetch(end, most);
                     }
                     let purpose = ListingPurpose::Page(&mut *read_ahead);
-                    (limit, self.list_for(tenant, after, limit, purpose).await)
+                    (
+                        limit,
+                        self.list_with_fallbacks(tenant, after, limit, purpose)
+                            .await,
+                    )
                 };
                 let mut page = match listed {
                     Ok(page) => page,
                     // Keep what was read. If the error is permanent, the next page reports it.
                     Err(error) if error.is_transient() && position.as_ref() != from => {
-                        return Ok(collect(pages, position, bytes, false));
+                        return Ok(combine_pages(pages, position, bytes, false));
                     }
                     Err(error) => return Err(error),
                 };
-                let read = page.returned();
+                let read = page.returned_count();
                 check_order(&page, position.as_ref())?;
                 let within = page
                     .keys()
@@ -480,16 +497,16 @@ impl CollectionSource {
                 let is_full = objects >= budget.objects || bytes >= budget.bytes;
                 if is_full || self.tenants.len() == 1 {
                     // A single page needs no further request; the next one proves the end.
-                    return Ok(collect(pages, position, bytes, false));
+                    return Ok(combine_pages(pages, position, bytes, false));
                 }
             }
             let is_full = objects >= budget.objects || bytes >= budget.bytes;
             // Replies that have arrived are kept, although their objects may be larger than expected.
             if is_full && early.is_empty() && at + 1 < tenants.len() {
-                return Ok(collect(pages, position, bytes, false));
+                return Ok(combine_pages(pages, position, bytes, false));
             }
         }
-        Ok(collect(pages, position, bytes, true))
+        Ok(combine_pages(pages, position, bytes, true))
     }
 }
 
@@ -540,9 +557,13 @@ fn check_order(page: &ReadPage, after: Option<&Key>) -> Result<()> {
     }
 }
 
-fn collect(pages: Vec<ReadPage>, position: Option<Key>, bytes: usize, is_last: bool) -> Page {
+fn combine_pages(pages: Vec<ReadPage>, position: Option<Key>, bytes: usize, is_last: bool) -> Page {
     Page {
-        keys: pages.iter().flat_map(ReadPage::shown).cloned().collect(),
+        keys: pages
+            .iter()
+            .flat_map(ReadPage::readable_keys)
+            .cloned()
+            .collect(),
         unreadable: pages.iter().flat_map(ReadPage::unreadable).collect(),
         unselected: Vec::new(),
         objects: Arc::new(ReadPages(pages)),
@@ -552,7 +573,10 @@ fn collect(pages: Vec<ReadPage>, position: Option<Key>, bytes: usize, is_last: b
     }
 }
 
-fn range<'a>(lane: &'a Lane, cursor: &'a Cursor) -> Result<(Option<&'a Key>, Option<&'a Key>)> {
+fn remaining_key_range<'a>(
+    lane: &'a Lane,
+    cursor: &'a Cursor,
+) -> Result<(Option<&'a Key>, Option<&'a Key>)> {
     match (&lane.bounds, cursor) {
         (Bounds::Keys { until, .. }, Cursor::After(key)) => Ok((Some(key), until.as_ref())),
         (Bounds::Keys { after, until }, Cursor::Start) => Ok((after.as_ref(), until.as_ref())),
@@ -576,13 +600,16 @@ impl Source for CollectionSource {
     }
 
     async fn again(&self, _: &Lane, _: &Intent, keys: &[Key]) -> Result<Page> {
-        Ok(self.shown(self.reread_batch(&self.stored_keys(keys)).await?))
+        Ok(self.to_output_page(self.reread_batch(&self.stored_keys(keys)).await?))
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
         match self.ids_to_read_directly() {
             Some(_) => Ok(None),
-            None => self.split_point_beyond(lane, &self.as_stored(page)).await,
+            None => {
+                self.split_point_beyond(lane, &self.with_original_tenant(page))
+                    .await
+            }
         }
     }
 
@@ -593,15 +620,17 @@ impl Source for CollectionSource {
         reason: &str,
     ) -> Result<Option<Page>> {
         if let Some(ids) = self.ids_to_read_directly() {
-            let (from, until) = range(lane, cursor)?;
+            let (from, until) = remaining_key_range(lane, cursor)?;
             let page = self.skip_unreadable_id(ids, from, until, reason);
-            return Ok(page.map(|page| self.shown(page)));
+            return Ok(page.map(|page| self.to_output_page(page)));
         }
-        let page = self.unreadable_after(lane, cursor, reason).await?;
+        let page = self
+            .skip_next_unreadable_object(lane, cursor, reason)
+            .await?;
         page.iter()
             .try_for_each(|page| self.add_to_replica_evidence(page))?;
         let page = page.map(|page| self.selection.of(page)).transpose()?;
-        Ok(page.map(|page| self.shown(page)))
+        Ok(page.map(|page| self.to_output_page(page)))
     }
 }
 

@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::api::tenants::{TENANTS_AT_ONCE, for_each_tenant};
+use crate::weaviate::api::tenants::{TENANTS_AT_ONCE, run_tenant_requests_concurrently};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::search_page::Parts;
+use crate::weaviate::read::search_page::RequestedParts;
 
 /// The maximum page size for listing update times. The server loads the whole objects of a page, and their size is not
 /// known here.
@@ -26,7 +26,7 @@ pub(crate) const MAX_CLOCK_SKEW_MS: i64 = 60_000;
 type DiscountOwnWrites<'a> = dyn Fn(&[Key], &mut [i64], i64) -> Result<()> + Sync + 'a;
 
 /// An active tenant that may have been written to.
-pub(crate) struct WatchedTenant {
+pub(crate) struct TenantWriteCheck {
     pub tenant: Tenant,
     /// The time of our own clock after which writes count, in Unix milliseconds.
     pub since: i64,
@@ -40,7 +40,7 @@ struct ClockOffset(Option<Range<i64>>);
 
 impl ClockOffset {
     /// Whether a time of the server's clock is later than one of ours; `None` if the two are too close to tell.
-    fn is_later(&self, theirs: i64, ours: i64) -> Option<bool> {
+    fn is_server_time_later(&self, theirs: i64, ours: i64) -> Option<bool> {
         let distance = theirs.saturating_sub(ours);
         let Some(ahead) = &self.0 else {
             return Some(distance > 0);
@@ -57,7 +57,7 @@ impl Client {
     pub(crate) async fn are_written_since(
         &self,
         name: &CollectionName,
-        tenants: &[WatchedTenant],
+        tenants: &[TenantWriteCheck],
         excuse: &DiscountOwnWrites<'_>,
     ) -> Vec<Result<bool>> {
         if tenants.is_empty() {
@@ -68,26 +68,29 @@ impl Client {
             (bytes / self.typical_object_bytes().max(1)).clamp(1, OBJECTS_PER_PAGE as usize) as u32;
         let listings =
             (tenants.iter()).map(|it| self.newest_update(name, it, i64::MAX, limit, excuse));
-        let (offset, newest) = tokio::join!(self.clock_offset(), for_each_tenant(listings));
+        let (offset, newest) = tokio::join!(
+            self.clock_offset(),
+            run_tenant_requests_concurrently(listings)
+        );
         let offset = offset.ok();
         let checks = tenants.iter().zip(newest).map(|(watched, newest)| {
             let is_old = |time: i64| {
                 let is_later = offset
                     .as_ref()
-                    .and_then(|it| it.is_later(time, watched.since));
+                    .and_then(|it| it.is_server_time_later(time, watched.since));
                 is_later == Some(false)
             };
             let suspect = newest.map(|newest| newest.filter(|time| !is_old(*time)));
-            self.confirm_write(name, watched, suspect, limit, excuse)
+            self.confirm_suspected_write(name, watched, suspect, limit, excuse)
         });
-        for_each_tenant(checks).await
+        run_tenant_requests_concurrently(checks).await
     }
 
     /// True if the update time `suspect`, or an earlier one in the same tenant, shows a write since the tenant's time.
-    async fn confirm_write(
+    async fn confirm_suspected_write(
         &self,
         name: &CollectionName,
-        watched: &WatchedTenant,
+        watched: &TenantWriteCheck,
         mut suspect: Result<Option<i64>>,
         limit: u32,
         excuse: &DiscountOwnWrites<'_>,
@@ -97,7 +100,7 @@ impl Client {
             let Some(newest) = suspect? else {
                 return Ok(false);
             };
-            if !self.is_later(newest, since).await? {
+            if !self.is_server_time_later(newest, since).await? {
                 return Ok(false);
             }
             // A time that no node has reached yet was left by a wrong clock. It would count as a new write every night.
@@ -133,7 +136,9 @@ impl Client {
         let page = self.list_page(&request, false).await?;
         let created = (0..page.len()).map(|at| page.times(at).created);
         match created.min() {
-            Some(oldest) => Ok(Some(oldest != 0 && !self.is_later(oldest, time).await?)),
+            Some(oldest) => Ok(Some(
+                oldest != 0 && !self.is_server_time_later(oldest, time).await?,
+            )),
             None => Ok(None),
         }
     }
@@ -142,7 +147,7 @@ impl Client {
     async fn newest_update(
         &self,
         collection: &CollectionName,
-        watched: &WatchedTenant,
+        watched: &TenantWriteCheck,
         until: i64,
         limit: u32,
         excuse: &DiscountOwnWrites<'_>,
@@ -155,11 +160,14 @@ impl Client {
             limit,
         };
         loop {
-            let page = match self.grpc_for(collection) {
-                Some(grpc) => self.find(grpc, &request, Parts::Keys).await.map(|page| {
-                    let times = (0..page.len()).map(|at| page.times(at).updated);
-                    (Vec::from_iter(page.keys().cloned()), Vec::from_iter(times))
-                }),
+            let page = match self.confirmed_grpc_for(collection) {
+                Some(grpc) => self
+                    .search_page_over_grpc(grpc, &request, RequestedParts::Keys)
+                    .await
+                    .map(|page| {
+                        let times = (0..page.len()).map(|at| page.times(at).updated);
+                        (Vec::from_iter(page.keys().cloned()), Vec::from_iter(times))
+                    }),
                 None => self.list_page(&request, false).await.map(|page| {
                     let times = (0..page.len()).map(|at| page.times(at).updated);
                     (Vec::from_iter(page.keys().cloned()), Vec::from_iter(times))
@@ -185,12 +193,12 @@ impl Client {
 
     /// True if a time of the server's clock is later than one of ours. The server tells its time in whole
     /// seconds, so a close case waits for its next second.
-    async fn is_later(&self, theirs: i64, ours: i64) -> Result<bool> {
+    async fn is_server_time_later(&self, theirs: i64, ours: i64) -> Result<bool> {
         let began = Instant::now();
         let mut may_agree = true;
         while began.elapsed() < Duration::from_millis(1_100) {
             let offset = self.clock_offset().await?;
-            if let Some(is_later) = offset.is_later(theirs, ours) {
+            if let Some(is_later) = offset.is_server_time_later(theirs, ours) {
                 return Ok(is_later);
             }
             may_agree &= offset.0.is_some_and(|ahead| ahead.contains(&0));

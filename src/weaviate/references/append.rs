@@ -10,8 +10,10 @@ use std::time::Instant;
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Key;
-use crate::weaviate::references::batch::{Object, ReferenceBatch, ReferenceWriteState};
-use crate::weaviate::references::links::Links;
+use crate::weaviate::references::batch::{
+    ObjectWriteProgress, ReferenceBatch, ReferenceWriteState,
+};
+use crate::weaviate::references::links::ObjectReferences;
 use crate::weaviate::references::sink::ReferenceSink;
 
 /// The maximum number of references in one call that appends.
@@ -31,10 +33,7 @@ impl ReferenceSink {
 
     /// Appends references that were never sent to the objects that the
     /// [lookout](crate::weaviate::write::lookout::Lookout) allows right before each request.
-    pub(super) async fn append_where_lookout_allows(
-        &self,
-        batch: &mut ReferenceBatch,
-    ) -> Result<()> {
+    pub(super) async fn append_where_guard_allows(&self, batch: &mut ReferenceBatch) -> Result<()> {
         let Some(lookout) = batch.lookout.clone() else {
             return Ok(());
         };
@@ -82,7 +81,8 @@ impl ReferenceSink {
                 lookout.note_append_request(&object.links.key);
             }
         }
-        let links: Vec<&Links> = chosen.iter().map(|at| &batch.objects[*at].links).collect();
+        let links: Vec<&ObjectReferences> =
+            chosen.iter().map(|at| &batch.objects[*at].links).collect();
         let count = links.iter().map(|links| links.count()).sum();
         let began = Instant::now();
         let mut failures = match self.client.append_references(&self.name, &links).await {
@@ -121,9 +121,9 @@ impl ReferenceSink {
     }
 
     /// The first objects that can be appended to, up to the size of one request.
-    fn next_to_append(&self, objects: &[Object]) -> Vec<usize> {
+    fn next_to_append(&self, objects: &[ObjectWriteProgress]) -> Vec<usize> {
         let most = self.portion.lock().most().min(MAX_REFERENCES_PER_APPEND);
-        let can_append = |object: &Object| {
+        let can_append = |object: &ObjectWriteProgress| {
             let mut lists = object.links.lists.iter();
             object.state == ReferenceWriteState::New
                 && lists.all(|list| self.properties.can_append(list))

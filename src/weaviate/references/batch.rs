@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::job::{Conflicts, LaneId, Receipt, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Reject, Suspicion};
-use crate::weaviate::references::links::Links;
+use crate::weaviate::references::links::ObjectReferences;
 use crate::weaviate::write::lookout::Lookout;
 
 /// The maximum number of attempts to write the references of an object that differ when they are read back.
@@ -39,8 +39,8 @@ pub(super) enum CentroidState {
 
 /// An object with references.
 #[derive(Debug)]
-pub(super) struct Object {
-    pub links: Links,
+pub(super) struct ObjectWriteProgress {
+    pub links: ObjectReferences,
     pub state: ReferenceWriteState,
     pub centroids: CentroidState,
     /// True if a write of its references had an unknown outcome.
@@ -52,9 +52,9 @@ pub(super) struct Object {
     differences: u32,
 }
 
-impl Object {
-    pub fn new(links: Links) -> Self {
-        Object {
+impl ObjectWriteProgress {
+    pub fn new(links: ObjectReferences) -> Self {
+        ObjectWriteProgress {
             state: if links.lists.is_empty() {
                 ReferenceWriteState::Settled
             } else {
@@ -71,7 +71,7 @@ impl Object {
 
     /// Chooses how to write the object, from the references that the server has `shown`. What an earlier run may have
     /// written is replaced; only an object without references can be appended to.
-    pub fn note_stored_links(&mut self, shown: Option<&Links>) {
+    pub fn plan_write_from_stored_links(&mut self, shown: Option<&ObjectReferences>) {
         self.state = match shown {
             Some(shown) if shown.lists.is_empty() => ReferenceWriteState::New,
             _ => ReferenceWriteState::Replacing(0),
@@ -86,7 +86,7 @@ impl Object {
 
     /// Schedules another write, or gives up after too many. Call it if the stored references differ from those written:
     /// another client changed them, or an earlier request was delayed.
-    pub fn differs(&mut self) {
+    pub fn retry_or_fail_after_mismatch(&mut self) {
         self.differences += 1;
         self.state = ReferenceWriteState::Replacing(0);
         if self.differences >= MAX_WRITE_ATTEMPTS {
@@ -106,7 +106,7 @@ pub struct ReferenceBatch {
     pub(super) is_repeated: bool,
     is_looked_at: bool,
     /// The objects with references, or with an invalid value in a reference property.
-    pub(super) objects: Vec<Object>,
+    pub(super) objects: Vec<ObjectWriteProgress>,
     /// The total number of objects written by all lanes when an object of this batch last failed.
     pub(super) written_at_failure: Option<u64>,
     pub(super) lookout: Option<Arc<dyn Lookout>>,
@@ -130,18 +130,18 @@ impl ReferenceBatch {
         }
     }
 
-    pub(super) fn add(&mut self, links: Links) {
+    pub(super) fn add(&mut self, links: ObjectReferences) {
         if !(links.lists.is_empty() && links.faults.is_empty()) {
-            self.objects.push(Object {
+            self.objects.push(ObjectWriteProgress {
                 is_doubted: self.is_repeated,
-                ..Object::new(links)
+                ..ObjectWriteProgress::new(links)
             });
         }
     }
 
     /// Marks the objects of which this run has sent nothing, so that they are read before they are written. Only the
     /// first call has an effect.
-    pub(super) fn mark_new_as_unseen(&mut self) {
+    pub(super) fn mark_new_for_reading_first(&mut self) {
         if !std::mem::replace(&mut self.is_looked_at, true) {
             let new = self.objects.iter_mut();
             let new = new.filter(|object| object.state == ReferenceWriteState::New);
@@ -150,7 +150,7 @@ impl ReferenceBatch {
     }
 
     /// The number of finished steps. If it grows, the batch makes progress.
-    pub(super) fn done(&self) -> usize {
+    pub(super) fn finished_steps(&self) -> usize {
         let steps = self.objects.iter().map(|object| match object.state {
             ReferenceWriteState::Unseen | ReferenceWriteState::New => 0,
             ReferenceWriteState::Replacing(next) => next,
@@ -168,7 +168,7 @@ impl ReferenceBatch {
     }
 
     /// The outcome, after all objects are finished.
-    pub(super) fn applied(&self) -> Applied {
+    pub(super) fn to_outcome(&self) -> Applied {
         let with_faults = self
             .objects
             .iter()

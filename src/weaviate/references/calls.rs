@@ -7,17 +7,17 @@ use serde_json::{Value, json};
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Key};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::Reply;
-use crate::weaviate::http::text::clean;
-use crate::weaviate::references::links::{Links, List};
+use crate::weaviate::http::text::sanitize_and_truncate;
+use crate::weaviate::references::links::{ObjectReferences, ReferenceList};
 use crate::weaviate::write::outcomes::{
-    Outcome, StoredResult, is_temporary, outcome_from_rest_result,
+    ObjectWriteOutcome, StoredResult, is_temporary, outcome_from_rest_result,
 };
 
 /// The server's reaction to one property of an object.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(super) enum ReferenceWriteOutcome {
     Done,
     /// The object does not exist.
     Missing,
@@ -28,12 +28,12 @@ pub(super) enum Answer {
 }
 
 /// True if a refusal is about an inactive tenant. No call writes a reference into such a tenant.
-pub(crate) fn is_inactive_tenant(words: &str) -> bool {
+pub(crate) fn is_inactive_tenant_message(words: &str) -> bool {
     words.contains("tenant not active")
 }
 
 /// True if a refusal is about a deleted tenant. It does not say in which collection.
-pub(super) fn is_deleted_tenant(words: &str) -> bool {
+pub(super) fn is_deleted_tenant_message(words: &str) -> bool {
     words.contains("tenant not found")
 }
 
@@ -55,13 +55,13 @@ impl Client {
         &self,
         name: &CollectionName,
         key: &Key,
-        list: &List,
-    ) -> Result<Answer> {
+        list: &ReferenceList,
+    ) -> Result<ReferenceWriteOutcome> {
         let path = self.path_to_write(name, key, &format!("/references/{}", list.property));
         let targets = list.targets.iter();
         let beacons: Value = targets.map(|target| json!({"beacon": target})).collect();
         let reply = self.put(&path, &beacons).await?;
-        self.answer("replace references", &reply, StatusCode::OK)
+        self.interpret_write_reply("replace references", &reply, StatusCode::OK)
     }
 
     /// Removes a property with references.
@@ -70,19 +70,23 @@ impl Client {
         name: &CollectionName,
         key: &Key,
         property: &str,
-    ) -> Result<Answer> {
+    ) -> Result<ReferenceWriteOutcome> {
         let mut object = json!({"class": name.as_str(), "id": key.id.to_string(), "properties": {property: null}});
         if let Some(tenant) = key.tenant.name() {
             object["tenant"] = tenant.into();
         }
         let path = self.path_to_write(name, key, "");
         let reply = self
-            .send_json(Method::PATCH, &path, &object, Patience::Write)
+            .send_json(Method::PATCH, &path, &object, TimeoutKind::Write)
             .await?;
         Ok(
-            match self.answer("remove references", &reply, StatusCode::NO_CONTENT)? {
+            match self.interpret_write_reply("remove references", &reply, StatusCode::NO_CONTENT)? {
                 // This request names no other object, so the tenant of this one is deleted.
-                Answer::Dangling if is_deleted_tenant(&reply.server_message()) => Answer::Missing,
+                ReferenceWriteOutcome::Dangling
+                    if is_deleted_tenant_message(&reply.server_message()) =>
+                {
+                    ReferenceWriteOutcome::Missing
+                }
                 answer => answer,
             },
         )
@@ -94,42 +98,49 @@ impl Client {
         name: &CollectionName,
         key: &Key,
         object: Vec<u8>,
-    ) -> Result<Answer> {
+    ) -> Result<ReferenceWriteOutcome> {
         let doing = "replace an object";
         let path = self.path_to_write(name, key, "");
         let reply = self
-            .send(Method::PUT, &path, Some(object.into()), Patience::Write)
+            .send(Method::PUT, &path, Some(object.into()), TimeoutKind::Write)
             .await?;
         if reply.status.is_success() {
             // After a panic the reply is empty.
             self.expect_json(doing, &reply)?;
         }
-        self.answer(doing, &reply, StatusCode::OK)
+        self.interpret_write_reply(doing, &reply, StatusCode::OK)
     }
 
-    fn answer(&self, doing: &str, reply: &Reply, done: StatusCode) -> Result<Answer> {
+    fn interpret_write_reply(
+        &self,
+        doing: &str,
+        reply: &Reply,
+        done: StatusCode,
+    ) -> Result<ReferenceWriteOutcome> {
         let words = reply.server_message();
         match reply.status {
-            status if status == done => Ok(Answer::Done),
-            status if status.is_success() => Err(self.unexpected(doing, reply)),
-            StatusCode::NOT_FOUND => Ok(Answer::Missing),
-            _ if is_inactive_tenant(&words) => Err(self.unexpected(doing, reply)),
-            _ if is_deleted_tenant(&words) => Ok(Answer::Dangling),
+            status if status == done => Ok(ReferenceWriteOutcome::Done),
+            status if status.is_success() => Err(self.unexpected_reply_error(doing, reply)),
+            StatusCode::NOT_FOUND => Ok(ReferenceWriteOutcome::Missing),
+            _ if is_inactive_tenant_message(&words) => {
+                Err(self.unexpected_reply_error(doing, reply))
+            }
+            _ if is_deleted_tenant_message(&words) => Ok(ReferenceWriteOutcome::Dangling),
             _ if is_temporary(&words) => Err(Error::transient(format!(
                 "the server cannot {doing} now: {words}"
             ))),
-            _ if words.contains("no object with id") => Ok(Answer::Dangling),
-            _ => Ok(Answer::Refused(words)),
+            _ if words.contains("no object with id") => Ok(ReferenceWriteOutcome::Dangling),
+            _ => Ok(ReferenceWriteOutcome::Refused(words)),
         }
     }
 
-    /// Appends the references of several objects in one call, and returns the refusals for each object in order.
+    /// Appends the references of several objects in one call, and returns each reference's refusal, if any, in order.
     /// Without tenants, the server does not check whether the target exists. A refused reference may be stored
     /// nevertheless. Repeating the call duplicates the references.
     pub(super) async fn append_references(
         &self,
         name: &CollectionName,
-        links: &[&Links],
+        links: &[&ObjectReferences],
     ) -> Result<Vec<Option<String>>> {
         #[derive(Deserialize)]
         struct Appended {
@@ -144,13 +155,15 @@ impl Client {
         let reply = self.post(path, &references.into()).await?;
         let appended: Vec<Appended> = self.parse("append references", &reply)?;
         if appended.len() != count {
-            let unexpected = self.unexpected("append references", &reply);
+            let unexpected = self.unexpected_reply_error("append references", &reply);
             return Err(unexpected.with_reaction(Reaction::Suspect));
         }
         let outcomes = appended.iter().map(|appended| {
             Ok(match outcome_from_rest_result(&appended.result)? {
-                Outcome::Accepted | Outcome::Skipped => None,
-                Outcome::Rejected(words) | Outcome::Postponed(words) => Some(clean(&words)),
+                ObjectWriteOutcome::Accepted | ObjectWriteOutcome::Skipped => None,
+                ObjectWriteOutcome::Rejected(words) | ObjectWriteOutcome::Postponed(words) => {
+                    Some(sanitize_and_truncate(&words))
+                }
             })
         });
         outcomes.collect()
@@ -159,7 +172,7 @@ impl Client {
 
 fn references_to_send<'a>(
     name: &'a CollectionName,
-    links: &'a Links,
+    links: &'a ObjectReferences,
 ) -> impl Iterator<Item = Value> + 'a {
     let id = links.key.id.to_string();
     let tenant = links.key.tenant.name();

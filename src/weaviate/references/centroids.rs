@@ -11,10 +11,10 @@ use serde_json::value::RawValue;
 use crate::error::{Error, Result};
 use crate::model::{Centroids, CollectionName};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::references::calls::Answer;
-use crate::weaviate::references::links::Links;
+use crate::weaviate::references::calls::ReferenceWriteOutcome;
+use crate::weaviate::references::links::ObjectReferences;
 
-type Members = BTreeMap<String, Box<RawValue>>;
+type RawJsonMembers = BTreeMap<String, Box<RawValue>>;
 
 /// An object whose values keep the text that the server has sent.
 #[derive(Clone, Serialize, Deserialize)]
@@ -23,10 +23,10 @@ struct WholeObject {
     id: String,
     tenant: Option<String>,
     #[serde(default)]
-    properties: Members,
+    properties: RawJsonMembers,
     vector: Option<Box<RawValue>>,
-    #[serde(default, skip_serializing_if = "Members::is_empty")]
-    vectors: Members,
+    #[serde(default, skip_serializing_if = "RawJsonMembers::is_empty")]
+    vectors: RawJsonMembers,
 }
 
 impl Client {
@@ -35,13 +35,13 @@ impl Client {
     pub(super) async fn compute_centroids(
         &self,
         name: &CollectionName,
-        links: &Links,
+        links: &ObjectReferences,
         centroids: &Centroids,
         is_in_doubt: bool,
-    ) -> Result<Answer> {
+    ) -> Result<ReferenceWriteOutcome> {
         let key = &links.key;
-        let Some(body) = self.object(name, key).await? else {
-            return Ok(Answer::Missing);
+        let Some(body) = self.fetch_object_with_vectors(name, key).await? else {
+            return Ok(ReferenceWriteOutcome::Missing);
         };
         let unreadable =
             |cause| Error::transient(format!("cannot read object {key}")).with_cause(cause);
@@ -60,7 +60,7 @@ impl Client {
                 .retain(|name, _| !centroids.properties.contains(name));
             let body = serde_json::to_vec(&bare).map_err(unreadable)?;
             match self.replace_object(name, key, body).await? {
-                Answer::Done => {}
+                ReferenceWriteOutcome::Done => {}
                 answer => return Ok(answer),
             }
         }

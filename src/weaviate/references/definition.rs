@@ -68,7 +68,7 @@ fn retain_properties(
 }
 
 /// The definition with multi-tenancy enabled.
-pub(crate) fn with_tenants(definition: Definition) -> Result<Definition> {
+pub(crate) fn with_multi_tenancy_enabled(definition: Definition) -> Result<Definition> {
     if definition.has_tenants()? {
         return Ok(definition);
     }

@@ -5,26 +5,29 @@
 
 use crate::error::Result;
 use crate::model::Key;
-use crate::weaviate::index::mender::Mender;
-use crate::weaviate::references::batch::{Object, ReferenceWriteState};
-use crate::weaviate::references::links::List;
+use crate::weaviate::index::reindexer::Reindexer;
+use crate::weaviate::references::batch::{ObjectWriteProgress, ReferenceWriteState};
+use crate::weaviate::references::links::ReferenceList;
 use crate::weaviate::references::sink::ReferenceSink;
 
 impl ReferenceSink {
     /// Has the objects indexed again whose write had an unknown outcome. Their references must be complete. A new
     /// object without a vector loses its references instead. True if some must be written again.
-    pub(super) async fn mend(&self, objects: &mut [Object]) -> Result<bool> {
-        let Some(mender) = &self.mender else {
+    pub(super) async fn reindex_after_uncertain_writes(
+        &self,
+        objects: &mut [ObjectWriteProgress],
+    ) -> Result<bool> {
+        let Some(reindexer) = &self.reindexer else {
             return Ok(false);
         };
         let mut is_open = false;
         let doubted = objects
             .iter_mut()
             .filter(|it| it.is_doubted && it.links.faults.is_empty());
-        let mut doubted: Vec<&mut Object> = doubted.collect();
-        for some in doubted.chunks_mut(Mender::AT_ONCE) {
+        let mut doubted: Vec<&mut ObjectWriteProgress> = doubted.collect();
+        for some in doubted.chunks_mut(Reindexer::OBJECTS_PER_CALL) {
             let keys: Vec<Key> = some.iter().map(|it| it.links.key.clone()).collect();
-            let stuck = Box::pin(mender.mend(&keys)).await?;
+            let stuck = Box::pin(reindexer.reindex_objects(&keys)).await?;
             let mut unmended = 0;
             for object in some {
                 let is_stuck = stuck.contains(&object.links.key);
@@ -38,14 +41,14 @@ impl ReferenceSink {
                 }
                 object.is_doubted = false;
             }
-            mender.note_not_reindexed(unmended)?;
+            reindexer.note_not_reindexed(unmended)?;
         }
         Ok(is_open)
     }
 
-    async fn clear_reference_lists(&self, object: &mut Object) -> Result<()> {
+    async fn clear_reference_lists(&self, object: &mut ObjectWriteProgress) -> Result<()> {
         while let Some(list) = object.links.lists.get(object.emptied) {
-            let empty = List {
+            let empty = ReferenceList {
                 property: list.property.clone(),
                 targets: Vec::new(),
             };

@@ -12,17 +12,17 @@ use crate::pipe::{Vector, Visit};
 
 /// The references of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Links {
+pub(super) struct ObjectReferences {
     pub key: Key,
     /// The references of each property, in the order of the visit.
-    pub lists: Vec<List>,
+    pub lists: Vec<ReferenceList>,
     /// The references that cannot be written, and why.
     pub faults: Vec<String>,
 }
 
 /// The complete list of references in one property.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct List {
+pub(super) struct ReferenceList {
     pub property: Arc<str>,
     /// The beacons in order, including duplicates.
     pub targets: Vec<String>,
@@ -58,7 +58,7 @@ impl ReferenceProperties {
     }
 
     /// True if appending to an absent property stores the complete list. An empty list has nothing to append.
-    pub fn can_append(&self, list: &List) -> bool {
+    pub fn can_append(&self, list: &ReferenceList) -> bool {
         let drops_duplicates = self
             .0
             .get(&*list.property)
@@ -77,7 +77,7 @@ pub(super) struct ReferenceCollector<'a> {
     properties: &'a ReferenceProperties,
     renames: &'a Renames,
     /// One entry for each object, including those without references.
-    pub links_by_object: Vec<Links>,
+    pub links_by_object: Vec<ObjectReferences>,
 }
 
 impl<'a> ReferenceCollector<'a> {
@@ -97,7 +97,11 @@ struct Reference<'a> {
 }
 
 /// The targets in a value, or why it is invalid.
-pub(super) fn targets(name: &str, json: &str, renames: &Renames) -> Result<Vec<String>, String> {
+pub(super) fn parse_and_rename_beacons(
+    name: &str,
+    json: &str,
+    renames: &Renames,
+) -> Result<Vec<String>, String> {
     let references: Vec<Reference<'_>> = serde_json::from_str(json)
         .map_err(|_| format!("`{name}` does not hold a list of references"))?;
     let beacons = references.iter().map(|reference| &*reference.beacon);
@@ -112,7 +116,7 @@ pub(super) fn targets(name: &str, json: &str, renames: &Renames) -> Result<Vec<S
 
 impl Visit for ReferenceCollector<'_> {
     fn object(&mut self, key: &Key, _: Times) -> Result<()> {
-        self.links_by_object.push(Links {
+        self.links_by_object.push(ObjectReferences {
             key: key.clone(),
             lists: Vec::new(),
             faults: Vec::new(),
@@ -129,8 +133,8 @@ impl Visit for ReferenceCollector<'_> {
         if json.trim_ascii() == "null" {
             return Ok(());
         }
-        match targets(name, json, self.renames) {
-            Ok(targets) => links.lists.push(List {
+        match parse_and_rename_beacons(name, json, self.renames) {
+            Ok(targets) => links.lists.push(ReferenceList {
                 property: property.name.clone(),
                 targets,
             }),
@@ -152,7 +156,7 @@ impl Visit for ReferenceCollector<'_> {
     }
 }
 
-impl Links {
+impl ObjectReferences {
     /// The total number of references.
     pub fn count(&self) -> usize {
         self.lists.iter().map(|list| list.targets.len()).sum()
@@ -160,7 +164,7 @@ impl Links {
 
     /// True if the server returns `shown` after `self` was written. It adds the collection to beacons without one if
     /// the property can refer to only one.
-    pub fn match_stored(&self, shown: &Links) -> bool {
+    pub fn match_stored(&self, shown: &ObjectReferences) -> bool {
         self.lists.iter().all(|list| {
             let mut found = shown.lists.iter();
             found.any(|found| {
@@ -176,7 +180,7 @@ impl Links {
     }
 
     /// True if a property has a target in `shown` that it does not have in `self`.
-    pub fn lack_targets_of(&self, shown: &Links) -> bool {
+    pub fn lack_targets_of(&self, shown: &ObjectReferences) -> bool {
         self.lists.iter().any(|list| {
             let mut same = shown.lists.iter();
             let shown = same.find(|shown| shown.property == list.property);
@@ -214,7 +218,7 @@ mod tests {
         ReferenceProperties::of(&Definition::parse(text.to_owned()).unwrap()).unwrap()
     }
 
-    fn gathered(name: &str, json: &str) -> Links {
+    fn gathered(name: &str, json: &str) -> ObjectReferences {
         let properties = properties();
         let renames = Renames::default();
         let mut gatherer = ReferenceCollector::new(&properties, &renames);
@@ -224,7 +228,7 @@ mod tests {
         gatherer.links_by_object.remove(0)
     }
 
-    fn by(beacons: &[String]) -> Links {
+    fn by(beacons: &[String]) -> ObjectReferences {
         let list: Vec<_> = beacons
             .iter()
             .map(|beacon| serde_json::json!({"beacon": beacon, "href": "/x"}))
@@ -257,7 +261,7 @@ mod tests {
 
     #[test]
     fn duplicates_are_not_appended_where_the_server_drops_them() {
-        let list = |property: &str, targets: &[&str]| List {
+        let list = |property: &str, targets: &[&str]| ReferenceList {
             property: Arc::from(property),
             targets: targets.iter().map(|target| (*target).to_owned()).collect(),
         };

@@ -18,10 +18,10 @@ mod sink;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use calls::is_inactive_tenant;
-pub(crate) use definition::with_tenants;
+pub(crate) use calls::is_inactive_tenant_message;
+pub(crate) use definition::with_multi_tenancy_enabled;
 pub use definition::{
     referring, split_references, with_name, with_names, with_properties, without_references,
 };
-pub(crate) use renamed::Renaming;
+pub(crate) use renamed::ReferenceRenamer;
 pub use sink::ReferenceSink;

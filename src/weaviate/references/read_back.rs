@@ -9,9 +9,9 @@ use crate::error::{Reaction, Result};
 use crate::model::{Key, ObjectId, Renames};
 use crate::pipe::Walk;
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::references::batch::{Object, ReferenceWriteState};
-use crate::weaviate::references::links::{Links, ReferenceCollector};
+use crate::weaviate::read::list_page::RestPage;
+use crate::weaviate::references::batch::{ObjectWriteProgress, ReferenceWriteState};
+use crate::weaviate::references::links::{ObjectReferences, ReferenceCollector};
 use crate::weaviate::references::sink::ReferenceSink;
 
 /// The maximum number of objects in one listing.
@@ -21,8 +21,11 @@ const MAX_BYTES_PER_LISTING: usize = 4 << 20;
 
 impl ReferenceSink {
     /// Marks the objects as finished whose references match. The others must be written, for the first time or again.
-    pub(super) async fn read_back(&self, objects: &mut [Object]) -> Result<()> {
-        let mut unproven: Vec<&mut Object> = objects
+    pub(super) async fn verify_by_reading_back(
+        &self,
+        objects: &mut [ObjectWriteProgress],
+    ) -> Result<()> {
+        let mut unproven: Vec<&mut ObjectWriteProgress> = objects
             .iter_mut()
             .filter(|object| {
                 matches!(
@@ -41,7 +44,7 @@ impl ReferenceSink {
                 .take_while(|object| object.links.key.tenant == key.tenant);
             let count = beside.count();
             let shown = match self.read_links_from(&key, count.max(least)).await {
-                Err(error) if super::calls::is_deleted_tenant(error.message()) => {
+                Err(error) if super::calls::is_deleted_tenant_message(error.message()) => {
                     let (deleted, left) = rest.split_at_mut(count);
                     deleted
                         .iter_mut()
@@ -61,16 +64,20 @@ impl ReferenceSink {
             }
             let (settled, left) = rest.split_at_mut(covered);
             for object in settled {
-                self.compare(object, &shown).await?;
+                self.update_state_from_stored(object, &shown).await?;
             }
             rest = left;
         }
         Ok(())
     }
 
-    async fn compare(&self, object: &mut Object, shown: &[Links]) -> Result<()> {
+    async fn update_state_from_stored(
+        &self,
+        object: &mut ObjectWriteProgress,
+        shown: &[ObjectReferences],
+    ) -> Result<()> {
         let key = object.links.key.clone();
-        let is_shown = |shown: &[Links]| {
+        let is_shown = |shown: &[ObjectReferences]| {
             let found = shown.binary_search_by(|links| links.key.cmp(&key));
             found.map(|at| object.links.match_stored(&shown[at]))
         };
@@ -83,26 +90,28 @@ impl ReferenceSink {
             if self.keeps_others && found.is_some_and(|found| object.links.lack_targets_of(found)) {
                 object.give_up(super::sink::REFERENCES_CHANGED_REASON)
             } else {
-                object.note_stored_links(found)
+                object.plan_write_from_stored_links(found)
             }
             return Ok(());
         }
-        let alone = match self.client.object(&self.name, &key).await? {
-            Some(body) => {
-                self.collect_links(&ListedPage::parse_single_object(body, &key.tenant)?)?
-            }
+        let alone = match self
+            .client
+            .fetch_object_with_vectors(&self.name, &key)
+            .await?
+        {
+            Some(body) => self.collect_links(&RestPage::parse_single_object(body, &key.tenant)?)?,
             None => Vec::new(),
         };
         match is_shown(&alone) {
             Ok(true) => object.state = ReferenceWriteState::Settled,
-            Ok(false) => object.differs(),
+            Ok(false) => object.retry_or_fail_after_mismatch(),
             Err(_) => object.give_up(super::sink::OBJECT_DELETED_REASON),
         }
         Ok(())
     }
 
     /// The references of the object with this key, if it exists, and of some objects after it.
-    async fn read_links_from(&self, key: &Key, wanted: usize) -> Result<Vec<Links>> {
+    async fn read_links_from(&self, key: &Key, wanted: usize) -> Result<Vec<ObjectReferences>> {
         let usual = self.client.typical_object_bytes().max(1);
         let most = wanted
             .min(MAX_OBJECTS_PER_LISTING)
@@ -120,7 +129,7 @@ impl ReferenceSink {
         }
     }
 
-    async fn list_from(&self, key: &Key, limit: usize) -> Result<Vec<Links>> {
+    async fn list_from(&self, key: &Key, limit: usize) -> Result<Vec<ObjectReferences>> {
         let before = key.id.to_u128().checked_sub(1);
         let listing = PageRequest {
             collection: &self.name,
@@ -128,13 +137,13 @@ impl ReferenceSink {
             after: before.map(ObjectId::from_u128),
             limit: limit as u32,
         };
-        let body = self.client.list(&listing, false).await?;
-        let page = ListedPage::parse(body, &key.tenant)?;
+        let body = self.client.fetch_raw_page(&listing, false).await?;
+        let page = RestPage::parse(body, &key.tenant)?;
         self.client.note_object_sizes(page.len(), page.bytes());
         self.collect_links(&page)
     }
 
-    fn collect_links(&self, page: &ListedPage) -> Result<Vec<Links>> {
+    fn collect_links(&self, page: &RestPage) -> Result<Vec<ObjectReferences>> {
         let as_shown = Renames::default();
         let mut gatherer = ReferenceCollector::new(&self.properties, &as_shown);
         page.walk(&mut gatherer)?;

@@ -7,29 +7,29 @@ use serde_json::{Value, json};
 use crate::error::Result;
 use crate::model::{Definition, Key, Renames, Times};
 use crate::pipe::{Vector, Visit, Walk};
-use crate::weaviate::references::links::targets;
+use crate::weaviate::references::links::parse_and_rename_beacons;
 
 /// How the references of one collection are renamed.
 #[derive(Clone)]
-pub(crate) struct Renaming {
+pub(crate) struct ReferenceRenamer {
     properties: Vec<String>,
     renames: Renames,
 }
 
-impl Renaming {
+impl ReferenceRenamer {
     pub fn new(definition: &Definition, renames: Renames) -> Result<Self> {
-        Ok(Renaming {
+        Ok(ReferenceRenamer {
             properties: Vec::from_iter(definition.reference_names()?),
             renames,
         })
     }
 
-    pub fn of(&self, objects: Arc<dyn Walk>) -> Arc<dyn Walk> {
+    pub fn apply_to(&self, objects: Arc<dyn Walk>) -> Arc<dyn Walk> {
         Arc::new(RenamedObjects(objects, self.clone()))
     }
 }
 
-struct RenamedObjects(Arc<dyn Walk>, Renaming);
+struct RenamedObjects(Arc<dyn Walk>, ReferenceRenamer);
 
 impl Walk for RenamedObjects {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
@@ -37,7 +37,7 @@ impl Walk for RenamedObjects {
     }
 }
 
-struct RenamingVisit<'a>(&'a Renaming, &'a mut dyn Visit);
+struct RenamingVisit<'a>(&'a ReferenceRenamer, &'a mut dyn Visit);
 
 impl Visit for RenamingVisit<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
@@ -48,7 +48,7 @@ impl Visit for RenamingVisit<'_> {
     /// refuses it.
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         if self.0.properties.iter().any(|it| it == name)
-            && let Ok(targets) = targets(name, json, &self.0.renames)
+            && let Ok(targets) = parse_and_rename_beacons(name, json, &self.0.renames)
         {
             let beacons: Value = targets.iter().map(|it| json!({"beacon": it})).collect();
             return self.1.property(name, &beacons.to_string());

@@ -21,12 +21,14 @@ use crate::pipe::{Appetite, Applied, Page, Portion, Sink};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::index::mender::Mender;
+use crate::weaviate::index::reindexer::Reindexer;
 use crate::weaviate::references::batch::{
-    CentroidState, Object, ReferenceBatch, ReferenceWriteState,
+    CentroidState, ObjectWriteProgress, ReferenceBatch, ReferenceWriteState,
 };
-use crate::weaviate::references::calls::Answer;
-use crate::weaviate::references::links::{Links, ReferenceCollector, ReferenceProperties};
+use crate::weaviate::references::calls::ReferenceWriteOutcome;
+use crate::weaviate::references::links::{
+    ObjectReferences, ReferenceCollector, ReferenceProperties,
+};
 use crate::weaviate::write::lookout::Lookout;
 
 /// The reason for an object that no longer exists.
@@ -41,7 +43,7 @@ const OBJECT_REWRITTEN_REASON: &str =
     "it has changed since the job wrote it, so its references were not written";
 
 /// Creates the [`Lookout`] that detects other programs' writes to the objects of a page.
-type LookoutFactory = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
+type OverwriteGuardFactory = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
 
 /// A callback that receives the keys of the objects in a finished batch whose references are all written.
 type OnWritten = Box<dyn Fn(Vec<Key>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
@@ -58,7 +60,7 @@ pub struct ReferenceSink {
     renames: Renames,
     identity: Arc<dyn Recognise>,
     pub(super) are_new: bool,
-    pub(super) mender: Option<Arc<Mender>>,
+    pub(super) reindexer: Option<Arc<Reindexer>>,
     /// True if an earlier run worked on the same objects.
     is_resumed: bool,
     /// True to keep references that were not written by an earlier job.
@@ -67,7 +69,7 @@ pub struct ReferenceSink {
     pub(super) portion: Mutex<Portion>,
     /// The number of objects whose references were written so far.
     pub(super) written: AtomicU64,
-    watch: Option<LookoutFactory>,
+    watch: Option<OverwriteGuardFactory>,
     on_written: Option<OnWritten>,
 }
 
@@ -90,7 +92,7 @@ impl ReferenceSink {
             renames,
             identity,
             are_new: false,
-            mender: None,
+            reindexer: None,
             is_resumed: false,
             keeps_others: false,
             portion: Mutex::default(),
@@ -132,7 +134,7 @@ impl ReferenceSink {
 
     /// Protects objects that applications may write at the same time. Right before each request, a lookout is asked. It
     /// also decides which objects get their references by an append.
-    pub(crate) fn watching(self, watch: LookoutFactory) -> Self {
+    pub(crate) fn with_overwrite_guard(self, watch: OverwriteGuardFactory) -> Self {
         let watch = Some(watch);
         ReferenceSink { watch, ..self }
     }
@@ -142,33 +144,37 @@ impl ReferenceSink {
         ReferenceSink { on_written, ..self }
     }
 
-    /// Lets `mender` index objects again after a write with an unknown outcome. Computing a centroid again does that by
+    /// Lets `reindexer` index objects again after a write with an unknown outcome. Computing a centroid again does that by
     /// itself.
-    pub(crate) fn mending_with(self, mender: Arc<Mender>) -> Self {
+    pub(crate) fn with_reindexer(self, reindexer: Arc<Reindexer>) -> Self {
         ReferenceSink {
-            mender: self.centroids.vectors.is_empty().then_some(mender),
+            reindexer: self.centroids.vectors.is_empty().then_some(reindexer),
             ..self
         }
     }
 
     async fn write(&self, batch: &mut ReferenceBatch) -> Result<()> {
         if self.keeps_others {
-            batch.mark_new_as_unseen();
-            self.read_back(&mut batch.objects).await?;
+            batch.mark_new_for_reading_first();
+            self.verify_by_reading_back(&mut batch.objects).await?;
         }
         if self.are_new && !batch.is_repeated {
             if self.is_resumed {
-                batch.mark_new_as_unseen();
-                self.read_back(&mut batch.objects).await?;
+                batch.mark_new_for_reading_first();
+                self.verify_by_reading_back(&mut batch.objects).await?;
             }
             self.append_all(batch).await?;
         } else if !batch.is_repeated {
-            Box::pin(self.append_where_lookout_allows(batch)).await?;
+            Box::pin(self.append_where_guard_allows(batch)).await?;
         }
-        let is_open = |object: &Object| object.state != ReferenceWriteState::Settled;
-        while batch.objects.iter().any(is_open) || self.mend(&mut batch.objects).await? {
+        let is_open = |object: &ObjectWriteProgress| object.state != ReferenceWriteState::Settled;
+        while batch.objects.iter().any(is_open)
+            || self
+                .reindex_after_uncertain_writes(&mut batch.objects)
+                .await?
+        {
             self.replace_all(batch).await?;
-            self.read_back(&mut batch.objects).await?;
+            self.verify_by_reading_back(&mut batch.objects).await?;
         }
         for object in &mut batch.objects {
             self.compute_centroids(object, batch.is_repeated || self.is_resumed)
@@ -178,7 +184,11 @@ impl ReferenceSink {
     }
 
     /// Gives an object with complete references the vectors that depend on them.
-    async fn compute_centroids(&self, object: &mut Object, may_be_repeated: bool) -> Result<()> {
+    async fn compute_centroids(
+        &self,
+        object: &mut ObjectWriteProgress,
+        may_be_repeated: bool,
+    ) -> Result<()> {
         let mut lists = object.links.lists.iter();
         let has_some = lists
             .any(|it| !it.targets.is_empty() && self.centroids.properties.contains(&*it.property));
@@ -193,19 +203,19 @@ impl ReferenceSink {
                 .compute_centroids(&self.name, &object.links, &self.centroids, is_in_doubt);
         let answer = match computed.await {
             Err(error) if object.suspicion.grows_certain(&error) => {
-                Answer::Refused(error.message().to_owned())
+                ReferenceWriteOutcome::Refused(error.message().to_owned())
             }
             answer => answer?,
         };
         let why = match answer {
-            Answer::Done => {
+            ReferenceWriteOutcome::Done => {
                 object.state = ReferenceWriteState::Settled;
                 object.centroids = CentroidState::Done;
                 return Ok(());
             }
-            Answer::Missing => "it was deleted".to_owned(),
-            Answer::Dangling => "it refers to a missing object".to_owned(),
-            Answer::Refused(words) => words,
+            ReferenceWriteOutcome::Missing => "it was deleted".to_owned(),
+            ReferenceWriteOutcome::Dangling => "it refers to a missing object".to_owned(),
+            ReferenceWriteOutcome::Refused(words) => words,
         };
         if is_in_doubt {
             self.replace_lists(object, None).await?;
@@ -264,7 +274,7 @@ impl ReferenceSink {
     /// so parallel requests would lose one of them. The caller has asked the lookout before the first request.
     async fn replace_lists(
         &self,
-        object: &mut Object,
+        object: &mut ObjectWriteProgress,
         mut lookout: Option<&dyn Lookout>,
     ) -> Result<()> {
         let mut next = match object.state {
@@ -284,7 +294,7 @@ impl ReferenceSink {
                 .client
                 .replace_references(&self.name, &object.links.key, list);
             let answer = match replaced.await? {
-                Answer::Dangling => {
+                ReferenceWriteOutcome::Dangling => {
                     self.append_dangling(&mut object.links, next, lookout)
                         .await?
                 }
@@ -295,7 +305,7 @@ impl ReferenceSink {
                 return Ok(());
             };
             match answer {
-                Answer::Done => {
+                ReferenceWriteOutcome::Done => {
                     if object.links.faults.len() > faults {
                         // The server took only a part of the list, which the lookout would take for an application's write.
                         lookout = None;
@@ -303,15 +313,15 @@ impl ReferenceSink {
                     }
                     next += 1;
                 }
-                Answer::Missing => {
+                ReferenceWriteOutcome::Missing => {
                     object.give_up(OBJECT_DELETED_REASON);
                     return Ok(());
                 }
                 // No references of the list are left to write.
-                Answer::Dangling => {
+                ReferenceWriteOutcome::Dangling => {
                     object.links.lists.remove(next);
                 }
-                Answer::Refused(words) => {
+                ReferenceWriteOutcome::Refused(words) => {
                     let list = object.links.lists.remove(next);
                     let fault = format!(
                         "the server refuses the references of `{}`: {words}",
@@ -331,10 +341,10 @@ impl ReferenceSink {
     /// are written, and these are reported. `None` if the lookout spares the object.
     async fn append_dangling(
         &self,
-        links: &mut Links,
+        links: &mut ObjectReferences,
         at: usize,
         lookout: Option<&dyn Lookout>,
-    ) -> Result<Option<Answer>> {
+    ) -> Result<Option<ReferenceWriteOutcome>> {
         let list = links.lists[at].clone();
         if must_skip(lookout, &links.key).await? {
             return Ok(None);
@@ -343,20 +353,20 @@ impl ReferenceSink {
             .client
             .remove_references(&self.name, &links.key, &list.property);
         match removed.await? {
-            Answer::Done => {}
+            ReferenceWriteOutcome::Done => {}
             answer => return Ok(Some(answer)),
         }
         if must_skip(lookout, &links.key).await? {
             return Ok(None);
         }
-        let alone = Links {
+        let alone = ObjectReferences {
             key: links.key.clone(),
             lists: vec![list],
             faults: Vec::new(),
         };
         let failures = self.client.append_references(&self.name, &[&alone]).await?;
         let Some(words) = failures.iter().flatten().next() else {
-            return Ok(Some(Answer::Done));
+            return Ok(Some(ReferenceWriteOutcome::Done));
         };
         let refused = failures.iter().flatten().count();
         let list = &mut links.lists[at];
@@ -368,9 +378,9 @@ impl ReferenceSink {
         let mut failures = failures.iter();
         list.targets.retain(|_| failures.next() == Some(&None));
         Ok(Some(if list.targets.is_empty() {
-            Answer::Dangling
+            ReferenceWriteOutcome::Dangling
         } else {
-            Answer::Done
+            ReferenceWriteOutcome::Done
         }))
     }
 
@@ -396,7 +406,7 @@ impl ReferenceSink {
     }
 }
 
-fn is_unsent(object: &Object) -> bool {
+fn is_unsent(object: &ObjectWriteProgress) -> bool {
     !matches!(
         object.state,
         ReferenceWriteState::Unproven | ReferenceWriteState::Settled
@@ -462,11 +472,11 @@ impl Sink for ReferenceSink {
             let keys = whole.map(|it| it.links.key.clone()).collect();
             on_written(keys).await?;
         }
-        Ok(batch.applied())
+        Ok(batch.to_outcome())
     }
 
     fn done(batch: &ReferenceBatch) -> usize {
-        batch.done()
+        batch.finished_steps()
     }
 
     /// Nothing to do: an acknowledged write is durable on the server.

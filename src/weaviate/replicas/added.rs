@@ -125,7 +125,9 @@ impl Client {
         };
         match reply {
             Ok(reply) => Ok(serde_json::from_slice(&reply.body).unwrap_or_default()),
-            Err(error) if error.is_unavailable() => Err(self.recheck_error(error).await),
+            Err(error) if error.is_unavailable() => {
+                Err(self.reclassify_error_by_server_state(error).await)
+            }
             Err(_) => Ok(T::default()),
         }
     }

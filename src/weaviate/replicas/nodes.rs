@@ -21,7 +21,7 @@ impl Client {
     }
 
     /// The collection, if its pages are checked against other replicas.
-    pub(in crate::weaviate) fn checked(
+    pub(in crate::weaviate) fn collection_if_replicas_checked(
         &self,
         name: &CollectionName,
     ) -> Option<Arc<ReplicatedCollection>> {
@@ -33,18 +33,18 @@ impl Client {
 
     /// True if the collection has several replicas and they are compared.
     pub(crate) fn checks_replicas(&self, name: &CollectionName) -> bool {
-        self.checked(name).is_some()
+        self.collection_if_replicas_checked(name).is_some()
     }
 
     /// What the pages of a collection have shown about its replicas since [`Client::clear_evidence`].
-    pub(crate) fn evidence(&self, name: &CollectionName) -> Evidence {
+    pub(crate) fn replica_evidence(&self, name: &CollectionName) -> Evidence {
         let collection = self.replicated.get(name);
         collection
             .map(|it| it.evidence.lock().clone())
             .unwrap_or_default()
     }
 
-    /// Like [`Client::evidence`], without the counts of the tenants; `None` for a collection with one replica.
+    /// Like [`Client::replica_evidence`], without the counts of the tenants; `None` for a collection with one replica.
     pub(crate) fn evidence_without_counts(&self, name: &CollectionName) -> Option<Evidence> {
         let collection = self.replicated.get(name)?;
         let mut evidence = collection.evidence.lock();
@@ -80,36 +80,38 @@ impl Client {
         }
     }
 
-    /// Records that every replica refuses writes, until this client sets a shard.
-    pub(crate) fn note_blocked(&self, name: &CollectionName) {
+    /// Records that every replica refuses writes, until this client sets the status of a shard.
+    pub(crate) fn note_writes_blocked(&self, name: &CollectionName) {
         if let Some(collection) = self.replicated.get(name) {
             collection.block.lock().is_on = true;
         }
     }
 
-    /// True if every replica is known to refuse writes; see [`Client::note_blocked`].
-    pub(crate) fn is_blocked(&self, name: &CollectionName) -> bool {
-        self.replicated.get(name).is_some_and(|it| it.is_blocked())
+    /// True if every replica is known to refuse writes; see [`Client::note_writes_blocked`].
+    pub(crate) fn are_writes_blocked(&self, name: &CollectionName) -> bool {
+        self.replicated
+            .get(name)
+            .is_some_and(|it| it.are_writes_blocked())
     }
 
     /// True if a count is that of the majority of the replicas.
-    pub(crate) fn counts_majority(&self) -> bool {
+    pub(crate) fn counts_by_replica_majority(&self) -> bool {
         Capability::MajorityCount.is_in(self.version())
     }
 
     /// True if the replicas of a collection are compared, and its count is that of any one of them.
     pub(crate) fn counts_one_replica(&self, name: &CollectionName) -> bool {
-        self.checks_replicas(name) && !self.counts_majority()
+        self.checks_replicas(name) && !self.counts_by_replica_majority()
     }
 
     /// True if a read has the ids of every replica, from the address of each node.
-    pub(crate) fn lists_each_node(&self) -> bool {
+    pub(crate) fn has_node_urls(&self) -> bool {
         !self.nodes.is_empty()
     }
 
     /// Refuses addresses of nodes that lead to another cluster, or that may leave out a majority of some shard's replicas.
     pub(crate) async fn check_node_urls(&self, name: &CollectionName) -> Result<()> {
-        if !self.lists_each_node() {
+        if !self.has_node_urls() {
             return Ok(());
         }
         let Some(settings) = self.replication(name) else {
@@ -150,7 +152,7 @@ impl Client {
         let mut seen = BTreeSet::new();
         let mut count = 0;
         for node in &self.nodes {
-            let sockets = node.sockets().await;
+            let sockets = node.resolve_direct_socket_addresses().await;
             count += usize::from(seen.is_disjoint(&sockets));
             seen.extend(sockets);
         }
@@ -184,9 +186,9 @@ impl Client {
             }
         }
         match answer {
-            Err(error) if error.is_unavailable() => {
-                self.lacks(error.message().to_owned()).map(|()| None)
-            }
+            Err(error) if error.is_unavailable() => self
+                .fail_unless_degraded_allowed(error.message().to_owned())
+                .map(|()| None),
             answer => answer.map(Some),
         }
     }
@@ -240,12 +242,15 @@ impl Client {
             let shards = self.shards_of(name, tenant).await?;
             if !shards.is_empty() {
                 return self
-                    .check_shards(name, &shards, factor)
+                    .require_shard_replicas_available(name, &shards, factor)
                     .await
                     .map(|()| true);
             }
         }
-        if self.check_nodes(name, collection.settings().most).await? {
+        if self
+            .require_nodes_up_if_replicated(name, collection.settings().most)
+            .await?
+        {
             return Ok(true);
         }
         for node in &self.nodes {
@@ -255,17 +260,20 @@ impl Client {
     }
 
     /// Why no read of this collection can be proven with this server and key; `None` if one can.
-    pub(crate) async fn obstacle_to_proof(&self, name: &CollectionName) -> Result<Option<String>> {
+    pub(crate) async fn why_reads_are_unverifiable(
+        &self,
+        name: &CollectionName,
+    ) -> Result<Option<String>> {
         let Some(collection) = self.replicated.get(name) else {
             return Ok(None);
         };
         if self.replicas().consistency == Consistency::One {
             return Ok(Some("--consistency one reads only one of them".to_owned()));
         }
-        if self.lists_each_node() || Capability::ReplicaStatus.is_in(self.version()) {
+        if self.has_node_urls() || Capability::ReplicaStatus.is_in(self.version()) {
             return Ok(None);
         }
-        if !self.counts_majority() {
+        if !self.counts_by_replica_majority() {
             let since = Capability::MajorityCount.first_release();
             return Ok(Some(format!(
                 "servers before {since} count only one of them"
@@ -287,7 +295,7 @@ impl Client {
         if self.replication(name).is_none() || Capability::ReplicaStatus.is_in(self.version()) {
             return Ok(Vec::new());
         }
-        if are_replicas_listed || !self.lists_each_node() {
+        if are_replicas_listed || !self.has_node_urls() {
             return self.check_schema_applied().await.map(|()| Vec::new());
         }
         let states = self.nodes.iter().map(|node| node.shard_states(name));

@@ -13,8 +13,8 @@ use crate::model::{CollectionName, Key};
 use crate::sync::erased;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::replicas::options::{Consistency, Level};
+use crate::weaviate::read::list_page::RestPage;
+use crate::weaviate::replicas::options::{Consistency, ConsistencyLevel};
 use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The server's text for a read on which the replicas disagree and that it could not repair.
@@ -26,7 +26,7 @@ const DELETION_IS_NEWER_TEXT: &str = "overwrite deleted object";
 
 /// One version of an object.
 #[derive(Clone)]
-pub(in crate::weaviate) struct Version {
+pub(in crate::weaviate) struct StoredObjectVersion {
     /// The object as the server returned it.
     pub body: Bytes,
     pub updated: i64,
@@ -36,13 +36,13 @@ pub(in crate::weaviate) struct Version {
 #[derive(Default)]
 pub(in crate::weaviate) struct ReplicaVersions {
     /// The nodes that answered, each with its version.
-    answers: Vec<(String, Option<Version>)>,
+    answers: Vec<(String, Option<StoredObjectVersion>)>,
     /// Why a node did not answer.
     pub failure: Option<Error>,
 }
 
 impl ReplicaVersions {
-    pub fn answers(&self) -> usize {
+    pub fn answer_count(&self) -> usize {
         self.answers.len()
     }
 
@@ -50,7 +50,7 @@ impl ReplicaVersions {
         self.answers.iter().filter(|(_, it)| it.is_some()).count()
     }
 
-    pub fn newest(&self) -> Option<&Version> {
+    pub fn newest(&self) -> Option<&StoredObjectVersion> {
         let versions = self.answers.iter().filter_map(|(_, it)| it.as_ref());
         versions.max_by_key(|version| version.updated)
     }
@@ -58,7 +58,7 @@ impl ReplicaVersions {
     /// True if every node has the object with the same contents. A node skips a write that changes nothing, so their times
     /// may differ for good.
     pub fn has_equal_contents(&self) -> bool {
-        let contents = |version: &Option<Version>| {
+        let contents = |version: &Option<StoredObjectVersion>| {
             let mut members: Map<String, Value> =
                 serde_json::from_slice(&version.as_ref()?.body).ok()?;
             members.remove("creationTimeUnix");
@@ -71,9 +71,10 @@ impl ReplicaVersions {
     }
 
     /// A node that lacks the newest version.
-    pub fn behind(&self) -> Option<&str> {
+    pub fn outdated_node(&self) -> Option<&str> {
         let newest = self.newest()?.updated;
-        let is_behind = |it: &Option<Version>| it.as_ref().is_none_or(|it| it.updated < newest);
+        let is_behind =
+            |it: &Option<StoredObjectVersion>| it.as_ref().is_none_or(|it| it.updated < newest);
         let behind = self.answers.iter().find(|(_, version)| is_behind(version));
         behind.map(|(node, _)| node.as_str())
     }
@@ -92,13 +93,13 @@ impl Client {
             if self.replicas().consistency == Consistency::One
                 && collection.settings().deletes_on_conflict
             {
-                return self.fetch_at_level(Level::One, request).await;
+                return self.fetch_at_level(ConsistencyLevel::One, request).await;
             }
             // Nothing is repaired during a block. A quorum could then miss for good a version that the pages show.
-            let level = if collection.is_blocked() {
-                self.highest_level()
+            let level = if collection.are_writes_blocked() {
+                self.highest_consistency_level()
             } else {
-                Level::Quorum
+                ConsistencyLevel::Quorum
             };
             self.read_true_version(&collection, request, level).await
         })
@@ -106,17 +107,18 @@ impl Client {
     }
 
     /// One object with its vectors.
-    pub(in crate::weaviate) async fn object(
+    pub(in crate::weaviate) async fn fetch_object_with_vectors(
         &self,
         name: &CollectionName,
         key: &Key,
     ) -> Result<Option<Bytes>> {
-        self.newest_object(ObjectRequest::whole(name, key)).await
+        self.newest_object(ObjectRequest::including_vectors(name, key))
+            .await
     }
 
     pub(in crate::weaviate) async fn fetch_at_level(
         &self,
-        level: Level,
+        level: ConsistencyLevel,
         request: ObjectRequest<'_>,
     ) -> Result<Option<Bytes>> {
         self.fetch_raw_object(request, &format!("consistency_level={}", level.name()))
@@ -128,7 +130,7 @@ impl Client {
         &self,
         collection: &ReplicatedCollection,
         request: ObjectRequest<'_>,
-        level: Level,
+        level: ConsistencyLevel,
     ) -> Result<Option<Bytes>> {
         let settings = collection.settings();
         let mut refusal = None;
@@ -138,23 +140,23 @@ impl Client {
                 shown => return shown,
             }
         }
-        let Some(poll) = self.poll(collection, request).await? else {
+        let Some(poll) = self.fetch_each_replica_version(collection, request).await? else {
             let Some(refusal) = refusal else {
                 collection.evidence.lock().is_unchecked = true;
-                return self.fetch_at_level(Level::One, request).await;
+                return self.fetch_at_level(ConsistencyLevel::One, request).await;
             };
             return Err(Error::transient(refusal.message()).with_hint(
                 "grant the key read_cluster, or pass the address of each node with --node-url",
             ));
         };
         let holders = poll.holder_count();
-        let answers = poll.answers();
+        let answers = poll.answer_count();
         let majority = settings.majority().max(answers / 2 + 1);
         let is_decided = holders.max(answers - holders) >= majority;
         if !is_decided && answers < settings.factor {
             match poll.failure {
                 Some(failure) if answers == 0 => return Err(failure),
-                _ => self.lacks(format!(
+                _ => self.fail_unless_degraded_allowed(format!(
                     "only {answers} of {} replicas answer for object {}",
                     settings.factor, request.key
                 ))?,
@@ -169,12 +171,12 @@ impl Client {
         let exists = says(OBJECT_IS_NEWER_TEXT)
             || !says(DELETION_IS_NEWER_TEXT) && answers - holders < majority;
         let newest = if exists { poll.newest() } else { None };
-        if let Some(node) = poll.behind() {
-            collection.dispute(request.key);
+        if let Some(node) = poll.outdated_node() {
+            collection.record_replica_disagreement(request.key);
             let is_old = newest.is_some_and(|it| self.was_replicated_before_run(it.updated));
             if is_old
                 && holders < answers
-                && !collection.is_blocked()
+                && !collection.are_writes_blocked()
                 && settings.deletes_on_conflict
             {
                 collection.evidence.lock().lacking =
@@ -185,7 +187,7 @@ impl Client {
     }
 
     /// Asks each replica for its own version, which repairs nothing. `None` if the nodes are not known.
-    pub(in crate::weaviate) async fn poll(
+    pub(in crate::weaviate) async fn fetch_each_replica_version(
         &self,
         collection: &ReplicatedCollection,
         request: ObjectRequest<'_>,
@@ -199,7 +201,7 @@ impl Client {
         let mut ways: Vec<(&Client, &str, String)> = named.collect();
         // A node without a replica would answer with that of another node.
         if ways.is_empty() && self.nodes.len() <= factor {
-            let own = format!("consistency_level={}", Level::One.name());
+            let own = format!("consistency_level={}", ConsistencyLevel::One.name());
             ways.extend(
                 self.nodes
                     .iter()
@@ -215,14 +217,14 @@ impl Client {
         }
         let mut poll = ReplicaVersions::default();
         // Nodes without a replica fail, and only after many attempts.
-        while poll.answers() < collection.settings().most
+        while poll.answer_count() < collection.settings().most
             && let Some((node, answer)) = asked.next().await
         {
             let version = |body: Bytes| {
-                let updated = ListedPage::parse_single_object(body.clone(), tenant)?
+                let updated = RestPage::parse_single_object(body.clone(), tenant)?
                     .times(0)
                     .updated;
-                Ok(Version { body, updated })
+                Ok(StoredObjectVersion { body, updated })
             };
             match answer.and_then(|body| body.map(version).transpose()) {
                 Ok(version) => poll.answers.push((node.to_owned(), version)),

@@ -12,7 +12,7 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
-    /// The options for the second server of a command, with these nodes. Without any, it has those of the first end if
+    /// The options for the second server of a command, with these nodes. Without any, it has those of the first one if
     /// it is the same server.
     pub fn for_second_server(&self, node_urls: &[String], is_same_server: bool) -> Replicas {
         let is_shared = node_urls.is_empty() && is_same_server;
@@ -43,19 +43,19 @@ pub(crate) enum Consistency {
 
 /// The number of replicas that the server asks for one request, of those that are up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::weaviate) enum Level {
+pub(in crate::weaviate) enum ConsistencyLevel {
     One = 1,
     Quorum = 2,
     All = 3,
 }
 
-impl Level {
+impl ConsistencyLevel {
     /// The name of the level in REST and GraphQL. gRPC uses its number.
     pub fn name(self) -> &'static str {
         match self {
-            Level::One => "ONE",
-            Level::Quorum => "QUORUM",
-            Level::All => "ALL",
+            ConsistencyLevel::One => "ONE",
+            ConsistencyLevel::Quorum => "QUORUM",
+            ConsistencyLevel::All => "ALL",
         }
     }
 }

@@ -47,12 +47,13 @@ impl Client {
         let is_due = self.allows_degraded()
             && self.degraded().is_none()
             && !self.missing.are_asked.load(Ordering::Relaxed);
-        if is_due && let Some(collection) = self.checked(name) {
+        if is_due && let Some(collection) = self.collection_if_replicas_checked(name) {
             let key = Key::last_in(tenant);
-            let request = ObjectRequest::times(name, &key);
+            let request = ObjectRequest::for_timestamps(name, &key);
             // A node in maintenance need not hold a replica.
-            if let Some(poll) = erased(self.poll(&collection, request)).await?
-                && poll.answers() < collection.settings().factor
+            if let Some(poll) =
+                erased(self.fetch_each_replica_version(&collection, request)).await?
+                && poll.answer_count() < collection.settings().factor
                 && poll
                     .failure
                     .is_some_and(|it| is_in_maintenance(it.message()))

@@ -16,7 +16,7 @@ use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::text::is_read_only;
 use crate::weaviate::replicas::object::{ReplicaVersions, is_consistency_failure};
-use crate::weaviate::replicas::options::Level;
+use crate::weaviate::replicas::options::ConsistencyLevel;
 use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The maximum number of ids in one request.
@@ -28,26 +28,28 @@ const MAX_POLLS_AFTER_REWRITE: usize = 20;
 
 /// What a job did to some objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub(crate) enum ObjectChangeKind {
     Written,
     Deleted,
 }
 
 fn replicas_agree(poll: &ReplicaVersions) -> bool {
-    poll.behind().is_none() || poll.has_equal_contents()
+    poll.outdated_node().is_none() || poll.has_equal_contents()
 }
 
 impl Client {
     /// Returns once every replica has the same version of these objects, or none has a deleted one. The keys must be
     /// sorted and of active tenants. Returns those that were written again, which changes their times. A node that is down
     /// is a transient error; if nothing shows whether one is, the client is [degraded](Client::degraded).
-    pub(crate) async fn spread(
+    pub(crate) async fn propagate_to_all_replicas(
         &self,
         name: &CollectionName,
         keys: &[Key],
-        effect: Effect,
+        effect: ObjectChangeKind,
     ) -> Result<Vec<Key>> {
-        let (Some(collection), Some(first)) = (self.checked(name), keys.first()) else {
+        let (Some(collection), Some(first)) =
+            (self.collection_if_replicas_checked(name), keys.first())
+        else {
             return Ok(Vec::new());
         };
         // A quorum has every write, and the job ends incomplete.
@@ -61,8 +63,10 @@ impl Client {
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             for some in of_tenant.chunks(MAX_IDS_PER_REQUEST) {
                 let unsure = match effect {
-                    Effect::Written => self.keys_not_proven_equal(&collection, some).await?,
-                    Effect::Deleted => some.iter().collect(),
+                    ObjectChangeKind::Written => {
+                        self.keys_not_proven_equal(&collection, some).await?
+                    }
+                    ObjectChangeKind::Deleted => some.iter().collect(),
                 };
                 let aligned: Vec<_> = unsure
                     .into_iter()
@@ -82,7 +86,7 @@ impl Client {
     /// readers, so the first failure ends it.
     pub(crate) async fn repair_disputed(&self, name: &CollectionName) {
         let Some(collection) = self
-            .checked(name)
+            .collection_if_replicas_checked(name)
             .filter(|it| !it.settings().deletes_on_conflict)
         else {
             return;
@@ -90,7 +94,12 @@ impl Client {
         let disputed = collection.block.lock().disputed.clone();
         let mut patience = MAX_POLLS_AFTER_REWRITE;
         for key in &disputed {
-            let repair = || self.fetch_at_level(Level::All, ObjectRequest::times(name, key));
+            let repair = || {
+                self.fetch_at_level(
+                    ConsistencyLevel::All,
+                    ObjectRequest::for_timestamps(name, key),
+                )
+            };
             let mut repaired = repair().await;
             // The last node may not have ended the block yet.
             while patience > 0
@@ -129,7 +138,7 @@ impl Client {
         let settings = collection.settings();
         let lists = if self.may_list_above_level_one(&collection.name) {
             vec![
-                self.stamps_of_keys(self.highest_level(), &request, keys)
+                self.update_times_of_keys(self.highest_consistency_level(), &request, keys)
                     .await?,
             ]
         } else if self.nodes.len() >= self.member_names().await?.len().max(settings.factor)
@@ -138,7 +147,7 @@ impl Client {
             let lists = self
                 .nodes
                 .iter()
-                .map(|node| node.stamps_of_keys(Level::One, &request, keys));
+                .map(|node| node.update_times_of_keys(ConsistencyLevel::One, &request, keys));
             try_join_all(lists).await?
         } else {
             Vec::new()
@@ -158,12 +167,15 @@ impl Client {
         &self,
         collection: &ReplicatedCollection,
         key: &Key,
-        effect: Effect,
+        effect: ObjectChangeKind,
     ) -> Result<Option<Key>> {
         let name = &collection.name;
         if !collection.settings().deletes_on_conflict {
             match self
-                .fetch_at_level(self.highest_level(), ObjectRequest::times(name, key))
+                .fetch_at_level(
+                    self.highest_consistency_level(),
+                    ObjectRequest::for_timestamps(name, key),
+                )
                 .await
             {
                 Ok(_) => return Ok(None),
@@ -175,11 +187,11 @@ impl Client {
             return Ok(None);
         };
         match (effect, poll.newest()) {
-            (Effect::Written, Some(newest)) if !replicas_agree(&poll) => {
+            (ObjectChangeKind::Written, Some(newest)) if !replicas_agree(&poll) => {
                 let batch = [&b"{\"objects\":["[..], &newest.body, b"]}"].concat();
-                self.store(Bytes::from(batch)).await?;
+                self.post_batch(Bytes::from(batch)).await?;
             }
-            (Effect::Deleted, Some(_)) => self.delete_object(name, key).await?,
+            (ObjectChangeKind::Deleted, Some(_)) => self.delete_object(name, key).await?,
             _ => return Ok(None),
         }
         // The reply comes as soon as a quorum has the write, so the last replica may need a moment.
@@ -189,8 +201,8 @@ impl Client {
                 .await?
                 .unwrap_or_default();
             match effect {
-                Effect::Written if replicas_agree(&poll) => return Ok(Some(key.clone())),
-                Effect::Deleted if poll.newest().is_none() => return Ok(None),
+                ObjectChangeKind::Written if replicas_agree(&poll) => return Ok(Some(key.clone())),
+                ObjectChangeKind::Deleted if poll.newest().is_none() => return Ok(None),
                 _ => {}
             }
         }
@@ -205,18 +217,18 @@ impl Client {
         collection: &ReplicatedCollection,
         key: &Key,
     ) -> Result<Option<ReplicaVersions>> {
-        let request = ObjectRequest::whole(&collection.name, key);
-        let Some(poll) = self.poll(collection, request).await? else {
+        let request = ObjectRequest::including_vectors(&collection.name, key);
+        let Some(poll) = self.fetch_each_replica_version(collection, request).await? else {
             self.note_unknown_nodes(&collection.name);
             return Ok(None);
         };
-        let answers = poll.answers();
+        let answers = poll.answer_count();
         let factor = collection.settings().factor;
         if answers == 0 && poll.failure.as_ref().is_some_and(|it| !it.is_unavailable()) {
             return Ok(None);
         }
         if answers < factor {
-            self.lacks(format!(
+            self.fail_unless_degraded_allowed(format!(
                 "only {answers} of {factor} replicas answer for object {key}"
             ))?;
         }

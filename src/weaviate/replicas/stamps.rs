@@ -18,17 +18,18 @@ use crate::weaviate::Capability;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::search_page::{Parts, SearchPage, with_id_filter};
-use crate::weaviate::replicas::options::Level;
+use crate::weaviate::read::search_page::{RequestedParts, SearchPage, with_id_filter};
+use crate::weaviate::replicas::options::ConsistencyLevel;
 use crate::weaviate::replicas::state::ReplicatedCollection;
 
 /// The update time of each listed object; `None` if the replicas disagree.
-pub(in crate::weaviate) type Stamps = BTreeMap<ObjectId, Option<i64>>;
+pub(in crate::weaviate) type UpdateTimesById = BTreeMap<ObjectId, Option<i64>>;
 
 impl Client {
     /// The level that reaches every replica that must answer.
-    pub(in crate::weaviate) fn highest_level(&self) -> Level {
-        self.degraded().map_or(Level::All, |_| Level::Quorum)
+    pub(in crate::weaviate) fn highest_consistency_level(&self) -> ConsistencyLevel {
+        self.degraded()
+            .map_or(ConsistencyLevel::All, |_| ConsistencyLevel::Quorum)
     }
 
     /// True if the repairs of a listing above level ONE do no harm.
@@ -42,10 +43,10 @@ impl Client {
     }
 
     /// The collections whose replicas must be compared object by object, each with the reason. Returns each only once.
-    pub(crate) fn take_slow_comparisons(&self) -> Vec<(CollectionName, &'static str)> {
+    pub(crate) fn take_slow_comparison_warnings(&self) -> Vec<(CollectionName, &'static str)> {
         let is_news = |it: &Arc<ReplicatedCollection>| {
             self.checks_replicas(&it.name)
-                && !self.lists_each_node()
+                && !self.has_node_urls()
                 && !self.may_list_above_level_one(&it.name)
                 && !it.is_cost_reported.swap(true, Ordering::Relaxed)
         };
@@ -67,23 +68,27 @@ impl Client {
 
     /// The ids and update times of a page at this consistency level, or those of `keys` if it is not empty. `None` if
     /// the level would do harm, or if neither gRPC nor GraphQL can list them: a REST listing has no level.
-    pub(in crate::weaviate) async fn stamps_at(
+    pub(in crate::weaviate) async fn update_times_at_level(
         &self,
-        level: Level,
+        level: ConsistencyLevel,
         request: &PageRequest<'_>,
         keys: &[Key],
-    ) -> Result<Option<Stamps>> {
+    ) -> Result<Option<UpdateTimesById>> {
         let is_alone = self
             .replicated
             .has_single_replica(request.collection, request.tenant);
-        let level = if is_alone { Level::One } else { level };
-        if level != Level::One && !self.may_list_above_level_one(request.collection) {
+        let level = if is_alone {
+            ConsistencyLevel::One
+        } else {
+            level
+        };
+        if level != ConsistencyLevel::One && !self.may_list_above_level_one(request.collection) {
             return Ok(None);
         }
-        let Some(grpc) = self.grpc_for(request.collection) else {
-            return self.stamps_over_graphql(level, request, keys).await;
+        let Some(grpc) = self.confirmed_grpc_for(request.collection) else {
+            return self.update_times_over_graphql(level, request, keys).await;
         };
-        let mut search = request.search(Parts::KeysAt(level));
+        let mut search = request.encode_grpc_search(RequestedParts::KeysAt(level));
         if !keys.is_empty() {
             search = with_id_filter(&search, keys);
         }
@@ -94,16 +99,16 @@ impl Client {
         Ok(Some(stamps.collect()))
     }
 
-    async fn stamps_over_graphql(
+    async fn update_times_over_graphql(
         &self,
-        level: Level,
+        level: ConsistencyLevel,
         request: &PageRequest<'_>,
         keys: &[Key],
-    ) -> Result<Option<Stamps>> {
+    ) -> Result<Option<UpdateTimesById>> {
         if self.count_methods.has_no_graphql.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        let body = json!({"query": graphql_stamps_query(level, request, keys)});
+        let body = json!({"query": graphql_update_times_query(level, request, keys)});
         let reply = match self.graphql(&body).await {
             Err(error) if error.is_transient() => return Err(error),
             Err(_) => return Ok(None),
@@ -115,16 +120,16 @@ impl Client {
         Ok(objects.and_then(|objects| {
             objects
                 .iter()
-                .map(|it| it.additional.stamp(level))
+                .map(|it| it.additional.id_and_agreed_update_time(level))
                 .collect()
         }))
     }
 
     /// The ids and update times of one page, from the address of each node that is up.
-    pub(in crate::weaviate) async fn stamps_of_nodes(
+    pub(in crate::weaviate) async fn update_times_per_node(
         &self,
         request: &PageRequest<'_>,
-    ) -> Result<Vec<Stamps>> {
+    ) -> Result<Vec<UpdateTimesById>> {
         let pages = self
             .nodes
             .iter()
@@ -139,24 +144,28 @@ impl Client {
         Ok(all)
     }
 
-    /// Like [`Client::stamps_at`] for chosen objects; empty if they cannot be listed, for example because one of them is
+    /// Like [`Client::update_times_at_level`] for chosen objects; empty if they cannot be listed, for example because one of them is
     /// unreadable.
-    pub(in crate::weaviate) async fn stamps_of_keys(
+    pub(in crate::weaviate) async fn update_times_of_keys(
         &self,
-        level: Level,
+        level: ConsistencyLevel,
         request: &PageRequest<'_>,
         keys: &[Key],
-    ) -> Result<Stamps> {
-        match self.stamps_at(level, request, keys).await {
+    ) -> Result<UpdateTimesById> {
+        match self.update_times_at_level(level, request, keys).await {
             Err(error) if matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge) => {
-                Ok(Stamps::new())
+                Ok(UpdateTimesById::new())
             }
             stamps => stamps.map(Option::unwrap_or_default),
         }
     }
 }
 
-fn graphql_stamps_query(level: Level, request: &PageRequest<'_>, keys: &[Key]) -> String {
+fn graphql_update_times_query(
+    level: ConsistencyLevel,
+    request: &PageRequest<'_>,
+    keys: &[Key],
+) -> String {
     let mut arguments = vec![format!(
         "limit:{},consistencyLevel:{}",
         request.limit,
@@ -210,9 +219,12 @@ struct Additional {
 }
 
 impl Additional {
-    fn stamp(&self, level: Level) -> Option<(ObjectId, Option<i64>)> {
+    fn id_and_agreed_update_time(
+        &self,
+        level: ConsistencyLevel,
+    ) -> Option<(ObjectId, Option<i64>)> {
         let updated = self.last_update_time_unix.parse().ok()?;
-        let is_agreed = level == Level::One || self.is_consistent == Some(true);
+        let is_agreed = level == ConsistencyLevel::One || self.is_consistent == Some(true);
         Some((
             ObjectId::parse(&self.id).ok()?,
             is_agreed.then_some(updated),

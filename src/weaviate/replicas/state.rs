@@ -116,12 +116,12 @@ impl ReplicatedCollection {
         *self.settings.lock()
     }
 
-    pub fn is_blocked(&self) -> bool {
+    pub fn are_writes_blocked(&self) -> bool {
         self.block.lock().is_on
     }
 
     /// Remembers an object that later pages must read by its id.
-    pub fn dispute(&self, key: &Key) {
+    pub fn record_replica_disagreement(&self, key: &Key) {
         let mut block = self.block.lock();
         if block.is_on && block.disputed.len() < MAX_DISPUTED_OBJECTS {
             block.disputed.insert(key.clone());
@@ -179,7 +179,7 @@ impl ReplicatedCollections {
         let has_added = !counts.is_empty();
         self.added.lock().insert(name.clone(), counts);
         if has_added {
-            self.learn(definition)?;
+            self.update_from_definition(definition)?;
         }
         Ok(())
     }
@@ -202,7 +202,7 @@ impl ReplicatedCollections {
     }
 
     /// Takes the settings from a definition that the server has returned.
-    pub fn learn(&self, definition: &Definition) -> Result<()> {
+    pub fn update_from_definition(&self, definition: &Definition) -> Result<()> {
         let name = definition.name()?;
         let mut settings = ReplicationSettings::of(definition)?;
         if let Some(added) = self.added.lock().get(&name) {

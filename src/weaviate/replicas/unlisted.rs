@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::replicas::state::{ReplicatedCollection, ids_within};
 
 /// The maximum number of ids that are searched during one block. Each takes about a hundred requests.
@@ -44,7 +44,7 @@ struct DryRunResults {
 impl Client {
     /// The ids in a range that some replica has and that are not among the `listed` ones. `None` if the server does not
     /// tell, or if they are too many.
-    pub(in crate::weaviate) async fn unlisted(
+    pub(in crate::weaviate) async fn find_unlisted_ids(
         &self,
         collection: &ReplicatedCollection,
         tenant: &Tenant,
@@ -69,12 +69,12 @@ impl Client {
             known,
         };
         let whole = search
-            .gap(range.start().to_u128(), range.end().to_u128())
+            .count_unknown_ids(range.start().to_u128(), range.end().to_u128())
             .await?;
         let Some(whole) = whole.filter(|gap| gap.unknown <= allowed) else {
             return Ok(None);
         };
-        let Some(new) = search.ids_in(whole).await? else {
+        let Some(new) = search.bisect_for_unknown_ids(whole).await? else {
             return Ok(None);
         };
         let key = |id: &ObjectId| Key {
@@ -97,7 +97,10 @@ struct UnlistedIdSearch<'a> {
 
 impl UnlistedIdSearch<'_> {
     /// The unknown ids; `None` if the counts contradict each other.
-    async fn ids_in(&self, whole: RangeWithUnknownIds) -> Result<Option<Vec<ObjectId>>> {
+    async fn bisect_for_unknown_ids(
+        &self,
+        whole: RangeWithUnknownIds,
+    ) -> Result<Option<Vec<ObjectId>>> {
         let mut gaps = vec![whole];
         let mut ids = Vec::new();
         loop {
@@ -124,7 +127,7 @@ impl UnlistedIdSearch<'_> {
     ) -> Result<Option<[RangeWithUnknownIds; 2]>> {
         let bit = (gap.first ^ gap.last).ilog2();
         let middle = gap.last >> bit << bit;
-        let lower = self.gap(gap.first, middle - 1).await?;
+        let lower = self.count_unknown_ids(gap.first, middle - 1).await?;
         Ok(lower.and_then(|lower| {
             let upper = RangeWithUnknownIds {
                 first: middle,
@@ -137,7 +140,11 @@ impl UnlistedIdSearch<'_> {
 
     /// Counts the unknown ids from `first` to `last`. `None` if the server refuses, or counts fewer ids than are known:
     /// its filter misses ids that were first written in upper case.
-    async fn gap(&self, first: u128, last: u128) -> Result<Option<RangeWithUnknownIds>> {
+    async fn count_unknown_ids(
+        &self,
+        first: u128,
+        last: u128,
+    ) -> Result<Option<RangeWithUnknownIds>> {
         let known = self.known.partition_point(|id| *id <= last)
             - self.known.partition_point(|id| *id < first);
         let unknown = self
@@ -166,14 +173,14 @@ impl UnlistedIdSearch<'_> {
         let matching = json!({"class": self.collection.name.as_str(), "where": filter});
         let body = json!({"dryRun": true, "output": "minimal", "match": matching});
         let tenant = self.tenant.name().map(|name| format!("&tenant={name}"));
-        let level = self.client.highest_level().name();
+        let level = self.client.highest_consistency_level().name();
         let path = format!(
             "batch/objects?consistency_level={level}{}",
             tenant.unwrap_or_default()
         );
         let sent = self
             .client
-            .send_json(Method::DELETE, &path, &body, Patience::Read)
+            .send_json(Method::DELETE, &path, &body, TimeoutKind::Read)
             .await;
         match sent.and_then(|reply| self.client.parse::<DryRun>("count ids", &reply)) {
             // Some servers stop counting at their limit.

@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 
 /// Calls `take` with the name and the raw value of each member; `null` has none. `wrong` creates the error for a
 /// value that is not an object.
-pub(in crate::weaviate) fn members(
+pub(in crate::weaviate) fn for_each_json_member(
     json: &str,
     take: impl FnMut(&str, &str) -> Result<()>,
     wrong: impl FnOnce(serde_json::Error) -> Error,

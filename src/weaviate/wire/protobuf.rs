@@ -7,18 +7,18 @@ use crate::error::{Error, Reaction, Result};
 
 /// The value of a field.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(in crate::weaviate) enum Wire<'a> {
+pub(in crate::weaviate) enum WireValue<'a> {
     Varint(u64),
     Fixed64([u8; 8]),
     Bytes(&'a [u8]),
     Fixed32([u8; 4]),
 }
 
-impl<'a> Wire<'a> {
+impl<'a> WireValue<'a> {
     /// The bytes of a length-delimited field; empty for any other field.
     pub fn bytes(self) -> &'a [u8] {
         match self {
-            Wire::Bytes(bytes) => bytes,
+            WireValue::Bytes(bytes) => bytes,
             _ => &[],
         }
     }
@@ -31,21 +31,21 @@ impl<'a> Wire<'a> {
     /// The number of a varint field; 0 for any other field.
     pub fn number(self) -> u64 {
         match self {
-            Wire::Varint(number) => number,
+            WireValue::Varint(number) => number,
             _ => 0,
         }
     }
 
     pub fn double(self) -> f64 {
         match self {
-            Wire::Fixed64(bytes) => f64::from_le_bytes(bytes),
+            WireValue::Fixed64(bytes) => f64::from_le_bytes(bytes),
             _ => 0.0,
         }
     }
 
     pub fn float(self) -> f32 {
         match self {
-            Wire::Fixed32(bytes) => f32::from_le_bytes(bytes),
+            WireValue::Fixed32(bytes) => f32::from_le_bytes(bytes),
             _ => 0.0,
         }
     }
@@ -62,11 +62,11 @@ pub(in crate::weaviate) fn malformed(why: &str) -> Error {
 
 /// The fields of a message in the order in which they were sent.
 #[derive(Clone)]
-pub(in crate::weaviate) struct Fields<'a>(&'a [u8]);
+pub(in crate::weaviate) struct ProtobufFields<'a>(&'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> ProtobufFields<'a> {
     pub fn of(message: &'a [u8]) -> Self {
-        Fields(message)
+        ProtobufFields(message)
     }
 
     #[inline]
@@ -111,26 +111,26 @@ impl<'a> Fields<'a> {
     }
 
     #[inline(always)]
-    fn field(&mut self) -> Result<(u64, Wire<'a>)> {
+    fn field(&mut self) -> Result<(u64, WireValue<'a>)> {
         let tag = self.varint()?;
         let value = match tag & 7 {
-            0 => Wire::Varint(self.varint()?),
-            1 => Wire::Fixed64(self.array()?),
+            0 => WireValue::Varint(self.varint()?),
+            1 => WireValue::Fixed64(self.array()?),
             2 => {
                 let length = self.varint()?;
                 let length =
                     usize::try_from(length).map_err(|_| malformed("a length is invalid"))?;
-                Wire::Bytes(self.take(length)?)
+                WireValue::Bytes(self.take(length)?)
             }
-            5 => Wire::Fixed32(self.array()?),
+            5 => WireValue::Fixed32(self.array()?),
             _ => return Err(malformed("a field has an unknown wire type")),
         };
         Ok((tag >> 3, value))
     }
 }
 
-impl<'a> Iterator for Fields<'a> {
-    type Item = Result<(u64, Wire<'a>)>;
+impl<'a> Iterator for ProtobufFields<'a> {
+    type Item = Result<(u64, WireValue<'a>)>;
 
     /// Returns no more fields after an error.
     #[inline(always)]
@@ -148,7 +148,7 @@ impl<'a> Iterator for Fields<'a> {
 
 /// The numbers in a packed repeated field of varints.
 pub(in crate::weaviate) fn packed_varints(bytes: &[u8]) -> impl Iterator<Item = Result<u64>> {
-    let mut rest = Fields(bytes);
+    let mut rest = ProtobufFields(bytes);
     std::iter::from_fn(move || {
         if rest.0.is_empty() {
             return None;
@@ -162,7 +162,7 @@ pub(in crate::weaviate) fn packed_varints(bytes: &[u8]) -> impl Iterator<Item = 
 }
 
 /// Adds fields to a message. proto3 omits default values, but these functions always write them.
-pub(in crate::weaviate) trait AddFields {
+pub(in crate::weaviate) trait WriteProtobufFields {
     fn varint(&mut self, number: u64);
     fn tag(&mut self, field: u32, wire_type: u32);
     fn add_bool(&mut self, field: u32, value: bool);
@@ -175,7 +175,7 @@ pub(in crate::weaviate) trait AddFields {
     fn add_message<T>(&mut self, field: u32, fill: impl FnOnce(&mut Vec<u8>) -> T) -> T;
 }
 
-impl AddFields for Vec<u8> {
+impl WriteProtobufFields for Vec<u8> {
     fn varint(&mut self, mut number: u64) {
         while number >= 0x80 {
             self.push(number as u8 | 0x80);
@@ -247,13 +247,13 @@ mod tests {
             inner.add_double(3, -0.0);
         });
         message.add_bool(4, true);
-        let fields: Vec<_> = Fields::of(&message).map(Result::unwrap).collect();
-        assert_eq!(fields[0], (1, Wire::Varint(300)));
-        assert_eq!((fields[1].0, fields[2]), (16, (4, Wire::Varint(1))));
-        let inner: Vec<_> = Fields::of(fields[1].1.bytes())
+        let fields: Vec<_> = ProtobufFields::of(&message).map(Result::unwrap).collect();
+        assert_eq!(fields[0], (1, WireValue::Varint(300)));
+        assert_eq!((fields[1].0, fields[2]), (16, (4, WireValue::Varint(1))));
+        let inner: Vec<_> = ProtobufFields::of(fields[1].1.bytes())
             .map(Result::unwrap)
             .collect();
-        assert_eq!(inner[0], (2, Wire::Bytes(&[7; 200])));
+        assert_eq!(inner[0], (2, WireValue::Bytes(&[7; 200])));
         assert_eq!(inner[1].1.double().to_bits(), (-0.0f64).to_bits());
     }
 
@@ -302,7 +302,7 @@ mod tests {
             &[0x09, 1, 2],
             &[0x0d, 1],
         ] {
-            let fields: Vec<_> = Fields::of(bytes).collect();
+            let fields: Vec<_> = ProtobufFields::of(bytes).collect();
             assert!(fields.last().unwrap().is_err(), "{bytes:?}");
             assert!(fields.len() <= 2);
         }

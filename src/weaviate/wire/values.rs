@@ -6,7 +6,7 @@ use memchr::memmem::Finder;
 
 use crate::error::Result;
 use crate::model::{DEPTH_LIMIT, TOO_DEEP, write_json_string};
-use crate::weaviate::wire::protobuf::{Fields, Wire, malformed, packed_varints};
+use crate::weaviate::wire::protobuf::{ProtobufFields, WireValue, malformed, packed_varints};
 
 /// The fields of the message Value.
 mod field {
@@ -59,13 +59,13 @@ pub(in crate::weaviate) fn each_field<'a>(
     properties: &'a [u8],
     mut take: impl FnMut(&'a str, &'a [u8]) -> Result<()>,
 ) -> Result<()> {
-    for entry in Fields::of(properties) {
-        let (1, Wire::Bytes(entry)) = entry? else {
+    for entry in ProtobufFields::of(properties) {
+        let (1, WireValue::Bytes(entry)) = entry? else {
             continue;
         };
         let mut name = "";
         let mut value = &[][..];
-        for part in Fields::of(entry) {
+        for part in ProtobufFields::of(entry) {
             match part? {
                 (1, part) => name = part.text()?,
                 (2, part) => value = part.bytes(),
@@ -79,7 +79,7 @@ pub(in crate::weaviate) fn each_field<'a>(
 
 /// True if the value contains an `int` that may not be exact.
 pub(in crate::weaviate) fn has_possibly_inexact_int(value: &[u8]) -> Result<bool> {
-    for kind in Fields::of(value) {
+    for kind in ProtobufFields::of(value) {
         let is_doubtful = match kind? {
             (field::INT, int) => POSSIBLY_INEXACT_INTS.contains(&(int.number() as i64)),
             (field::LIST, list) => has_possibly_inexact_list(list.bytes())?,
@@ -93,7 +93,7 @@ pub(in crate::weaviate) fn has_possibly_inexact_int(value: &[u8]) -> Result<bool
 }
 
 fn has_possibly_inexact_list(value: &[u8]) -> Result<bool> {
-    for kind in Fields::of(value) {
+    for kind in ProtobufFields::of(value) {
         if let (list::INTS, ints) = kind? {
             return Ok(eight_byte_chunks(packed_number_bytes(ints.bytes())?)?
                 .any(|bytes| POSSIBLY_INEXACT_INTS.contains(&i64::from_le_bytes(bytes))));
@@ -110,10 +110,10 @@ pub(in crate::weaviate) fn may_be_too_deep(properties: &[u8]) -> bool {
     memchr::memchr_iter(VALUE_TAG, properties).count() >= DEPTH_LIMIT / 2
 }
 
-/// True if the value has [`DEPTH_LIMIT`] levels or more. Only objects are checked, without recursion.
+/// True if the value has [`DEPTH_LIMIT`] levels or more. Follows objects and object lists, without recursion.
 pub(in crate::weaviate) fn is_too_deep(value: &[u8]) -> Result<bool> {
-    let is_nested = |kind: &(u64, Wire<'_>)| matches!(kind.0, field::OBJECT | field::LIST);
-    if !Fields::of(value)
+    let is_nested = |kind: &(u64, WireValue<'_>)| matches!(kind.0, field::OBJECT | field::LIST);
+    if !ProtobufFields::of(value)
         .last()
         .transpose()?
         .is_some_and(|kind| is_nested(&kind))
@@ -125,7 +125,7 @@ pub(in crate::weaviate) fn is_too_deep(value: &[u8]) -> Result<bool> {
         if depth >= DEPTH_LIMIT {
             return Ok(true);
         }
-        match Fields::of(value).last().transpose()? {
+        match ProtobufFields::of(value).last().transpose()? {
             Some((field::OBJECT, object)) => {
                 each_field(object.bytes(), |_, value| {
                     left.push((value, depth + 1));
@@ -133,11 +133,12 @@ pub(in crate::weaviate) fn is_too_deep(value: &[u8]) -> Result<bool> {
                 })?;
             }
             Some((field::LIST, list)) => {
-                let Some((list::OBJECTS, objects)) = Fields::of(list.bytes()).last().transpose()?
+                let Some((list::OBJECTS, objects)) =
+                    ProtobufFields::of(list.bytes()).last().transpose()?
                 else {
                     continue;
                 };
-                for object in Fields::of(objects.bytes()) {
+                for object in ProtobufFields::of(objects.bytes()) {
                     each_field(object?.1.bytes(), |_, value| {
                         left.push((value, depth + 2));
                         Ok(())
@@ -161,7 +162,7 @@ fn write_value_at(value: &[u8], json: &mut String, depth: usize) -> Result<bool>
         return Err(malformed(&format!("a value {TOO_DEEP}")));
     }
     // The value is a oneof, so the last field counts.
-    let Some(kind) = Fields::of(value).last() else {
+    let Some(kind) = ProtobufFields::of(value).last() else {
         return Ok(false);
     };
     match kind? {
@@ -195,7 +196,7 @@ fn write_int(int: i64, json: &mut String) {
 
 fn write_list(value: &[u8], json: &mut String, depth: usize) -> Result<()> {
     json.push('[');
-    if let Some(kind) = Fields::of(value).last() {
+    if let Some(kind) = ProtobufFields::of(value).last() {
         let (kind, values) = kind?;
         write_elements(kind, values.bytes(), json, depth)?;
     }
@@ -219,13 +220,13 @@ fn write_elements(kind: u64, values: &[u8], json: &mut String, depth: usize) -> 
         }
         list::BOOLS => write_bools(values, json)?,
         list::TEXTS | list::DATES | list::UUIDS => {
-            for text in Fields::of(values) {
+            for text in ProtobufFields::of(values) {
                 push_comma_unless_first(json);
                 write_json_string(text?.1.text()?, json);
             }
         }
         list::OBJECTS => {
-            for object in Fields::of(values) {
+            for object in ProtobufFields::of(values) {
                 push_comma_unless_first(json);
                 write_object(object?.1.bytes(), json, depth + 1)?;
             }
@@ -243,9 +244,9 @@ fn push_comma_unless_first(json: &mut String) {
 }
 
 fn write_bools(values: &[u8], json: &mut String) -> Result<()> {
-    for field in Fields::of(values) {
+    for field in ProtobufFields::of(values) {
         match field?.1 {
-            Wire::Bytes(packed) => {
+            WireValue::Bytes(packed) => {
                 for is in packed_varints(packed) {
                     push_comma_unless_first(json);
                     json.push_str(if is? != 0 { "true" } else { "false" });
@@ -286,7 +287,7 @@ fn write_object(properties: &[u8], json: &mut String, depth: usize) -> Result<()
 fn write_geo(geo: &[u8], json: &mut String) -> Result<()> {
     let mut longitude = 0.0;
     let mut latitude = 0.0;
-    for field in Fields::of(geo) {
+    for field in ProtobufFields::of(geo) {
         match field? {
             (1, value) => longitude = value.float(),
             (2, value) => latitude = value.float(),
@@ -309,7 +310,7 @@ fn write_geo(geo: &[u8], json: &mut String) -> Result<()> {
 fn write_phone(phone: &[u8], json: &mut String) -> Result<()> {
     let mut country = "";
     let mut input = "";
-    for field in Fields::of(phone) {
+    for field in ProtobufFields::of(phone) {
         match field? {
             (2, value) => country = value.text()?,
             (3, value) => input = value.text()?,
@@ -326,7 +327,7 @@ fn write_phone(phone: &[u8], json: &mut String) -> Result<()> {
 
 /// The bytes in NumberValues or IntValues.
 fn packed_number_bytes(values: &[u8]) -> Result<&[u8]> {
-    match Fields::of(values).last() {
+    match ProtobufFields::of(values).last() {
         Some(field) => Ok(field?.1.bytes()),
         None => Ok(&[]),
     }

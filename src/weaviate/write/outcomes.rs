@@ -7,12 +7,12 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Key;
 use crate::pipe::server_time;
 use crate::weaviate::checks::unloaded::UnloadedPart;
-use crate::weaviate::http::text::clean;
-use crate::weaviate::wire::protobuf::{Fields, Wire, malformed};
+use crate::weaviate::http::text::sanitize_and_truncate;
+use crate::weaviate::wire::protobuf::{ProtobufFields, WireValue, malformed};
 
 /// The server's result for an object.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::weaviate) enum Outcome {
+pub(in crate::weaviate) enum ObjectWriteOutcome {
     Accepted,
     Rejected(String),
     /// Not stored for a transient reason. Other objects of the batch may be stored.
@@ -129,11 +129,11 @@ fn http_status_in_text(text: &str) -> Option<u16> {
 }
 
 /// The transient error for a batch with objects that must be sent again later.
-pub(in crate::weaviate) fn error_if_postponed(outcomes: &[Outcome]) -> Option<Error> {
+pub(in crate::weaviate) fn error_if_postponed(outcomes: &[ObjectWriteOutcome]) -> Option<Error> {
     let reasons: Vec<&String> = outcomes
         .iter()
         .filter_map(|outcome| match outcome {
-            Outcome::Postponed(reason) => Some(reason),
+            ObjectWriteOutcome::Postponed(reason) => Some(reason),
             _ => None,
         })
         .collect();
@@ -149,10 +149,12 @@ pub(in crate::weaviate) fn error_if_postponed(outcomes: &[Outcome]) -> Option<Er
 const MODULE_PANIC_TEXT: &str = "panic occurred";
 
 /// Why the whole batch failed although the reply lists single objects. One of them may be the cause.
-pub(in crate::weaviate) fn whole_batch_failure(outcomes: &[Outcome]) -> Option<&str> {
-    let is_collateral = |outcome: &Outcome| matches!(outcome, Outcome::Rejected(reason) if reason.contains(MODULE_PANIC_TEXT));
+pub(in crate::weaviate) fn whole_batch_failure(outcomes: &[ObjectWriteOutcome]) -> Option<&str> {
+    let is_collateral = |outcome: &ObjectWriteOutcome| matches!(outcome, ObjectWriteOutcome::Rejected(reason) if reason.contains(MODULE_PANIC_TEXT));
     match outcomes {
-        [Outcome::Rejected(reason), _, ..] if outcomes.iter().all(is_collateral) => Some(reason),
+        [ObjectWriteOutcome::Rejected(reason), _, ..] if outcomes.iter().all(is_collateral) => {
+            Some(reason)
+        }
         _ => None,
     }
 }
@@ -161,11 +163,11 @@ pub(in crate::weaviate) fn whole_batch_failure(outcomes: &[Outcome]) -> Option<&
 pub(in crate::weaviate) fn outcomes_from_rest_reply<'a>(
     reply: &[u8],
     keys: impl ExactSizeIterator<Item = &'a Key>,
-) -> Result<Vec<Outcome>> {
+) -> Result<Vec<ObjectWriteOutcome>> {
     let unreadable = |why: &str| {
         Error::transient(format!(
             "the server's reply to a batch cannot be read: {}",
-            clean(why)
+            sanitize_and_truncate(why)
         ))
         .with_reaction(Reaction::Suspect)
     };
@@ -195,7 +197,9 @@ pub(in crate::weaviate) fn outcomes_from_rest_reply<'a>(
 }
 
 /// Evaluates the REST result for an object or a reference.
-pub(in crate::weaviate) fn outcome_from_rest_result(result: &StoredResult) -> Result<Outcome> {
+pub(in crate::weaviate) fn outcome_from_rest_result(
+    result: &StoredResult,
+) -> Result<ObjectWriteOutcome> {
     let messages: Vec<&str> = result
         .errors
         .iter()
@@ -203,7 +207,7 @@ pub(in crate::weaviate) fn outcome_from_rest_result(result: &StoredResult) -> Re
         .map(|error| error.message.as_str())
         .collect();
     if result.status == "SUCCESS" && messages.is_empty() {
-        return Ok(Outcome::Accepted);
+        return Ok(ObjectWriteOutcome::Accepted);
     }
     rejection_or_transient_error(if messages.is_empty() {
         format!("status {}", result.status)
@@ -221,19 +225,19 @@ pub(in crate::weaviate) fn is_temporary(reason: &str) -> bool {
 }
 
 /// A rejection, or a transient error if the reason may disappear.
-fn rejection_or_transient_error(reason: String) -> Result<Outcome> {
+fn rejection_or_transient_error(reason: String) -> Result<ObjectWriteOutcome> {
     if let Some(error) = missing_module_key_error(&reason) {
         return Err(error);
     }
     if is_module_busy(&reason) {
-        return Ok(Outcome::Postponed(reason));
+        return Ok(ObjectWriteOutcome::Postponed(reason));
     }
     if reason.contains("objects count limit of") {
         // The server refuses a request as a whole only if all its objects have met the limit.
         return Err(Error::new(Kind::TargetRefused, reason).with_reaction(Reaction::Split));
     }
     if !is_temporary(&reason) {
-        return Ok(Outcome::Rejected(reason));
+        return Ok(ObjectWriteOutcome::Rejected(reason));
     }
     let message = format!("the server cannot store objects now: {reason}");
     Err(if reason.contains("deadline exceeded") {
@@ -247,14 +251,14 @@ fn rejection_or_transient_error(reason: String) -> Result<Outcome> {
 pub(in crate::weaviate) fn outcomes_from_grpc_reply(
     reply: &[u8],
     count: usize,
-) -> Result<Vec<Outcome>> {
-    let mut outcomes = vec![Outcome::Accepted; count];
-    for field in Fields::of(reply) {
+) -> Result<Vec<ObjectWriteOutcome>> {
+    let mut outcomes = vec![ObjectWriteOutcome::Accepted; count];
+    for field in ProtobufFields::of(reply) {
         let field = field?;
-        if let (1, Wire::Fixed32(seconds)) = field {
+        if let (1, WireValue::Fixed32(seconds)) = field {
             server_time::add(f32::from_le_bytes(seconds));
         }
-        if let (2, Wire::Bytes(failure)) = field {
+        if let (2, WireValue::Bytes(failure)) = field {
             let (index, reason) = read_failure(failure)?;
             *outcomes
                 .get_mut(index)
@@ -268,13 +272,13 @@ pub(in crate::weaviate) fn outcomes_from_grpc_reply(
 fn read_failure(failure: &[u8]) -> Result<(usize, String)> {
     let mut index = 0;
     let mut reason = String::new();
-    for field in Fields::of(failure) {
+    for field in ProtobufFields::of(failure) {
         match field? {
             (1, value) => {
                 index = usize::try_from(value.number())
                     .map_err(|_| malformed("an index is too large"))?;
             }
-            (2, value) => reason = clean(value.text()?),
+            (2, value) => reason = sanitize_and_truncate(value.text()?),
             _ => {}
         }
     }
@@ -285,7 +289,7 @@ fn read_failure(failure: &[u8]) -> Result<(usize, String)> {
 mod tests {
     use super::*;
     use crate::model::ObjectId;
-    use crate::weaviate::wire::protobuf::AddFields;
+    use crate::weaviate::wire::protobuf::WriteProtobufFields;
 
     fn failures(list: &[(u64, &str)]) -> Vec<u8> {
         let mut reply = Vec::new();
@@ -302,21 +306,25 @@ mod tests {
     fn grpc_lists_only_failures() {
         let outcomes =
             outcomes_from_grpc_reply(&failures(&[(2, "bad date"), (0, "bad uuid")]), 3).unwrap();
-        let bad = |reason: &str| Outcome::Rejected(reason.to_owned());
+        let bad = |reason: &str| ObjectWriteOutcome::Rejected(reason.to_owned());
         assert_eq!(
             outcomes,
-            [bad("bad uuid"), Outcome::Accepted, bad("bad date")]
+            [
+                bad("bad uuid"),
+                ObjectWriteOutcome::Accepted,
+                bad("bad date")
+            ]
         );
         assert_eq!(
             outcomes_from_grpc_reply(&[], 1).unwrap(),
-            [Outcome::Accepted]
+            [ObjectWriteOutcome::Accepted]
         );
     }
 
     #[test]
     fn a_batch_whose_objects_all_failed_by_a_panic_failed_as_a_whole() {
-        let panic = || Outcome::Rejected("panic occurred: nil".to_owned());
-        let other = || Outcome::Rejected("no such prop".to_owned());
+        let panic = || ObjectWriteOutcome::Rejected("panic occurred: nil".to_owned());
+        let other = || ObjectWriteOutcome::Rejected("no such prop".to_owned());
         assert_eq!(
             whole_batch_failure(&[panic(), panic()]),
             Some("panic occurred: nil")
@@ -324,7 +332,7 @@ mod tests {
         for apart in [
             vec![],
             vec![panic()],
-            vec![panic(), Outcome::Accepted],
+            vec![panic(), ObjectWriteOutcome::Accepted],
             vec![other(), other()],
         ] {
             assert_eq!(whole_batch_failure(&apart), None, "{apart:?}");
@@ -370,7 +378,7 @@ mod tests {
             server_time::measure(async { outcomes_from_grpc_reply(&reply, 1).unwrap() }).await;
         assert_eq!(
             (outcomes, time.unwrap().as_secs()),
-            (vec![Outcome::Accepted], 2)
+            (vec![ObjectWriteOutcome::Accepted], 2)
         );
     }
 }

@@ -10,9 +10,9 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Key, TOO_DEEP, Times, is_too_deep};
 use crate::pipe::{Buffer, Buffers, Vector, Visit};
 
-use crate::weaviate::api::properties::{PropertyRules, Spelling};
-use crate::weaviate::write::request::grpc::GrpcObject;
-use crate::weaviate::write::request::rest::RestObject;
+use crate::weaviate::api::properties::{PropertyRules, ValueToWrite};
+use crate::weaviate::write::request::grpc::GrpcObjectEncoder;
+use crate::weaviate::write::request::rest::RestObjectEncoder;
 
 mod grpc;
 mod requirements;
@@ -54,7 +54,7 @@ impl Protocol {
 const TYPICAL_PAGE_BYTES: usize = 2 << 20;
 
 /// Consecutive encoded objects.
-pub(in crate::weaviate) struct Request {
+pub(in crate::weaviate) struct EncodedBatchRequest {
     protocol: Protocol,
     /// The start of the request and the objects written so far.
     text: Buffer,
@@ -63,11 +63,11 @@ pub(in crate::weaviate) struct Request {
     objects: Vec<(Key, Range<usize>)>,
 }
 
-impl Request {
+impl EncodedBatchRequest {
     pub fn new(protocol: Protocol, buffers: &Buffers) -> Self {
         let mut text = buffers.take(TYPICAL_PAGE_BYTES);
         text.extend_from_slice(protocol.opening());
-        Request {
+        EncodedBatchRequest {
             protocol,
             text,
             whole: None,
@@ -100,8 +100,8 @@ impl Request {
     }
 
     /// The request for a part of the batch. The complete batch is returned without copying.
-    pub fn part(&mut self, range: &Range<usize>) -> Bytes {
-        let whole = self.whole();
+    pub fn body_for_range(&mut self, range: &Range<usize>) -> Bytes {
+        let whole = self.finish_body();
         if *range == (0..self.objects.len()) {
             return whole;
         }
@@ -119,7 +119,7 @@ impl Request {
     }
 
     /// Completes the request and returns it.
-    pub fn whole(&mut self) -> Bytes {
+    pub fn finish_body(&mut self) -> Bytes {
         let text = &mut self.text;
         let closing = self.protocol.closing();
         self.whole
@@ -132,7 +132,7 @@ impl Request {
 }
 
 /// Encodes one object in one format. Properties and vectors may come in any order.
-pub(in crate::weaviate) trait WriteObject {
+pub(in crate::weaviate) trait EncodeObject {
     fn begin(&mut self, collection: &CollectionName, key: &Key) -> Result<()>;
     fn property(&mut self, name: &str, json: &str) -> Result<()>;
     /// Adds a vector to the object. Returns a reason if the format does not support the vector.
@@ -147,8 +147,8 @@ pub(in crate::weaviate) struct RequestWriter<'a> {
     rules: (&'a PropertyRules, &'a Requirements),
     /// The names of the object's vectors, as far as they matter.
     vectors: Vec<String>,
-    request: &'a mut Request,
-    object: Box<dyn WriteObject>,
+    request: &'a mut EncodedBatchRequest,
+    object: Box<dyn EncodeObject>,
     key: Option<Key>,
     refusal: Option<String>,
     /// For each object, why it cannot be sent; `None` if it can.
@@ -157,7 +157,7 @@ pub(in crate::weaviate) struct RequestWriter<'a> {
 
 impl<'a> RequestWriter<'a> {
     pub fn new(
-        request: &'a mut Request,
+        request: &'a mut EncodedBatchRequest,
         collection: &'a CollectionName,
         rules: (&'a PropertyRules, &'a Requirements),
     ) -> Self {
@@ -166,8 +166,8 @@ impl<'a> RequestWriter<'a> {
             rules,
             vectors: Vec::new(),
             object: match request.protocol {
-                Protocol::Rest => Box::new(RestObject::default()),
-                Protocol::Grpc => Box::new(GrpcObject::default()),
+                Protocol::Rest => Box::new(RestObjectEncoder::default()),
+                Protocol::Grpc => Box::new(GrpcObjectEncoder::default()),
             },
             request,
             key: None,
@@ -176,7 +176,7 @@ impl<'a> RequestWriter<'a> {
         }
     }
 
-    fn write(&mut self, name: &str, json: &str) -> Result<()> {
+    fn encode_property(&mut self, name: &str, json: &str) -> Result<()> {
         if is_too_deep(json) {
             return Err(Error::new(
                 Kind::Failed,
@@ -184,9 +184,9 @@ impl<'a> RequestWriter<'a> {
             ));
         }
         match self.rules.0.normalize_value(name, json)? {
-            Spelling::AsRead => self.object.property(name, json),
-            Spelling::Other(json) => self.object.property(name, &json),
-            Spelling::Omit => Ok(()),
+            ValueToWrite::AsRead => self.object.property(name, json),
+            ValueToWrite::Other(json) => self.object.property(name, &json),
+            ValueToWrite::Omit => Ok(()),
         }
     }
 }
@@ -209,7 +209,7 @@ impl Visit for RequestWriter<'_> {
             self.refusal = Some(why);
             return Ok(());
         }
-        if let Err(why) = self.write(name, json) {
+        if let Err(why) = self.encode_property(name, json) {
             self.refusal = Some(match std::error::Error::source(&why) {
                 Some(cause) => format!("{why}: {cause}"),
                 None => why.to_string(),
@@ -242,7 +242,7 @@ impl Visit for RequestWriter<'_> {
             .key
             .take()
             .ok_or_else(|| Error::new(Kind::Failed, "an object ended without a start"))?;
-        let Request {
+        let EncodedBatchRequest {
             protocol,
             text,
             objects,

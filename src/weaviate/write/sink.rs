@@ -29,18 +29,18 @@ use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::api::properties::PropertyRules;
 use crate::weaviate::grpc::Method;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::index::mender::Mender;
-use crate::weaviate::references::Renaming;
-use crate::weaviate::wire::protobuf::AddFields;
+use crate::weaviate::index::reindexer::Reindexer;
+use crate::weaviate::references::ReferenceRenamer;
+use crate::weaviate::wire::protobuf::WriteProtobufFields;
 use crate::weaviate::write::outcomes::{
-    Outcome, error_if_postponed, outcomes_from_grpc_reply, outcomes_from_rest_reply,
+    ObjectWriteOutcome, error_if_postponed, outcomes_from_grpc_reply, outcomes_from_rest_reply,
     whole_batch_failure,
 };
-use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
-use batch::{MAX_FAILED_DISPLACEMENTS, SelectionFilter, outcome_of_batch};
-use first::FirstBatch;
-use grpc_probe::GrpcTarget;
-use repeat::Repeats;
+use crate::weaviate::write::request::{EncodedBatchRequest, Protocol, RequestWriter, Requirements};
+use batch::{MAX_FAILED_REINDEX_ATTEMPTS, SelectionFilter, outcome_of_batch};
+use first::FirstBatchGate;
+use grpc_probe::GrpcProbeResult;
+use repeat::ReindexOnRetry;
 
 pub use batch::Batch;
 
@@ -60,7 +60,7 @@ pub struct CollectionSink {
     identity: Arc<dyn Recognise>,
     /// The number of objects that the server accepted so far.
     accepted: AtomicU64,
-    grpc_target: tokio::sync::Mutex<GrpcTarget>,
+    grpc_target: tokio::sync::Mutex<GrpcProbeResult>,
     /// True once this sink has overwritten a witness (an object by which the job recognises the collection) in a
     /// request of its own.
     has_renewed_witness: tokio::sync::Mutex<bool>,
@@ -71,13 +71,13 @@ pub struct CollectionSink {
     /// The maximum bytes of a request in each [`Protocol`], learned from refusals.
     size_limits: [AtomicUsize; 2],
     /// The state of the first batch of the job.
-    first: FirstBatch,
+    first: FirstBatchGate,
     /// True if objects expire. gRPC does not return expired ones.
     has_ttl: bool,
     /// How writes with an unknown outcome are repeated. `None` outside of a job, where nothing could record a nudge.
-    repeats: Option<Repeats>,
+    repeats: Option<ReindexOnRetry>,
     /// Set if objects are sent with their references, which needs REST.
-    renaming: Option<Renaming>,
+    renaming: Option<ReferenceRenamer>,
 }
 
 impl CollectionSink {
@@ -96,13 +96,13 @@ impl CollectionSink {
             client,
             identity,
             accepted: AtomicU64::new(0),
-            grpc_target: tokio::sync::Mutex::new(GrpcTarget::Unknown),
+            grpc_target: tokio::sync::Mutex::new(GrpcProbeResult::Unknown),
             has_renewed_witness: tokio::sync::Mutex::default(),
             buffers: Buffers::default(),
             portion: Mutex::default(),
             pace: Mutex::default(),
             size_limits: [usize::MAX; 2].map(AtomicUsize::new),
-            first: FirstBatch::over(),
+            first: FirstBatchGate::already_open(),
             repeats: None,
             renaming: None,
         })
@@ -112,22 +112,25 @@ impl CollectionSink {
     /// not match the definition, nothing more is sent.
     pub fn beginning_with(self, objects: u64) -> Self {
         CollectionSink {
-            first: FirstBatch::of(objects),
+            first: FirstBatchGate::closed_for_new_job(objects),
             ..self
         }
     }
 
     /// Repeats writes with an unknown outcome in such a way that their objects are indexed. With `may_delete`, an
     /// object may be absent for a moment.
-    pub(crate) fn mending_with(self, mender: Arc<Mender>, may_delete: bool) -> Self {
+    pub(crate) fn with_reindexer(self, reindexer: Arc<Reindexer>, may_delete: bool) -> Self {
         CollectionSink {
-            repeats: Some(Repeats { mender, may_delete }),
+            repeats: Some(ReindexOnRetry {
+                reindexer,
+                may_delete,
+            }),
             ..self
         }
     }
 
     /// Sends objects together with their references. The server refuses an object that refers to a missing one.
-    pub(crate) fn with_references(mut self, renaming: Renaming) -> Self {
+    pub(crate) fn with_references(mut self, renaming: ReferenceRenamer) -> Self {
         self.rules.keep_references();
         let renaming = Some(renaming);
         CollectionSink { renaming, ..self }
@@ -154,11 +157,11 @@ impl CollectionSink {
         self.counts_tenants
     }
 
-    fn portion(&self) -> MutexGuard<'_, Portion> {
+    fn lock_request_size_limit(&self) -> MutexGuard<'_, Portion> {
         self.portion.lock()
     }
 
-    async fn settle(&self, batch: &mut Batch) -> Result<()> {
+    async fn send_splitting_on_failure(&self, batch: &mut Batch) -> Result<()> {
         let mut suspects = Vec::new();
         // A stack of ranges, so that finished objects stay finished if the attempt is interrupted.
         let mut ranges = batch.unsettled_ranges();
@@ -180,7 +183,8 @@ impl CollectionSink {
                     ranges = batch.unsettled_ranges();
                     continue;
                 }
-                self.portion().went_well(range.len(), began.elapsed());
+                self.lock_request_size_limit()
+                    .went_well(range.len(), began.elapsed());
                 self.pace.lock().carried(bytes, began.elapsed());
                 batch.time_outs.clear();
                 continue;
@@ -191,12 +195,13 @@ impl CollectionSink {
                 error.is_transient() && self.pace.lock().failed(bytes, began.elapsed())
             };
             if shrinks && range.len() > 1 {
-                batch.displacements = MAX_FAILED_DISPLACEMENTS;
+                batch.displacements = MAX_FAILED_REINDEX_ATTEMPTS;
             }
             if error.is_time_out() && batch.time_outs.count() {
-                self.portion().halve(range.len(), began.elapsed());
+                self.lock_request_size_limit()
+                    .halve(range.len(), began.elapsed());
                 if range.len() > 1 {
-                    batch.displacements = MAX_FAILED_DISPLACEMENTS;
+                    batch.displacements = MAX_FAILED_REINDEX_ATTEMPTS;
                 }
             }
             if error.reaction() == Reaction::TooLarge {
@@ -212,7 +217,7 @@ impl CollectionSink {
             match error.reaction() {
                 Reaction::Split | Reaction::TooLarge if range.len() == 1 => {
                     batch.settled[range.start] =
-                        Some(Outcome::Rejected(error.message().to_owned()));
+                        Some(ObjectWriteOutcome::Rejected(error.message().to_owned()));
                 }
                 Reaction::Suspect if is_suspicious && range.len() == 1 => {
                     suspects.push((range.start, error))
@@ -222,7 +227,7 @@ impl CollectionSink {
                 _ => return Err(error),
             }
         }
-        self.judge_failing_objects(batch, suspects).await
+        self.reject_objects_causing_failure(batch, suspects).await
     }
 
     /// The start of a range, as large as a request may be. The rest is pushed back to `ranges`.
@@ -240,7 +245,10 @@ impl CollectionSink {
         let mut pace = self.pace.lock();
         pace.probe_before(bytes);
         let timely = range.len().div_ceil(bytes.div_ceil(pace.most()).max(1));
-        let end = range.start + timely.min(self.portion().most()).min(watched);
+        let end = range.start
+            + timely
+                .min(self.lock_request_size_limit().most())
+                .min(watched);
         if end < range.end {
             ranges.push(end..range.end);
         }
@@ -249,7 +257,7 @@ impl CollectionSink {
 
     /// Decides about failing objects. An object is the cause only if the server accepts another one after its
     /// failure; otherwise the server is.
-    async fn judge_failing_objects(
+    async fn reject_objects_causing_failure(
         &self,
         batch: &mut Batch,
         suspects: Vec<(usize, Error)>,
@@ -257,7 +265,7 @@ impl CollectionSink {
         for (index, error) in suspects {
             let message = error.message().to_owned();
             if self.object_causes_failure(batch, index, error).await? {
-                batch.settled[index] = Some(Outcome::Rejected(message));
+                batch.settled[index] = Some(ObjectWriteOutcome::Rejected(message));
             }
         }
         Ok(())
@@ -272,7 +280,7 @@ impl CollectionSink {
         index: usize,
         failure: Error,
     ) -> Result<bool> {
-        let has_witness = batch.settled.contains(&Some(Outcome::Accepted));
+        let has_witness = batch.settled.contains(&Some(ObjectWriteOutcome::Accepted));
         for _ in 0..if has_witness {
             FAILURES_BEFORE_REJECTION
         } else {
@@ -297,7 +305,8 @@ impl CollectionSink {
     /// True if the server still accepts other objects. Stores an object again that was accepted a moment ago. If the
     /// batch has none, progress of other lanes between two failures is used instead.
     async fn is_server_working(&self, batch: &mut Batch) -> bool {
-        let taken = |outcome: &Option<Outcome>| *outcome == Some(Outcome::Accepted);
+        let taken =
+            |outcome: &Option<ObjectWriteOutcome>| *outcome == Some(ObjectWriteOutcome::Accepted);
         if let Some(index) = batch.settled.iter().position(taken) {
             return matches!(batch.skip_changed(index..index + 1).await, Ok(false))
                 && self.send(batch, index..index + 1).await.is_ok();
@@ -308,23 +317,34 @@ impl CollectionSink {
     }
 
     /// Sends one request. The server answers only when every replica has applied it.
-    async fn store(&self, request: &mut Request, range: &Range<usize>) -> Result<Vec<Outcome>> {
-        let outcomes = self.call(request, range).await;
+    async fn store(
+        &self,
+        request: &mut EncodedBatchRequest,
+        range: &Range<usize>,
+    ) -> Result<Vec<ObjectWriteOutcome>> {
+        let outcomes = self.send_over_rest_or_grpc(request, range).await;
         let may_have_stored = match &outcomes {
-            Ok(outcomes) => outcomes.contains(&Outcome::Accepted),
+            Ok(outcomes) => outcomes.contains(&ObjectWriteOutcome::Accepted),
             Err(error) => error.is_transient() || error.reaction() == Reaction::Split,
         };
         if may_have_stored && let Some(repeats) = &self.repeats {
-            repeats.mender.note_stored();
+            repeats.reindexer.note_stored();
         }
         outcomes
     }
 
-    async fn call(&self, request: &mut Request, range: &Range<usize>) -> Result<Vec<Outcome>> {
-        let mut message = request.part(range);
+    async fn send_over_rest_or_grpc(
+        &self,
+        request: &mut EncodedBatchRequest,
+        range: &Range<usize>,
+    ) -> Result<Vec<ObjectWriteOutcome>> {
+        let mut message = request.body_for_range(range);
         let level = self.client.write_consistency_level(&self.name);
         let (Protocol::Grpc, Some(grpc)) = (request.protocol(), self.client.grpc.get()) else {
-            let reply = self.client.store_at_level(level, message).await?;
+            let reply = self
+                .client
+                .post_batch_with_consistency(level, message)
+                .await?;
             return outcomes_from_rest_reply(&reply, range.clone().map(|at| request.key(at)));
         };
         if let Some(level) = level {
@@ -339,7 +359,7 @@ impl CollectionSink {
     /// Sends a range of the batch and records the results. Some objects may stay without a result, if the lookout
     /// excludes others after the stored ones were displaced (changed or deleted, so that they are indexed again).
     async fn send(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
-        let sent = self.displace_and_store(batch, range).await;
+        let sent = self.store_forcing_reindex(batch, range).await;
         if sent
             .as_ref()
             .is_err_and(|it| it.message().contains("pick entrypoint"))
@@ -355,8 +375,8 @@ impl CollectionSink {
         }
     }
 
-    async fn displace_and_store(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
-        let displaced = Box::pin(self.displace_objects_in_doubt(batch, &range)).await?;
+    async fn store_forcing_reindex(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
+        let displaced = Box::pin(self.alter_or_delete_for_reindex(batch, &range)).await?;
         if !displaced.is_empty() && batch.skip_changed(range.clone()).await? {
             return Ok(());
         }
@@ -374,15 +394,15 @@ impl CollectionSink {
         }
         let outcomes = outcomes?;
         if !displaced.is_empty() {
-            batch.displacements = MAX_FAILED_DISPLACEMENTS;
+            batch.displacements = MAX_FAILED_REINDEX_ATTEMPTS;
         }
         if let Some(reason) = whole_batch_failure(&outcomes) {
-            let refused = self.client.refused(reason);
+            let refused = self.client.refusal_error(reason);
             return Err(refused.with_reaction(Reaction::Split));
         }
         let accepted = outcomes
             .iter()
-            .filter(|outcome| **outcome == Outcome::Accepted)
+            .filter(|outcome| **outcome == ObjectWriteOutcome::Accepted)
             .count();
         let postponed = error_if_postponed(&outcomes);
         if accepted < outcomes.len() && postponed.is_none() {
@@ -393,7 +413,7 @@ impl CollectionSink {
         self.accepted.fetch_add(accepted as u64, Ordering::Relaxed);
         for (index, outcome) in range.clone().zip(outcomes) {
             batch.settled[index] = match outcome {
-                Outcome::Postponed(_) => None,
+                ObjectWriteOutcome::Postponed(_) => None,
                 outcome => Some(outcome),
             };
         }
@@ -401,8 +421,8 @@ impl CollectionSink {
         postponed.map_or(Ok(()), Err)
     }
 
-    fn empty_batch_request(&self, protocol: Protocol) -> Request {
-        Request::new(protocol, &self.buffers)
+    fn empty_batch_request(&self, protocol: Protocol) -> EncodedBatchRequest {
+        EncodedBatchRequest::new(protocol, &self.buffers)
     }
 
     fn protocol(&self) -> Protocol {
@@ -421,7 +441,7 @@ impl CollectionSink {
     }
 
     /// Adds the objects that `walk` visits to the request.
-    fn write(
+    fn encode_into_batch(
         &self,
         batch: &mut Batch,
         walk: impl FnOnce(&mut RequestWriter<'_>) -> Result<()>,
@@ -435,7 +455,7 @@ impl CollectionSink {
         let refusals = std::mem::take(&mut writer.refusals);
         let settled = refusals
             .into_iter()
-            .map(|refusal| refusal.map(Outcome::Rejected));
+            .map(|refusal| refusal.map(ObjectWriteOutcome::Rejected));
         batch.settled.extend(settled);
         Ok(())
     }
@@ -450,7 +470,7 @@ impl CollectionSink {
             Some(second) => second,
             None => Box::new(self.encode_selected_for_rest(batch, &batch.rejected_keys())?),
         };
-        let settled = self.settle(&mut second).await;
+        let settled = self.send_splitting_on_failure(&mut second).await;
         if settled.is_ok() {
             batch.adopt_retry_outcomes(&second);
         }
@@ -473,27 +493,32 @@ impl CollectionSink {
         }
         second.refused = batch.rejected_keys();
         for page in &batch.pages {
-            self.write(&mut second, |writer| {
+            self.encode_into_batch(&mut second, |writer| {
                 Masked(page.clone(), SelectionFilter(wanted)).walk(writer)
             })?;
         }
         Ok(second)
     }
 
-    /// Reads refused objects back, because an object may be stored although the server reported FAILED. It counts as
-    /// refused only if it does not exist or differs from what was sent. The server's text is kept.
+    /// Reads refused objects back, because an object may be stored although the server reported FAILED. It stays
+    /// rejected with the server's text, to which a note is added if the collection has an object with its id.
     async fn read_back_rejects(&self, batch: &mut Batch) -> Result<()> {
         while batch.read_back < batch.request.len() {
             let index = batch.read_back;
-            if let Some(Outcome::Rejected(reason)) = &batch.settled[index] {
+            if let Some(ObjectWriteOutcome::Rejected(reason)) = &batch.settled[index] {
                 let key = batch.request.key(index).clone();
-                let is_there = self.client.object(&self.name, &key).await?.is_some();
+                let is_there = self
+                    .client
+                    .fetch_object_with_vectors(&self.name, &key)
+                    .await?
+                    .is_some();
                 let found = if is_there {
                     "; the collection has an object with this id"
                 } else {
                     ""
                 };
-                batch.settled[index] = Some(Outcome::Rejected(format!("{reason}{found}")));
+                batch.settled[index] =
+                    Some(ObjectWriteOutcome::Rejected(format!("{reason}{found}")));
             }
             batch.read_back += 1;
         }
@@ -528,10 +553,10 @@ impl Sink for CollectionSink {
 
     fn append(&self, batch: &mut Batch, page: &Page) -> Result<Appetite> {
         let objects = match &self.renaming {
-            Some(renaming) => renaming.of(page.objects.clone()),
+            Some(renaming) => renaming.apply_to(page.objects.clone()),
             None => page.objects.clone(),
         };
-        self.write(batch, |writer| objects.walk(writer))?;
+        self.encode_into_batch(batch, |writer| objects.walk(writer))?;
         batch.pages.push(objects);
         if batch.is_repeated {
             batch.mark_range_for_reindex(0..batch.request.len());
@@ -554,13 +579,13 @@ impl Sink for CollectionSink {
         let _writing = self.identity.writes().read().await;
         let mut proven = self.confirm_grpc_by_write(batch, alone.is_some()).await;
         if let Some(alone) = alone.take_if(|_| self.accepted.load(Ordering::Relaxed) > 0) {
-            alone.end();
+            alone.open_gate();
         }
         if proven.is_ok() {
-            proven = Box::pin(self.renew_one_witness(batch)).await;
+            proven = Box::pin(self.overwrite_one_identifying_object(batch)).await;
         }
         let settled = match proven {
-            Ok(()) => self.settle(batch).await,
+            Ok(()) => self.send_splitting_on_failure(batch).await,
             failed => failed,
         };
         if settled.is_err() {
@@ -568,7 +593,7 @@ impl Sink for CollectionSink {
         }
         self.client.explain_read_only(&self.name, settled).await?;
         self.resend_over_rest(batch).await?;
-        alone.map_or(Ok(()), |alone| alone.judge(batch))?;
+        alone.map_or(Ok(()), |alone| alone.fail_on_common_schema_rejection(batch))?;
         self.read_back_rejects(batch).await?;
         if self.identity.wants_written() {
             self.identity.wrote(batch.accepted_keys()).await?;
@@ -579,14 +604,14 @@ impl Sink for CollectionSink {
         if batch.request.protocol() == Protocol::Rest && batch.request.len() > 0 {
             let bytes = batch.request.bytes_of(0..batch.request.len());
             self.client
-                .retry_grpc(&self.name, &batch.request.key(0).tenant, bytes)
+                .retry_grpc_connection_if_due(&self.name, &batch.request.key(0).tenant, bytes)
                 .await?;
         }
         Ok(outcome_of_batch(batch, self.counts_tenants))
     }
 
     fn done(batch: &Batch) -> usize {
-        batch.done()
+        batch.finished_steps()
     }
 
     /// Nothing to do: an acknowledged write is durable on the server.

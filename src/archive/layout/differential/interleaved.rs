@@ -17,7 +17,7 @@ pub(super) struct InterleavedPage {
     bytes: usize,
     /// The page of the base, and which of its objects are shown.
     base: Option<(Arc<UnitPage>, Vec<bool>)>,
-    inserted: Vec<Object>,
+    inserted: Vec<CopiedObject>,
 }
 
 impl InterleavedPage {
@@ -31,7 +31,7 @@ impl InterleavedPage {
     }
 
     /// Adds an object of the base. All of them must be of the same page.
-    pub fn show(&mut self, page: &Arc<UnitPage>, at: usize) {
+    pub fn add_base_object(&mut self, page: &Arc<UnitPage>, at: usize) {
         let hidden = || (page.clone(), vec![false; page.keys.len()]);
         let (_, shown) = self.base.get_or_insert_with(hidden);
         shown[at] = true;
@@ -39,7 +39,7 @@ impl InterleavedPage {
         self.bytes += page.bytes / page.keys.len();
     }
 
-    pub fn insert(&mut self, object: Object) {
+    pub fn add_changed_object(&mut self, object: CopiedObject) {
         self.keys.push(object.key.clone());
         self.bytes += object.bytes;
         self.inserted.push(object);
@@ -70,7 +70,7 @@ impl Mask for BaseObjectMask {
 
 struct MergedObjects {
     base: Option<Masked<BaseObjectMask>>,
-    inserted: Vec<Object>,
+    inserted: Vec<CopiedObject>,
 }
 
 impl Walk for MergedObjects {
@@ -89,7 +89,7 @@ impl Walk for MergedObjects {
 }
 
 /// A copy of an object.
-pub(super) struct Object {
+pub(super) struct CopiedObject {
     pub key: Key,
     times: Times,
     members: Vec<PropertyOrVector>,
@@ -103,8 +103,8 @@ enum PropertyOrVector {
     JsonVector(Option<String>, String),
 }
 
-impl Object {
-    pub fn all_of(objects: &dyn Walk) -> Result<Vec<Object>> {
+impl CopiedObject {
+    pub fn copy_all_from(objects: &dyn Walk) -> Result<Vec<CopiedObject>> {
         let mut copies = ObjectCopier(Vec::new());
         objects.walk(&mut copies)?;
         Ok(copies.0)
@@ -131,7 +131,7 @@ impl Object {
     }
 }
 
-struct ObjectCopier(Vec<Object>);
+struct ObjectCopier(Vec<CopiedObject>);
 
 impl ObjectCopier {
     fn add(&mut self, member: PropertyOrVector, bytes: usize) -> Result<()> {
@@ -145,11 +145,11 @@ impl ObjectCopier {
 
 impl Visit for ObjectCopier {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.0.push(Object {
+        self.0.push(CopiedObject {
             key: key.clone(),
             times,
             members: Vec::new(),
-            bytes: size_of::<Object>(),
+            bytes: size_of::<CopiedObject>(),
         });
         Ok(())
     }

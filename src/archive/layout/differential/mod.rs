@@ -12,9 +12,9 @@ use std::sync::Arc;
 
 use interleaved::InterleavedPage;
 use streams::{BaseObjectStream, ChangedObjectStream, DeletedKeyStream};
-pub(in crate::archive) use streams::{Rescue, SortedParts};
+pub(in crate::archive) use streams::{ReadDamagedPart, SortedParts};
 
-use super::{UnitPage, UnitReader, Units};
+use super::{ArchiveUnits, UnitPage, UnitReader};
 use crate::archive::trailer::{Frame, Trailer};
 use crate::error::{Error, Result};
 use crate::format::damaged;
@@ -23,25 +23,25 @@ use crate::pipe::Budget;
 use crate::sync::Mutex;
 
 /// The maximum number of stream positions that are kept for the readers of later units. Each holds two parts in memory.
-const MAX_WAITING_POSITIONS: usize = 6;
+const MAX_CACHED_STREAM_POSITIONS: usize = 6;
 
 /// Returns the keys in a file of deleted keys.
-pub(in crate::archive) type ReadKeys = Box<dyn Fn(&Frame) -> Result<Vec<Key>> + Send + Sync>;
+pub(in crate::archive) type ReadDeletedKeys = Box<dyn Fn(&Frame) -> Result<Vec<Key>> + Send + Sync>;
 
 /// The files of a differential and its base.
-pub(in crate::archive) struct Sources {
+pub(in crate::archive) struct BaseAndDifferentialFiles {
     pub base: SortedParts,
     pub changed: SortedParts,
     /// The files with deleted keys, in the order of their keys.
     pub deleted: Vec<Frame>,
-    pub read_keys: ReadKeys,
+    pub read_keys: ReadDeletedKeys,
 }
 
 /// A differential merged with its base. Its units are ranges of keys that together cover all objects.
-pub(in crate::archive) struct Differential(Arc<SharedReadState>);
+pub(in crate::archive) struct MergedDifferential(Arc<SharedReadState>);
 
 struct SharedReadState {
-    sources: Sources,
+    sources: BaseAndDifferentialFiles,
     state: Arc<Trailer>,
     /// Places in the streams, each with the unit that starts there.
     waiting: Mutex<VecDeque<(u64, StreamPositions)>>,
@@ -59,9 +59,9 @@ struct StreamPositions {
 /// The first and the last key of a unit.
 type Range = std::ops::RangeInclusive<Key>;
 
-impl Differential {
-    pub fn new(state: Arc<Trailer>, sources: Sources) -> Self {
-        Differential(Arc::new(SharedReadState {
+impl MergedDifferential {
+    pub fn new(state: Arc<Trailer>, sources: BaseAndDifferentialFiles) -> Self {
+        MergedDifferential(Arc::new(SharedReadState {
             sources,
             state,
             waiting: Mutex::default(),
@@ -80,7 +80,7 @@ impl Differential {
     }
 }
 
-impl Units for Differential {
+impl ArchiveUnits for MergedDifferential {
     fn count(&self) -> u64 {
         self.0.state.integrity.frames.len() as u64
     }
@@ -132,9 +132,9 @@ struct RangeReader {
 
 impl StreamPositions {
     /// The next objects in the range, with at most one page of the base; none at its end.
-    fn take(
+    fn read_merged_page(
         &mut self,
-        sources: &Sources,
+        sources: &BaseAndDifferentialFiles,
         range: &Range,
         budget: Budget,
     ) -> Result<InterleavedPage> {
@@ -150,14 +150,14 @@ impl StreamPositions {
             match (kept, changed) {
                 (None, None) => break,
                 (Some(kept), changed) if changed.as_ref().is_none_or(|it| kept <= *it) => {
-                    let is_outdated =
-                        changed.as_ref() == Some(&kept) || self.deleted.has(sources, &kept)?;
+                    let is_outdated = changed.as_ref() == Some(&kept)
+                        || self.deleted.contains_key(sources, &kept)?;
                     if !is_outdated {
-                        self.kept.show_in(&mut page);
+                        self.kept.add_current_to_page(&mut page);
                     }
-                    self.kept.pass();
+                    self.kept.advance();
                 }
-                _ => self.changed.move_to(&mut page),
+                _ => self.changed.move_next_to_page(&mut page),
             }
         }
         Ok(page)
@@ -169,14 +169,14 @@ impl UnitReader for RangeReader {
         let Some(mut place) = self.place.take() else {
             return Ok(InterleavedPage::default().into_page());
         };
-        let taken = place.take(&self.shared.sources, &self.range, budget)?;
+        let taken = place.read_merged_page(&self.shared.sources, &self.range, budget)?;
         let taken = taken.into_page();
         let next = self.index + 1;
         if !taken.keys.is_empty() {
             self.place = Some(place);
         } else if next < self.shared.state.integrity.frames.len() as u64 {
             let mut waiting = self.shared.waiting.lock();
-            waiting.truncate(MAX_WAITING_POSITIONS - 1);
+            waiting.truncate(MAX_CACHED_STREAM_POSITIONS - 1);
             waiting.push_front((next, place));
         }
         Ok(taken)

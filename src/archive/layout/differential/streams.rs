@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::interleaved::{InterleavedPage, Object};
-use super::{Range, Sources};
-use crate::archive::layout::{UnitPage, UnitReader, Units};
+use super::interleaved::{CopiedObject, InterleavedPage};
+use super::{BaseAndDifferentialFiles, Range};
+use crate::archive::layout::{ArchiveUnits, UnitPage, UnitReader};
 use crate::archive::trailer::Frame;
 use crate::error::{Error, Kind, Result};
 use crate::model::Key;
@@ -27,24 +27,24 @@ pub(super) fn files_overlapping_range(files: &[Frame], range: &Range) -> std::op
 }
 
 /// Reads what is left of a damaged part, in the order of its keys.
-pub(in crate::archive) type Rescue =
+pub(in crate::archive) type ReadDamagedPart =
     Box<dyn Fn(&Frame) -> Result<Box<dyn UnitReader>> + Send + Sync>;
 
 /// The parts of an archive in the order of their keys.
 pub(in crate::archive) struct SortedParts {
     /// The name of the archive.
     name: String,
-    units: Box<dyn Units>,
+    units: Box<dyn ArchiveUnits>,
     pub(super) frames: Vec<Frame>,
     /// The unit of each frame.
     indexes: Vec<u64>,
     /// Reads what is left of a damaged part; `None` if damage is an error.
-    pub rescue: Option<Rescue>,
+    pub rescue: Option<ReadDamagedPart>,
 }
 
 impl SortedParts {
     /// Sorts the parts of the archive `name` by key, and leaves out empty ones. `frames` describes the `units`.
-    pub fn new(name: &str, frames: &[Frame], units: Box<dyn Units>) -> Self {
+    pub fn new(name: &str, frames: &[Frame], units: Box<dyn ArchiveUnits>) -> Self {
         let mut sorted: Vec<(&Frame, u64)> = frames.iter().zip(0..).collect();
         sorted.retain(|(frame, _)| frame.count > 0);
         sorted.sort_by(|(one, _), (two, _)| key_range_of(one).cmp(&key_range_of(two)));
@@ -59,12 +59,15 @@ impl SortedParts {
 
     pub(super) fn check(&self, at: usize) -> Result<()> {
         let checked = self.units.check(self.indexes[at]);
-        checked.map_err(|error| self.blame(error, at))
+        checked.map_err(|error| self.name_part_in_error(error, at))
     }
 
     fn read(&self, at: usize) -> Result<Box<dyn UnitReader>> {
         let reader = self.units.read(self.indexes[at]);
-        match (reader.map_err(|error| self.blame(error, at)), &self.rescue) {
+        match (
+            reader.map_err(|error| self.name_part_in_error(error, at)),
+            &self.rescue,
+        ) {
             (Err(error), Some(rescue)) if error.kind() == Kind::Difference => {
                 rescue(&self.frames[at])
             }
@@ -72,7 +75,7 @@ impl SortedParts {
         }
     }
 
-    fn blame(&self, error: Error, at: usize) -> Error {
+    fn name_part_in_error(&self, error: Error, at: usize) -> Error {
         let error = match error.kind() {
             Kind::NotFound => error.with_kind(Kind::Difference),
             _ => error,
@@ -100,7 +103,8 @@ impl PartCursor {
         loop {
             if let Some(reader) = &mut self.reader {
                 let taken = reader.take(most);
-                let taken = taken.map_err(|error| parts.blame(error, self.next - 1))?;
+                let taken =
+                    taken.map_err(|error| parts.name_part_in_error(error, self.next - 1))?;
                 if !taken.keys.is_empty() {
                     return Ok(Some(taken));
                 }
@@ -144,7 +148,7 @@ impl BaseObjectStream {
     ) -> Result<Option<&Key>> {
         loop {
             match self.key() {
-                Some(key) if key < range.start() => self.pass(),
+                Some(key) if key < range.start() => self.advance(),
                 Some(_) => break,
                 None => {
                     self.page = self.parts.take(base, range, most)?.map(Arc::new);
@@ -158,13 +162,13 @@ impl BaseObjectStream {
         Ok(self.key().filter(|key| *key <= range.end()))
     }
 
-    pub fn show_in(&self, page: &mut InterleavedPage) {
+    pub fn add_current_to_page(&self, page: &mut InterleavedPage) {
         if let Some(base) = &self.page {
-            page.show(base, self.at);
+            page.add_base_object(base, self.at);
         }
     }
 
-    pub fn pass(&mut self) {
+    pub fn advance(&mut self) {
         self.at += 1;
     }
 }
@@ -173,7 +177,7 @@ impl BaseObjectStream {
 #[derive(Default)]
 pub(super) struct ChangedObjectStream {
     parts: PartCursor,
-    objects: VecDeque<Object>,
+    objects: VecDeque<CopiedObject>,
 }
 
 impl ChangedObjectStream {
@@ -184,7 +188,9 @@ impl ChangedObjectStream {
                 Some(object) if object.key < *range.start() => drop(self.objects.pop_front()),
                 Some(_) => break,
                 None => match self.parts.take(parts, range, CHANGED_OBJECTS_BUDGET)? {
-                    Some(taken) => self.objects = Object::all_of(&*taken.objects)?.into(),
+                    Some(taken) => {
+                        self.objects = CopiedObject::copy_all_from(&*taken.objects)?.into()
+                    }
                     None => break,
                 },
             }
@@ -193,9 +199,9 @@ impl ChangedObjectStream {
         Ok(key.filter(|key| *key <= range.end()))
     }
 
-    pub fn move_to(&mut self, page: &mut InterleavedPage) {
+    pub fn move_next_to_page(&mut self, page: &mut InterleavedPage) {
         if let Some(object) = self.objects.pop_front() {
-            page.insert(object);
+            page.add_changed_object(object);
         }
     }
 }
@@ -209,7 +215,7 @@ pub(super) struct DeletedKeyStream {
 }
 
 impl DeletedKeyStream {
-    pub fn has(&mut self, sources: &Sources, key: &Key) -> Result<bool> {
+    pub fn contains_key(&mut self, sources: &BaseAndDifferentialFiles, key: &Key) -> Result<bool> {
         let Some(at) =
             files_overlapping_range(&sources.deleted, &(key.clone()..=key.clone())).next()
         else {

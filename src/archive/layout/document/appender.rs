@@ -19,13 +19,13 @@ use crate::job::{LaneId, Place};
 use crate::storage::AppendFile;
 use crate::sync::Mutex;
 
-/// The maximum size of a frame's entry in the table of contents.
-const CONTENTS_PER_FRAME: u64 = 512;
+/// The maximum size of a frame's entry in the table of contents, in bytes.
+const MAX_FRAME_ENTRY_BYTES: u64 = 512;
 
 /// A frame takes pages until it has this much text: small pages share a frame, a page of the usual size has its own.
 const TARGET_FRAME_TEXT_BYTES: usize = 2 << 20;
 
-pub(super) struct Appender {
+pub(super) struct FrameAppender {
     at: Location,
     file: Box<dyn AppendFile>,
     class: String,
@@ -39,7 +39,7 @@ struct AppendPosition {
     frames: u64,
 }
 
-impl Appender {
+impl FrameAppender {
     /// Continues the document `file` with `frames` frames in the range `written`.
     pub fn new(
         at: &Location,
@@ -49,7 +49,7 @@ impl Appender {
         written: Range<u64>,
         frames: u64,
     ) -> Self {
-        Appender {
+        FrameAppender {
             at: at.clone(),
             file,
             class: header.collection.to_string(),
@@ -66,14 +66,14 @@ impl Appender {
 /// An encoder for frames with a separator in front.
 pub(super) fn frame_encoder(class: &str, codec: Codec) -> Result<Box<dyn Encoder>> {
     Ok(Box::new(LineEncoder::new(
-        LineEncoder::of_array(class),
+        LineEncoder::json_array_writer(class),
         codec,
         codec.stored(SEPARATOR),
         UnitSizeLimit::Text(TARGET_FRAME_TEXT_BYTES),
     )?))
 }
 
-impl UnitWriter for Appender {
+impl UnitWriter for FrameAppender {
     fn encoder(&self, _: u64) -> Result<Box<dyn Encoder>> {
         frame_encoder(&self.class, self.codec)
     }
@@ -86,7 +86,7 @@ impl UnitWriter for Appender {
             stored = &stored[self.codec.stored_length(SEPARATOR.len())..];
             hash = blake3::hash(stored);
         }
-        let contents = (state.frames + 1).saturating_mul(CONTENTS_PER_FRAME);
+        let contents = (state.frames + 1).saturating_mul(MAX_FRAME_ENTRY_BYTES);
         let length = stored.len() as u64;
         self.at.check_space(length + contents)?;
         if !stored.is_empty() {

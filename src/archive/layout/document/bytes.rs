@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader};
 
 use crate::archive::header::{self, Header, sealed_flag};
 use crate::archive::trailer::{
-    MAX_TRAILER_BYTES, Trailer, broken_seal_error, damaged_or_edited_error, hex, seal,
+    MAX_TRAILER_BYTES, Trailer, broken_seal_error, compute_seal_hash, damaged_or_edited_error, hex,
 };
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::format::{Codec, Decoder, Scanner, damaged, decode_exact, if_well_formed};
@@ -21,26 +21,26 @@ const START_OF_OBJECTS: &str = r#","objects":["#;
 const END_OF_OBJECTS: &str = "\n],\n";
 
 /// The stored bytes of the document's header (H).
-pub(crate) fn head(codec: Codec, header: &Header, is_sealed: bool) -> Vec<u8> {
-    codec.stored((header.text(is_sealed) + START_OF_OBJECTS).as_bytes())
+pub(crate) fn encode_header(codec: Codec, header: &Header, is_sealed: bool) -> Vec<u8> {
+    codec.stored((header.to_unclosed_json(is_sealed) + START_OF_OBJECTS).as_bytes())
 }
 
 /// The stored bytes of the table of contents (T) and the seal member (S) for a document whose frames end at `end`, and
 /// the seal.
-pub(crate) fn tail(
+pub(crate) fn encode_trailer_and_seal(
     codec: Codec,
     head: &[u8],
     trailer: &Trailer,
     end: u64,
 ) -> Result<(Vec<u8>, [u8; 32])> {
     // The text grows with the tenants, so it is not copied.
-    let mut text = trailer.members()?;
+    let mut text = trailer.to_json_without_braces()?;
     text.insert_str(0, END_OF_OBJECTS);
     let contents = match codec {
         Codec::None => text.into_bytes(),
         _ => codec.compress(text.as_bytes())?,
     };
-    let seal = seal(&[head], &trailer.integrity.frames, &contents);
+    let seal = compute_seal_hash(&[head], &trailer.integrity.frames, &contents);
     let mut tail = contents;
     tail.extend_from_slice(&codec.stored(seal_text(end, &seal).as_bytes()));
     Ok((tail, seal))
@@ -52,7 +52,7 @@ fn seal_text(offset: u64, seal: &[u8; 32]) -> String {
 }
 
 /// The header of a document, as read.
-pub(crate) struct Opening {
+pub(crate) struct DocumentHeader {
     pub(crate) codec: Codec,
     pub(crate) header: Header,
     pub(crate) is_sealed: bool,
@@ -60,7 +60,10 @@ pub(crate) struct Opening {
 }
 
 /// Reads the document's header (H). `None` if the file does not start like one of our documents.
-pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Opening>> {
+pub(crate) fn read_document_header(
+    storage: &dyn Storage,
+    key: &str,
+) -> Result<Option<DocumentHeader>> {
     let codec = detect_codec(storage, key)?;
     let input = BufReader::with_capacity(64 << 10, Stream::new(storage.read(key)?));
     let Some((metadata, schema)) = read_metadata_and_schema(codec, input)? else {
@@ -76,13 +79,13 @@ pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Op
     if Codec::parse(written).is_ok_and(|written| written != codec) {
         return Err(recompressed_error(written, codec));
     }
-    let stored = head(codec, &header, is_sealed);
+    let stored = encode_header(codec, &header, is_sealed);
     let mut found = vec![0; stored.len()];
     storage.read(key)?.read_exact_at(&mut found, 0)?;
     if found != stored {
         return Err(damaged("the header is damaged or was edited"));
     }
-    Ok(Some(Opening {
+    Ok(Some(DocumentHeader {
         codec,
         header,
         is_sealed,
@@ -184,7 +187,7 @@ pub(crate) struct TrailerAndSeal {
 /// space between the header and the table of contents.
 pub(crate) fn read_trailer_and_seal(
     handle: &dyn Handle,
-    opening: &Opening,
+    opening: &DocumentHeader,
 ) -> Result<TrailerAndSeal> {
     let codec = opening.codec;
     let seal_length = codec.stored_length(seal_text(0, &[0; 32]).len()) as u64;
@@ -196,8 +199,8 @@ pub(crate) fn read_trailer_and_seal(
         .checked_sub(offset)
         .filter(|length| *length <= MAX_TRAILER_BYTES as u64);
     let contents = read(handle, offset, contents_length.ok_or_else(unsealed_error)?)?;
-    let trailer = parse_contents(codec, &contents)?;
-    if seal(&[&opening.stored], &trailer.integrity.frames, &contents) != said {
+    let trailer = parse_stored_trailer(codec, &contents)?;
+    if compute_seal_hash(&[&opening.stored], &trailer.integrity.frames, &contents) != said {
         return Err(broken_seal_error());
     }
     check_contiguity(&trailer, opening.stored.len() as u64, offset)?;
@@ -240,13 +243,13 @@ fn parse_seal(codec: Codec, stored: &[u8]) -> Option<(u64, [u8; 32])> {
     (codec.stored(seal_text(offset, &seal).as_bytes()) == stored).then_some((offset, seal))
 }
 
-fn parse_contents(codec: Codec, stored: &[u8]) -> Result<Trailer> {
+fn parse_stored_trailer(codec: Codec, stored: &[u8]) -> Result<Trailer> {
     let text = match codec {
         Codec::None => Cow::Borrowed(stored),
         _ => Cow::Owned(decode_exact(codec, stored, MAX_TRAILER_BYTES)?),
     };
     let members = text.strip_prefix(END_OF_OBJECTS.as_bytes());
-    Trailer::parse_members(members.ok_or_else(broken_seal_error)?)
+    Trailer::parse_json_without_braces(members.ok_or_else(broken_seal_error)?)
 }
 
 /// Checks that the frames follow each other without gaps from the end of the header to the start of the table of

@@ -20,7 +20,9 @@ impl<'a> ContiguousReceipts<'a> {
             match receipt.place {
                 Some(place) if place.length > 0 => placed.push((place, *receipt)),
                 None if receipt.count > 0 => {
-                    return Err(torn_document_error("a batch has no place in it".to_owned()));
+                    return Err(journal_mismatch_error(
+                        "a batch has no place in it".to_owned(),
+                    ));
                 }
                 _ => {}
             }
@@ -29,14 +31,14 @@ impl<'a> ContiguousReceipts<'a> {
         let mut end = start;
         for (place, _) in &placed {
             if place.offset != end {
-                return Err(torn_document_error(format!(
+                return Err(journal_mismatch_error(format!(
                     "bytes {end} to {} belong to no batch or to two",
                     place.offset
                 )));
             }
             end = end
                 .checked_add(place.length)
-                .ok_or_else(|| torn_document_error("it has no end".to_owned()))?;
+                .ok_or_else(|| journal_mismatch_error("it has no end".to_owned()))?;
         }
         Ok(ContiguousReceipts {
             receipts: placed.into_iter().map(|(_, receipt)| receipt).collect(),
@@ -51,7 +53,7 @@ impl<'a> ContiguousReceipts<'a> {
     }
 }
 
-fn torn_document_error(why: String) -> Error {
+fn journal_mismatch_error(why: String) -> Error {
     Error::new(
         Kind::JournalDamaged,
         format!("the journal does not describe the unfinished archive: {why}"),

@@ -7,30 +7,30 @@ pub(in crate::archive) mod stream;
 
 use std::sync::Arc;
 
-use appender::Appender;
-use bytes::{head, read_opening, read_trailer_and_seal, tail};
+use appender::FrameAppender;
+use bytes::{encode_header, encode_trailer_and_seal, read_document_header, read_trailer_and_seal};
 use contiguity::ContiguousReceipts;
 
 use super::lines::LineReader;
-use super::sealed_units::{OpenUnitReader, SealedUnits};
-use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
+use super::sealed_units::{ChecksummedUnits, OpenUnitReader};
+use super::{Layout, LayoutContents, Location, SealInputs, Sealed, UnitWriter};
 use crate::archive::header::Header;
 use crate::archive::trailer::{Trailer, broken_seal_error, check_counts, complete_header, hex};
 use crate::error::{Error, Kind, Restart, Result};
-use crate::format::{Codec, PlainLines, SEPARATOR, damaged};
+use crate::format::{Codec, InMemoryLineReader, SEPARATOR, damaged};
 use crate::job::Receipt;
 use crate::storage::AppendFile;
 
 /// A document with frames of this codec.
-pub(crate) struct Document(pub Codec);
+pub(crate) struct DocumentLayout(pub Codec);
 
-impl Document {
+impl DocumentLayout {
     fn head_length(&self, header: &Header) -> u64 {
-        head(self.0, header, false).len() as u64
+        encode_header(self.0, header, false).len() as u64
     }
 }
 
-impl Layout for Document {
+impl Layout for DocumentLayout {
     fn name(&self) -> &'static str {
         "json"
     }
@@ -44,11 +44,11 @@ impl Layout for Document {
     }
 
     fn begin(&self, at: &Location, header: &Header) -> Result<Box<dyn UnitWriter>> {
-        let head = head(self.0, header, false);
+        let head = encode_header(self.0, header, false);
         at.storage.put(&at.key, &head)?;
         let end = head.len() as u64;
         let file = at.storage.append_file(&at.key)?;
-        Ok(Box::new(Appender::new(
+        Ok(Box::new(FrameAppender::new(
             at,
             file,
             header,
@@ -75,15 +75,15 @@ impl Layout for Document {
         check_length(at, &*file, contiguous.end)?;
         file.truncate(contiguous.end)?;
         // After a crash while sealing, the header may already be overwritten, or damaged.
-        file.write_at(&head(self.0, header, false), 0)?;
+        file.write_at(&encode_header(self.0, header, false), 0)?;
         let frames = contiguous.receipts.len() as u64;
         let written = start..contiguous.end;
-        Ok(Box::new(Appender::new(
+        Ok(Box::new(FrameAppender::new(
             at, file, header, self.0, written, frames,
         )))
     }
 
-    fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
+    fn seal(&self, at: &Location, header: &Header, end: &SealInputs<'_>) -> Result<Sealed> {
         let contiguous = ContiguousReceipts::of(end.receipts, self.head_length(header))?;
         let trailer = Trailer::new(
             end.receipts,
@@ -91,8 +91,8 @@ impl Layout for Document {
             end.ending,
             end.has_digest,
         );
-        let head = head(self.0, header, true);
-        let (tail, seal) = tail(self.0, &head, &trailer, contiguous.end)?;
+        let head = encode_header(self.0, header, true);
+        let (tail, seal) = encode_trailer_and_seal(self.0, &head, &trailer, contiguous.end)?;
         let file = at.storage.append_file(&at.key)?;
         check_length(at, &*file, contiguous.end)?;
         file.truncate(contiguous.end)?;
@@ -108,13 +108,13 @@ impl Layout for Document {
     }
 
     fn open(&self, at: &Location) -> Result<LayoutContents> {
-        find(at)?.ok_or_else(broken_seal_error)
+        open_if_ours(at)?.ok_or_else(broken_seal_error)
     }
 }
 
 /// Opens a document that starts like one of ours; otherwise `None`.
-pub(in crate::archive) fn find(at: &Location) -> Result<Option<LayoutContents>> {
-    let Some(mut opening) = read_opening(&*at.storage, &at.key)? else {
+pub(in crate::archive) fn open_if_ours(at: &Location) -> Result<Option<LayoutContents>> {
+    let Some(mut opening) = read_document_header(&*at.storage, &at.key)? else {
         return Ok(None);
     };
     let handle = at.storage.read(&at.key)?;
@@ -134,18 +134,18 @@ pub(in crate::archive) fn find(at: &Location) -> Result<Option<LayoutContents>> 
         }
         if codec == Codec::None {
             let text = std::mem::take(&mut *stored);
-            Ok(Box::new(PlainLines::new(text, start, buffers)?))
+            Ok(Box::new(InMemoryLineReader::new(text, start, buffers)?))
         } else {
             Ok(Box::new(LineReader::new(codec, stored, start, buffers)?))
         }
     });
     Ok(Some(LayoutContents {
-        units: Box::new(SealedUnits::new(at, &trailer, decode)),
+        units: Box::new(ChecksummedUnits::new(at, &trailer, decode)),
         header: opening.header,
         object_count: trailer.object_count,
         hash: hex(&closing.seal),
         bytes: handle.length()?,
-        doubt: trailer.doubt(),
+        doubt: trailer.incompleteness_reason(),
         foreign: None,
         trailer: Some(trailer),
     }))

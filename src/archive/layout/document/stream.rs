@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::appender::frame_encoder;
-use super::bytes::{head, tail};
+use super::bytes::{encode_header, encode_trailer_and_seal};
 use super::contiguity::ContiguousReceipts;
 use crate::archive::header::{Header, format_time};
 use crate::archive::layout::{Encoder, UnitPlacement, UnitWriter};
@@ -36,7 +36,7 @@ impl StreamedDocument {
     pub fn new(header: &Header, codec: Codec) -> Self {
         let mut header = header.for_new_archive("json", codec);
         header.is_streamed = true;
-        let head = head(codec, &header, false);
+        let head = encode_header(codec, &header, false);
         let state = Mutex::new(StreamBuffer {
             end: head.len() as u64,
             pending: head.clone(),
@@ -67,7 +67,7 @@ impl StreamedDocument {
         }
         let mut trailer = Trailer::new(receipts, contiguous.frames(), ending, true);
         trailer.finished = Some(format_time(&ending.finished));
-        let (tail, seal) = tail(self.codec, &self.head, &trailer, state.end)?;
+        let (tail, seal) = encode_trailer_and_seal(self.codec, &self.head, &trailer, state.end)?;
         state.append(&tail);
         Ok((trailer, hex(&seal)))
     }

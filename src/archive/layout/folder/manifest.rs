@@ -18,12 +18,12 @@ use crate::printed;
 use crate::storage::if_found;
 
 /// The text of `metadata.json`.
-pub(super) fn metadata(header: &Header, is_sealed: bool) -> String {
-    header.text(is_sealed) + "}"
+pub(super) fn metadata_file_text(header: &Header, is_sealed: bool) -> String {
+    header.to_unclosed_json(is_sealed) + "}"
 }
 
 /// The header of a folder, as read.
-pub(in crate::archive) struct Head {
+pub(in crate::archive) struct FolderHeader {
     pub header: Header,
     pub is_sealed: bool,
     /// The features of an archive of version 2.0; `None` for earlier versions.
@@ -32,7 +32,7 @@ pub(in crate::archive) struct Head {
 }
 
 /// Reads `metadata.json`; `None` if another program wrote it.
-pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
+pub(in crate::archive) fn read_folder_header(at: &Location) -> Result<Option<FolderHeader>> {
     #[derive(Deserialize)]
     struct Wire<'a> {
         #[serde(borrow)]
@@ -42,7 +42,7 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
         #[serde(borrow, default)]
         features: Option<&'a RawValue>,
     }
-    let bytes = read_all(at, "metadata.json")?;
+    let bytes = read_archive_file(at, "metadata.json")?;
     let Ok(wire) = serde_json::from_slice::<Wire<'_>>(&bytes) else {
         return Ok(None);
     };
@@ -61,10 +61,10 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
             .with_cause(cause)
     })?;
     // The seal of version 2.0 covers these bytes as they are.
-    if features.is_none() && metadata(&header, is_sealed).as_bytes() != bytes {
+    if features.is_none() && metadata_file_text(&header, is_sealed).as_bytes() != bytes {
         return Err(damaged("`metadata.json` is damaged or was edited"));
     }
-    Ok(Some(Head {
+    Ok(Some(FolderHeader {
         header,
         is_sealed,
         features,
@@ -72,20 +72,20 @@ pub(in crate::archive) fn read_head(at: &Location) -> Result<Option<Head>> {
     }))
 }
 
-/// The error for a folder in which [`read_head`] finds no header.
+/// The error for a folder in which [`read_folder_header`] finds no header.
 pub(in crate::archive) fn not_an_archive() -> Error {
     damaged("`metadata.json` does not describe an archive")
 }
 
 /// All bytes of a file of the archive.
-pub(in crate::archive) fn read_all(at: &Location, path: &str) -> Result<Vec<u8>> {
+pub(in crate::archive) fn read_archive_file(at: &Location, path: &str) -> Result<Vec<u8>> {
     at.storage
-        .read_whole(&at.within(path), MAX_TRAILER_BYTES as u64)
+        .read_whole(&at.key_of_file(path), MAX_TRAILER_BYTES as u64)
 }
 
 /// The bytes of `manifest.json`, which only a finished folder has.
 pub(super) fn read_manifest(at: &Location) -> Result<Vec<u8>> {
-    let bytes = if_found(read_all(at, "manifest.json"))?;
+    let bytes = if_found(read_archive_file(at, "manifest.json"))?;
     bytes.ok_or_else(|| {
         let salvage = printed::verify_salvage();
         damaged("the folder has no `manifest.json`: it is unfinished").with_hint(format!(
@@ -95,9 +95,13 @@ pub(super) fn read_manifest(at: &Location) -> Result<Vec<u8>> {
 }
 
 /// Reads and checks the manifest and the definition, and that `folder` contains exactly the listed parts.
-pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trailer, [u8; 32])> {
+pub(super) fn read_and_verify_manifest(
+    at: &Location,
+    head: &FolderHeader,
+    folder: &str,
+) -> Result<(Trailer, [u8; 32])> {
     let manifest = read_manifest(at)?;
-    let schema = read_all(at, "schema.json").map_err(|error| match error.kind() {
+    let schema = read_archive_file(at, "schema.json").map_err(|error| match error.kind() {
         Kind::NotFound => error.with_kind(Kind::Difference),
         _ => error,
     })?;
@@ -109,7 +113,7 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
     let trailer = Trailer::parse(&text)?;
     let body = &text[..length];
     let pieces: [&[u8]; 2] = [&head.metadata, &schema];
-    if trailer::seal(&pieces, &trailer.integrity.frames, body.as_bytes()) != seal
+    if trailer::compute_seal_hash(&pieces, &trailer.integrity.frames, body.as_bytes()) != seal
         || schema != head.header.definition.text().as_bytes()
         || trailer.objects_in_frames() != trailer.object_count
     {
@@ -154,18 +158,26 @@ fn check_listing(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
 }
 
 /// Writes the final metadata, and the manifest last.
-pub(super) fn write_end(at: &Location, header: &Header, trailer: &Trailer) -> Result<Sealed> {
-    let metadata = metadata(header, true);
+pub(super) fn write_metadata_and_manifest(
+    at: &Location,
+    header: &Header,
+    trailer: &Trailer,
+) -> Result<Sealed> {
+    let metadata = metadata_file_text(header, true);
     at.storage
-        .put(&at.within("metadata.json"), metadata.as_bytes())?;
-    let mut manifest = trailer.members()?;
+        .put(&at.key_of_file("metadata.json"), metadata.as_bytes())?;
+    let mut manifest = trailer.to_json_without_braces()?;
     manifest.insert_str(0, "{\"version\":\"1.0\",");
     let pieces = [metadata.as_bytes(), header.definition.text().as_bytes()];
     let frames = &trailer.integrity.frames;
-    let seal = hex(&trailer::seal(&pieces, frames, manifest.as_bytes()));
+    let seal = hex(&trailer::compute_seal_hash(
+        &pieces,
+        frames,
+        manifest.as_bytes(),
+    ));
     manifest += &format!(",\"seal\":\"{seal}\"}}\n");
     at.storage
-        .put(&at.within("manifest.json"), manifest.as_bytes())?;
+        .put(&at.key_of_file("manifest.json"), manifest.as_bytes())?;
     Ok(Sealed {
         seal,
         object_count: trailer.object_count,

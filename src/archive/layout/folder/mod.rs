@@ -12,12 +12,18 @@ pub(in crate::archive) mod version_2;
 
 use std::sync::Arc;
 
-use manifest::{Head, metadata, not_an_archive, parts_bytes, read_end, read_head, write_end};
+use manifest::{
+    FolderHeader, metadata_file_text, not_an_archive, parts_bytes, read_and_verify_manifest,
+    read_folder_header, write_metadata_and_manifest,
+};
 use part_format::PartFormat;
-use parts::{Parts, check_written, frames, list_file_lengths, put_empty_part, remove_unlisted};
+use parts::{
+    PartFileWriter, check_written, frames_from_receipts, list_file_lengths, put_empty_part,
+    remove_unlisted,
+};
 
-use super::sealed_units::{OpenUnitReader, SealedUnits};
-use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
+use super::sealed_units::{ChecksummedUnits, OpenUnitReader};
+use super::{Layout, LayoutContents, Location, SealInputs, Sealed, UnitWriter};
 use crate::archive::header::{Contents, Header};
 use crate::archive::trailer::{Ending, Trailer, check_counts, hex};
 use crate::error::Result;
@@ -25,16 +31,16 @@ use crate::format::Codec;
 use crate::job::Receipt;
 
 /// A folder with parts of this format.
-pub(crate) struct Folder(pub Arc<dyn PartFormat>);
+pub(crate) struct FolderLayout(pub Arc<dyn PartFormat>);
 
-impl Folder {
+impl FolderLayout {
     /// Writes new checksums for an archive that was edited on purpose.
     pub fn reseal(&self, at: &Location, header: &Header, ending: &Ending) -> Result<Sealed> {
         reseal::reseal(&*self.0, at, header, ending)
     }
 }
 
-impl Layout for Folder {
+impl Layout for FolderLayout {
     fn name(&self) -> &'static str {
         self.0.name()
     }
@@ -49,20 +55,20 @@ impl Layout for Folder {
 
     fn begin(&self, at: &Location, header: &Header) -> Result<Box<dyn UnitWriter>> {
         let storage = &at.storage;
-        storage.make_folder(&at.within(self.0.folder()))?;
+        storage.make_folder(&at.key_of_file(self.0.folder()))?;
         let schema = header.definition.text().as_bytes();
-        storage.put(&at.within("schema.json"), schema)?;
+        storage.put(&at.key_of_file("schema.json"), schema)?;
         // Written last, because this file marks the folder as ours.
-        let metadata = metadata(header, false);
-        storage.put(&at.within("metadata.json"), metadata.as_bytes())?;
+        let metadata = metadata_file_text(header, false);
+        storage.put(&at.key_of_file("metadata.json"), metadata.as_bytes())?;
         storage.sync_folder("")?;
-        Ok(Box::new(Parts::new(at, header, &self.0)))
+        Ok(Box::new(PartFileWriter::new(at, header, &self.0)))
     }
 
     fn is_begun(&self, at: &Location) -> Result<bool> {
         let storage = &at.storage;
-        let parts = at.within(self.0.folder());
-        Ok(storage.exists(&at.within("metadata.json"))? || !storage.list(&parts)?.is_empty())
+        let parts = at.key_of_file(self.0.folder());
+        Ok(storage.exists(&at.key_of_file("metadata.json"))? || !storage.list(&parts)?.is_empty())
     }
 
     fn reopen(
@@ -71,14 +77,18 @@ impl Layout for Folder {
         header: &Header,
         receipts: &[&Receipt],
     ) -> Result<Box<dyn UnitWriter>> {
-        check_written(at, self.0.folder(), &frames(at, receipts, &*self.0))?;
-        Ok(Box::new(Parts::new(at, header, &self.0)))
+        check_written(
+            at,
+            self.0.folder(),
+            &frames_from_receipts(at, receipts, &*self.0),
+        )?;
+        Ok(Box::new(PartFileWriter::new(at, header, &self.0)))
     }
 
-    fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
+    fn seal(&self, at: &Location, header: &Header, end: &SealInputs<'_>) -> Result<Sealed> {
         let format = &*self.0;
         let folder = self.0.folder();
-        let mut frames = frames(at, end.receipts, format);
+        let mut frames = frames_from_receipts(at, end.receipts, format);
         let found = list_file_lengths(at, folder)?;
         // Usually one listing shows that nothing is missing and nothing is left over.
         let is_exact = found.len() == frames.len()
@@ -92,28 +102,28 @@ impl Layout for Folder {
             frames.push(put_empty_part(at, header, format)?);
         }
         if is_exact {
-            at.storage.sync_folder(&at.within(folder))?;
+            at.storage.sync_folder(&at.key_of_file(folder))?;
         } else {
             remove_unlisted(at, folder, &frames)?;
         }
         let trailer = Trailer::new(end.receipts, frames, end.ending, end.has_digest);
-        write_end(at, header, &trailer)
+        write_metadata_and_manifest(at, header, &trailer)
     }
 
     fn open(&self, at: &Location) -> Result<LayoutContents> {
-        let head = read_head(at)?.ok_or_else(not_an_archive)?;
+        let head = read_folder_header(at)?.ok_or_else(not_an_archive)?;
         self.open_with(at, head)
     }
 }
 
-impl Folder {
+impl FolderLayout {
     /// Like [`Layout::open`], with the header that was just read.
-    pub fn open_with(&self, at: &Location, head: Head) -> Result<LayoutContents> {
-        let (trailer, seal) = read_end(at, &head, self.0.folder())?;
+    pub fn open_with(&self, at: &Location, head: FolderHeader) -> Result<LayoutContents> {
+        let (trailer, seal) = read_and_verify_manifest(at, &head, self.0.folder())?;
         check_counts(&head.header, head.is_sealed, &trailer)?;
         let trailer = Arc::new(trailer);
         let format = self.0.clone();
-        let header = head.header.for_parts();
+        let header = head.header.without_skipped_tenants();
         let decode: OpenUnitReader =
             Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));
         Ok(LayoutContents {
@@ -121,9 +131,9 @@ impl Folder {
             hash: hex(&seal),
             object_count: trailer.object_count,
             bytes: parts_bytes(&trailer),
-            doubt: trailer.doubt(),
+            doubt: trailer.incompleteness_reason(),
             foreign: None,
-            units: Box::new(SealedUnits::new(at, &trailer, decode)),
+            units: Box::new(ChecksummedUnits::new(at, &trailer, decode)),
             trailer: Some(trailer),
         })
     }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use super::part_format::PartFormat;
 use crate::archive::header::Header;
-use crate::archive::layout::{Encoder, Location, UnitPlacement, UnitReader, UnitWriter, Uploads};
+use crate::archive::layout::{
+    Encoder, Location, UnitPlacement, UnitReader, UnitUploader, UnitWriter,
+};
 use crate::archive::trailer::{Frame, hex};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{LaneId, Receipt};
@@ -14,7 +16,7 @@ use crate::storage::{Storage, Written};
 use crate::sync::Mutex;
 
 /// The parts of an unfinished archive.
-pub(super) struct Parts {
+pub(super) struct PartFileWriter {
     at: Location,
     impatient: Option<Arc<dyn Storage>>,
     header: Header,
@@ -22,12 +24,12 @@ pub(super) struct Parts {
     unsynced: Mutex<Vec<Box<dyn Written>>>,
 }
 
-impl Parts {
+impl PartFileWriter {
     pub fn new(at: &Location, header: &Header, format: &Arc<dyn PartFormat>) -> Self {
-        Parts {
+        PartFileWriter {
             at: at.clone(),
             impatient: at.storage.impatient(),
-            header: header.for_parts(),
+            header: header.without_skipped_tenants(),
             format: format.clone(),
             unsynced: Mutex::default(),
         }
@@ -44,9 +46,9 @@ impl Parts {
         let hash = *blake3::hash(stored).as_bytes();
         if length > 0 {
             self.at.check_space(length)?;
-            let key = self
-                .at
-                .within(&path(&self.at, &*self.format, lane, seq, &hash));
+            let key =
+                self.at
+                    .key_of_file(&part_file_path(&self.at, &*self.format, lane, seq, &hash));
             let written = storage.write(&key, stored)?;
             self.unsynced.lock().push(written);
         }
@@ -58,7 +60,7 @@ impl Parts {
     }
 }
 
-impl Uploads for Parts {
+impl UnitUploader for PartFileWriter {
     fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement> {
         let storage = self.impatient.as_ref().unwrap_or(&self.at.storage);
         self.write(&**storage, lane, seq, stored)
@@ -74,7 +76,7 @@ impl Uploads for Parts {
     }
 }
 
-impl UnitWriter for Parts {
+impl UnitWriter for PartFileWriter {
     fn encoder(&self, part_bytes: u64) -> Result<Box<dyn Encoder>> {
         self.format.encoder(&self.header, part_bytes)
     }
@@ -83,7 +85,7 @@ impl UnitWriter for Parts {
         self.write(&*self.at.storage, lane, seq, stored)
     }
 
-    fn uploads(&self) -> Option<&dyn Uploads> {
+    fn uploads(&self) -> Option<&dyn UnitUploader> {
         self.impatient.is_some().then_some(self)
     }
 
@@ -93,13 +95,19 @@ impl UnitWriter for Parts {
             return Ok(());
         }
         files.iter().try_for_each(|file| file.sync())?;
-        let folder = self.at.within(self.format.folder());
+        let folder = self.at.key_of_file(self.format.folder());
         self.at.storage.sync_folder(&folder)
     }
 }
 
 /// The path of a part within its archive. Where a repeated batch must not replace its part, the checksum tells them apart.
-fn path(at: &Location, format: &dyn PartFormat, lane: LaneId, seq: u64, hash: &[u8; 32]) -> String {
+fn part_file_path(
+    at: &Location,
+    format: &dyn PartFormat,
+    lane: LaneId,
+    seq: u64,
+    hash: &[u8; 32],
+) -> String {
     let folder = format.folder();
     let extension = format.extension();
     let mut stem = format!("{folder}/part-{lane:05}-{seq:08}");
@@ -110,14 +118,18 @@ fn path(at: &Location, format: &dyn PartFormat, lane: LaneId, seq: u64, hash: &[
 }
 
 /// The parts of `receipts`, by lane and sequence.
-pub(super) fn frames(at: &Location, receipts: &[&Receipt], format: &dyn PartFormat) -> Vec<Frame> {
+pub(super) fn frames_from_receipts(
+    at: &Location,
+    receipts: &[&Receipt],
+    format: &dyn PartFormat,
+) -> Vec<Frame> {
     let has_objects = |receipt: &&&Receipt| receipt.count > 0;
     let mut parts: Vec<&&Receipt> = receipts.iter().filter(has_objects).collect();
     parts.sort_by_key(|receipt| (receipt.lane, receipt.seq));
     let frame = |receipt: &&&Receipt| {
         Frame::of(
             receipt,
-            path(at, format, receipt.lane, receipt.seq, &receipt.hash),
+            part_file_path(at, format, receipt.lane, receipt.seq, &receipt.hash),
         )
     };
     parts.iter().map(frame).collect()
@@ -146,7 +158,7 @@ pub(super) fn check_written(at: &Location, folder: &str, frames: &[Frame]) -> Re
 
 /// The files of a folder by path, with their lengths.
 pub(super) fn list_file_lengths(at: &Location, folder: &str) -> Result<BTreeMap<String, u64>> {
-    let files = at.storage.list(&at.within(folder))?;
+    let files = at.storage.list(&at.key_of_file(folder))?;
     let path = |(name, length)| (format!("{folder}/{name}"), length);
     Ok(files.into_iter().map(path).collect())
 }
@@ -169,9 +181,9 @@ pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> 
         unlisted.remove(&frame.path);
     }
     for path in unlisted.keys() {
-        at.storage.remove(&at.within(path))?;
+        at.storage.remove(&at.key_of_file(path))?;
     }
-    at.storage.sync_folder(&at.within(folder))
+    at.storage.sync_folder(&at.key_of_file(folder))
 }
 
 /// Writes a part without objects, so that other programs find a part in every folder.
@@ -183,7 +195,7 @@ pub(super) fn put_empty_part(
     let mut encoder = format.encoder(header, 0)?;
     let bytes = encoder.finish()?;
     let mut frame = Frame::of_file(String::new(), bytes);
-    frame.path = path(at, format, 0, 0, &frame.blake3.0);
-    at.storage.put(&at.within(&frame.path), bytes)?;
+    frame.path = part_file_path(at, format, 0, 0, &frame.blake3.0);
+    at.storage.put(&at.key_of_file(&frame.path), bytes)?;
     Ok(frame)
 }

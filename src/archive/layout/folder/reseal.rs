@@ -1,6 +1,6 @@
 //! Writes new checksums for a folder whose files were edited on purpose.
 
-use super::manifest::{read_all, write_end};
+use super::manifest::{read_archive_file, write_metadata_and_manifest};
 use super::part_format::PartFormat;
 use super::parts::{can_be_part, list_file_lengths};
 use crate::archive::header::{Contents, Header};
@@ -22,7 +22,7 @@ pub(super) fn reseal(
     let mut tallies = Tallies::default();
     let mut frames = Vec::new();
     for path in list_file_lengths(at, format.folder())?.into_keys() {
-        let frame = read_part(format, at, &path, header, &mut tallies);
+        let frame = tally_and_checksum_part(format, at, &path, header, &mut tallies);
         if !can_be_part(&path) && !frame.as_ref().is_ok_and(|frame| frame.count > 0) {
             continue;
         }
@@ -35,19 +35,19 @@ pub(super) fn reseal(
         sealed.object_count = tallies.count();
     }
     let schema = sealed.definition.text().as_bytes();
-    at.storage.put(&at.within("schema.json"), schema)?;
-    write_end(at, &sealed, &Trailer::of(tallies, frames, ending, true))
+    at.storage.put(&at.key_of_file("schema.json"), schema)?;
+    write_metadata_and_manifest(at, &sealed, &Trailer::of(tallies, frames, ending, true))
 }
 
 /// Reads a part and returns its new entry.
-fn read_part(
+fn tally_and_checksum_part(
     format: &dyn PartFormat,
     at: &Location,
     path: &str,
     header: &Header,
     tallies: &mut Tallies,
 ) -> Result<Frame> {
-    let bytes = read_all(at, path)?;
+    let bytes = read_archive_file(at, path)?;
     let file = Frame::of_file(path.to_owned(), &bytes);
     let buffers = Buffers::default();
     let mut stored = buffers.take(0);

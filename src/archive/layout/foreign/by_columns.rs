@@ -51,7 +51,7 @@ impl ColumnOrientedTable {
             .then_some(ColumnOrientedTable { text, columns })
     }
 
-    pub fn has(&self, name: &str) -> bool {
+    pub fn has_column(&self, name: &str) -> bool {
         self.columns.iter().any(|(column, _)| column == name)
     }
 
@@ -59,7 +59,7 @@ impl ColumnOrientedTable {
     pub fn row(&self, index: usize) -> Option<String> {
         let mut row = JsonObjectWriter::default();
         for (name, values) in &self.columns {
-            row.raw(name, self.text.get(values.get(index)?.clone()));
+            row.add_raw_member(name, self.text.get(values.get(index)?.clone()));
         }
         Some(row.close())
     }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::outline::{List, OBJECT_LIST_NAMES, Outline};
-use super::source::{Source, SourceKind};
+use super::outline::{DocumentStructure, OBJECT_LIST_NAMES, ObjectList};
+use super::source::{ForeignSource, SourceKind};
 use super::{Reading, file_names};
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::format::values::json::{short_excerpt, some_of};
+use crate::format::values::json::{list_first_names_for_message, short_excerpt};
 use crate::model::{CollectionName, Definition};
 
 /// The collection that was chosen for a file of another program.
@@ -36,7 +36,7 @@ pub(super) enum ListOwner {
 
 impl ChosenCollection {
     /// Finds the collection; refuses a file that leaves several or none to choose from.
-    pub fn of(outline: &Outline, reading: &Reading, has_siblings: bool) -> Result<Self> {
+    pub fn of(outline: &DocumentStructure, reading: &Reading, has_siblings: bool) -> Result<Self> {
         let mut named = named_collections(outline);
         if has_siblings {
             // The first pass has left out their objects, and this one may have none.
@@ -58,9 +58,9 @@ impl ChosenCollection {
 
 /// Lets the name of a file choose among the collections of the user's schema, if its objects name none. Refuses a folder
 /// whose files are named after several.
-pub(super) fn take_file_names(
-    source: &Source,
-    outline: &mut Outline,
+pub(super) fn choose_collection_by_file_name(
+    source: &ForeignSource,
+    outline: &mut DocumentStructure,
     reading: &Reading,
 ) -> Result<()> {
     if reading.definitions.len() < 2 {
@@ -69,7 +69,7 @@ pub(super) fn take_file_names(
     let given = reading.definitions.iter().map(Definition::name);
     let given = given.collect::<Result<Vec<_>>>()?;
     let mut paths = source.files.all.iter().map(|it| it.name());
-    let is_classed = |list: &List| list.findings.all_have_class();
+    let is_classed = |list: &ObjectList| list.findings.all_have_class();
     match source.kind {
         SourceKind::Export(_) => {}
         SourceKind::Folder(_) if outline.lists.iter().all(is_classed) => {}
@@ -85,7 +85,7 @@ pub(super) fn take_file_names(
     Ok(())
 }
 
-fn definitions_in(outline: &Outline) -> Result<Vec<Definition>> {
+fn definitions_in(outline: &DocumentStructure) -> Result<Vec<Definition>> {
     let schema = outline.schema.as_deref().filter(|schema| *schema != "null");
     schema.map_or(Ok(Vec::new()), Definition::all_in)
 }
@@ -95,8 +95,8 @@ fn names_of(definitions: &[Definition]) -> Result<BTreeSet<CollectionName>> {
 }
 
 /// All collections of a file with several, of which the user has chosen none. Empty if the owner of an object is unclear.
-pub(super) fn all_collections(
-    outline: &Outline,
+pub(super) fn collections_restorable_together(
+    outline: &DocumentStructure,
     reading: &Reading,
 ) -> Result<BTreeSet<CollectionName>> {
     let mut all = names_of(&definitions_in(outline)?)?;
@@ -104,7 +104,7 @@ pub(super) fn all_collections(
     if all.is_empty() {
         all = named_collections(outline);
     }
-    let is_clear = |list: &List| {
+    let is_clear = |list: &ObjectList| {
         let name = name_of(list);
         list.findings.all_have_class()
             || !has_generic_name(list)
@@ -138,7 +138,7 @@ fn choose_definition(
         None
     };
     let defined = names_of(&all)?;
-    let wanted = reading.chosen(&defined).or(only);
+    let wanted = reading.only_requested_collection(&defined).or(only);
     if defined.len() > 1 && !wanted.is_some_and(|name| defined.contains(name)) {
         Err(several_collections_error(&defined))
     } else {
@@ -157,7 +157,7 @@ fn several_collections_error(names: &BTreeSet<CollectionName>) -> Error {
 
 /// Chooses the collection for a file without a definition, by the name that its objects or the user give.
 fn choose_without_definition(
-    outline: &Outline,
+    outline: &DocumentStructure,
     reading: &Reading,
     named: &BTreeSet<CollectionName>,
 ) -> Result<ChosenCollection> {
@@ -168,7 +168,7 @@ fn choose_without_definition(
     }
     let said = outline.class.as_deref().map(CollectionName::parse);
     let said = said.and_then(Result::ok);
-    let name = match (reading.chosen(named), named.len(), said) {
+    let name = match (reading.only_requested_collection(named), named.len(), said) {
         (Some(name), ..) => name.clone(),
         (_, _, Some(said)) => said,
         (_, 0, _) => match &given_names[..] {
@@ -204,7 +204,7 @@ fn no_name_error() -> Error {
 }
 
 /// The collections that the objects name, or that have a list of their own.
-fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
+fn named_collections(outline: &DocumentStructure) -> BTreeSet<CollectionName> {
     let mut named = BTreeSet::new();
     for list in outline
         .lists
@@ -228,21 +228,21 @@ fn named_collections(outline: &Outline) -> BTreeSet<CollectionName> {
 }
 
 /// True for a list such as `objects`, whose name says nothing about a collection.
-fn has_generic_name(list: &List) -> bool {
+fn has_generic_name(list: &ObjectList) -> bool {
     match &list.path[..] {
         [name] => OBJECT_LIST_NAMES.contains(&name.as_str()),
         path => path.is_empty(),
     }
 }
 
-fn name_of(list: &List) -> Option<CollectionName> {
+fn name_of(list: &ObjectList) -> Option<CollectionName> {
     CollectionName::parse(list.path.last()?).ok()
 }
 
 /// Finds the collection to which the objects of `list` belong, if those of `own` are wanted. Their `class` counts
 /// before the name of the list.
 pub(super) fn owner_of_list(
-    list: &List,
+    list: &ObjectList,
     own: &CollectionName,
     siblings: &BTreeSet<CollectionName>,
 ) -> ListOwner {
@@ -266,17 +266,17 @@ pub(super) fn owner_of_list(
 /// Removes the lists of the other collections of a file from which the user has chosen the collection `own`. Returns the note
 /// about them. A list is that of a collection if the schema defines its name, or if the name is written like a collection's.
 pub(super) fn drop_other_collections(
-    outline: &mut Outline,
+    outline: &mut DocumentStructure,
     reading: &Reading,
     own: &CollectionName,
 ) -> Result<Option<String>> {
-    let is_own = |list: &List| !has_generic_name(list) && name_of(list).as_ref() == Some(own);
+    let is_own = |list: &ObjectList| !has_generic_name(list) && name_of(list).as_ref() == Some(own);
     if !reading.collections.contains(own) || !outline.lists.iter().any(is_own) {
         return Ok(None);
     }
     let mut defined = names_of(&definitions_in(outline)?)?;
     defined.extend(names_of(&reading.definitions)?);
-    let is_unchosen = |list: &mut List| {
+    let is_unchosen = |list: &mut ObjectList| {
         let is_collection = |name: &CollectionName| {
             defined.contains(name) || list.path.last().is_some_and(|it| it == name.as_str())
         };
@@ -294,12 +294,15 @@ pub(super) fn drop_other_collections(
     let names = Vec::from_iter(dropped.iter().map(|it| it.path.join(".")));
     Ok(Some(format!(
         "--name chooses `{own}`, so the other collections of the file are left out: {}",
-        some_of(names.iter())
+        list_first_names_for_message(names.iter())
     )))
 }
 
 /// The hint for a file that cannot be read, if the user's schema has tenants and the file has lists that may be named after them.
-pub(super) fn hint_for_tenant_lists(outline: &Outline, reading: &Reading) -> Option<String> {
+pub(super) fn hint_for_tenant_lists(
+    outline: &DocumentStructure,
+    reading: &Reading,
+) -> Option<String> {
     let [schema] = &reading.definitions[..] else {
         return None;
     };
@@ -308,7 +311,7 @@ pub(super) fn hint_for_tenant_lists(outline: &Outline, reading: &Reading) -> Opt
         return None;
     }
     let mut lists = outline.lists.iter().filter(|it| it.findings.recognised > 0);
-    let may_be_tenant = |list: &List| {
+    let may_be_tenant = |list: &ObjectList| {
         list.path.len() == 1 && !has_generic_name(list) && name_of(list).as_ref() != Some(&own)
     };
     if !lists.clone().all(may_be_tenant) {

@@ -3,12 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::guess::DataTypeGuess;
-use super::mapping::{DUMP_METADATA_NAMES, LEFT_OUT_BY_FLAG, Mapping, RowContext, Target};
-use super::named_columns::NamedColumns;
-use super::reading::FileOptions;
+use super::mapping::{
+    ColumnMapping, ColumnTarget, DUMP_METADATA_NAMES, LEFT_OUT_BY_FLAG, RowContext,
+};
+use super::named_columns::PropertyAndVectorNames;
+use super::reading::ForeignFileOptions;
 use crate::error::{Error, Kind, Result};
-use crate::format::values::cells::Origin;
-use crate::format::values::json::{MAX_COLUMNS, is_uuid, short_excerpt, some_of};
+use crate::format::values::cells::ValueOrigin;
+use crate::format::values::json::{
+    MAX_COLUMNS, is_uuid, list_first_names_for_message, short_excerpt,
+};
 use crate::model::{PropertyType, stored_name};
 use crate::pipe::{decode_vector, dimensions};
 
@@ -20,7 +24,7 @@ pub(crate) struct ColumnPlan {
     /// The properties that get values.
     pub properties: BTreeSet<String>,
     /// The properties and vectors that have a column, also one without values.
-    pub named: NamedColumns,
+    pub named: PropertyAndVectorNames,
     /// The properties that the definition lacks and that can be added to it, each with its data type.
     pub undeclared: BTreeMap<String, String>,
     /// The column from which the ids are derived, if no property keeps its values.
@@ -29,12 +33,12 @@ pub(crate) struct ColumnPlan {
     pub first_flat: Option<String>,
     /// True if any object has a vector.
     pub has_vectors: bool,
-    pub advice: Advice,
+    pub advice: FlagSuggestions,
 }
 
 /// Flags to suggest to the user for columns that match nothing in the definition.
 #[derive(Clone, Default)]
-pub(crate) struct Advice {
+pub(crate) struct FlagSuggestions {
     /// Flags for the columns that look like ids, vectors or properties, as they are typed.
     flags: Vec<String>,
     /// True if one of the flags names or derives the ids.
@@ -47,22 +51,22 @@ pub(crate) struct Advice {
     pub derives_ids: bool,
 }
 
-impl Advice {
+impl FlagSuggestions {
     /// The hint with the suggested flags; `None` if no column looks like ids, vectors or properties.
-    pub fn flags(&self) -> Option<String> {
+    pub fn hint_if_any_flags(&self) -> Option<String> {
         if self.flags.is_empty() {
             return None;
         }
         self.hint()
     }
 
-    /// Like [`Self::flags`], for a file without usable ids. Unless a flag finds the ids, the hint also derives them.
-    pub fn flags_with_ids(&self) -> Option<String> {
+    /// Like [`Self::hint_if_any_flags`], for a file without usable ids. Unless a flag finds the ids, the hint also derives them.
+    pub fn hint_with_id_flag(&self) -> Option<String> {
         let mut advice = self.clone();
         if !(self.flags.is_empty() || self.derives_ids || self.supplies_ids) {
             advice.flags.push("--derive-ids".to_owned());
         }
-        advice.flags()
+        advice.hint_if_any_flags()
     }
 
     /// The hint for columns that match nothing in the definition; `None` if there is nothing to suggest.
@@ -90,7 +94,7 @@ fn shown_column(name: &str) -> String {
 }
 
 /// Says what becomes of a column that holds the property `name`.
-fn describe_property(mapping: &Mapping, name: &str) -> String {
+fn describe_property(mapping: &ColumnMapping, name: &str) -> String {
     match mapping.property(name) {
         _ if !mapping.is_selected(name) => "left out: not selected by --property".to_owned(),
         Some(property) => format!("property `{name}` ({})", property.type_name()),
@@ -98,11 +102,11 @@ fn describe_property(mapping: &Mapping, name: &str) -> String {
     }
 }
 
-const LOST_KEYS_REASON: &str =
+const UNSTORED_ID_COLUMN_REASON: &str =
     "stored nowhere, and an id cannot be turned back into the value that it is derived from";
 
 /// The warning for a column from which only the ids are derived.
-fn lost_keys_warning(name: &str) -> String {
+fn unstored_id_column_warning(name: &str) -> String {
     let shown = short_excerpt(name);
     let word = column_as_shell_word(name);
     let remedy = if PropertyType::is_valid_name(name, false) {
@@ -110,19 +114,19 @@ fn lost_keys_warning(name: &str) -> String {
     } else {
         format!("declare a property and pass --id-column {word} --column {word}=PROPERTY")
     };
-    format!("`{shown}` is {LOST_KEYS_REASON}; to keep it, {remedy}")
+    format!("`{shown}` is {UNSTORED_ID_COLUMN_REASON}; to keep it, {remedy}")
 }
 
 /// The columns of a file, each with the first value that it has.
 #[derive(Clone, Default)]
-pub(super) struct Columns {
-    by_name: BTreeMap<String, Column>,
+pub(super) struct ObservedColumns {
+    by_name: BTreeMap<String, ObservedColumn>,
     /// What the rows have named, also within members such as `vectors`.
-    pub named_by_rows: NamedColumns,
+    pub named_by_rows: PropertyAndVectorNames,
 }
 
 #[derive(Clone)]
-struct Column {
+struct ObservedColumn {
     /// The start of the column's first value.
     sample: String,
     context: RowContext,
@@ -139,15 +143,15 @@ struct Column {
     is_ragged: bool,
 }
 
-impl Column {
+impl ObservedColumn {
     /// The words that follow a vector's name in a message, such as `, 3 dimensions`; empty if the column is no vector.
     fn shown_dimensions(&self) -> String {
         let shown = self.dimensions.map(|it| format!(", {it} dimensions"));
         shown.unwrap_or_default()
     }
 
-    fn see(&mut self, value: &str) {
-        self.guess.see(value, self.context.origin);
+    fn record_value(&mut self, value: &str) {
+        self.guess.widen_to_fit(value, self.context.origin);
         if self.guess != DataTypeGuess::Nothing
             && self.may_be_vector()
             && !self.has_fractions()
@@ -155,7 +159,8 @@ impl Column {
         {
             self.is_ragged = self.dimensions != Some(value.split(',').count());
         }
-        self.has_null_mark |= value == r#""\\N""# && matches!(self.context.origin, Origin::Text(_));
+        self.has_null_mark |=
+            value == r#""\\N""# && matches!(self.context.origin, ValueOrigin::Text(_));
         if let Some(next) = self.next_number
             && value != "null"
         {
@@ -176,24 +181,36 @@ impl Column {
     }
 }
 
-impl Columns {
+impl ObservedColumns {
     /// Records one value of the column `name`.
-    pub fn see(&mut self, mapping: &Mapping, name: &str, value: &str, context: RowContext) {
+    pub fn record_value(
+        &mut self,
+        mapping: &ColumnMapping,
+        name: &str,
+        value: &str,
+        context: RowContext,
+    ) {
         let is_full = self.by_name.len() >= MAX_COLUMNS;
         match self.by_name.get_mut(name) {
-            Some(column) if column.sample != "null" || value == "null" => return column.see(value),
+            Some(column) if column.sample != "null" || value == "null" => {
+                return column.record_value(value);
+            }
             None if is_full => return,
             _ => {}
         }
         let conversion = mapping.conversion(context);
-        let dimensions = conversion.vector(value).ok().and_then(|vector| {
+        let dimensions = conversion.convert_to_vector(value).ok().and_then(|vector| {
             let mut buffer = Vec::new();
             decode_vector(&vector, &mut buffer).ok()?.map(dimensions)
         });
         let kind = match value.as_bytes().first() {
             _ if conversion.is_bytes(value) => "bytes",
-            Some(b'{') if context.origin == Origin::Parquet && value.starts_with("{\"$f") => "list",
-            Some(b'{') if context.origin == Origin::Parquet && value.starts_with("{\"$") => "value",
+            Some(b'{') if context.origin == ValueOrigin::Parquet && value.starts_with("{\"$f") => {
+                "list"
+            }
+            Some(b'{') if context.origin == ValueOrigin::Parquet && value.starts_with("{\"$") => {
+                "value"
+            }
             Some(b'{') => "object",
             Some(b'[') => "list",
             Some(b'"') => "text",
@@ -201,7 +218,7 @@ impl Columns {
             Some(b'n') => "empty",
             _ => "number",
         };
-        let mut column = Column {
+        let mut column = ObservedColumn {
             sample: short_excerpt(value).to_owned(),
             context,
             kind,
@@ -211,31 +228,38 @@ impl Columns {
             is_ragged: false,
             // Only a column that may become a new property is worth the time.
             guess: match mapping.target(name, value, context).0 {
-                Target::Property(name) if mapping.property(&name).is_none() => DataTypeGuess::Any,
-                Target::Id if mapping.file_options.reading.derive_ids => DataTypeGuess::Any,
+                ColumnTarget::Property(name) if mapping.property(&name).is_none() => {
+                    DataTypeGuess::Any
+                }
+                ColumnTarget::Id if mapping.file_options.reading.derive_ids => DataTypeGuess::Any,
                 _ => DataTypeGuess::Nothing,
             },
         };
-        column.see(value);
+        column.record_value(value);
         self.by_name.insert(name.to_owned(), column);
     }
 
-    pub fn join(&mut self, other: Columns) {
+    pub fn join(&mut self, other: ObservedColumns) {
         self.named_by_rows.join(other.named_by_rows);
         for (name, column) in other.by_name {
             let guess = column.guess;
             let known = self.by_name.entry(name).or_insert(column);
-            known.guess = known.guess.and(guess);
+            known.guess = known.guess.common_type_with(guess);
         }
     }
 
-    pub fn listed(&self) -> String {
-        some_of(self.by_name.keys())
+    pub fn names_for_message(&self) -> String {
+        list_first_names_for_message(self.by_name.keys())
     }
 
-    /// Refuses a flag that names a column that no row has. A property that is `defined` by the file need not have values.
-    pub fn check(&self, mapping: &Mapping, is_defined: bool) -> Result<()> {
-        let FileOptions {
+    /// Refuses a flag that names a column that no row has. If the file has its own definition and no flat objects
+    /// (`is_defined`), a property need not have values.
+    pub fn check_flagged_columns_exist(
+        &self,
+        mapping: &ColumnMapping,
+        is_defined: bool,
+    ) -> Result<()> {
+        let ForeignFileOptions {
             reading,
             columns,
             selected,
@@ -249,7 +273,7 @@ impl Columns {
             .with_nothing_written()
             .with_hint(format!(
                 "its columns are {}; --column FROM=TO renames one",
-                self.listed()
+                self.names_for_message()
             ))
         };
         let flags = [
@@ -278,7 +302,7 @@ impl Columns {
             .iter()
             .map(|(name, it)| mapping.target(name, &it.sample, it.context));
         let filled = filled.filter_map(|targets| match targets {
-            (Target::Property(name), _) | (_, Some(name)) => Some(name),
+            (ColumnTarget::Property(name), _) | (_, Some(name)) => Some(name),
             _ => None,
         });
         let filled: BTreeSet<String> = filled.collect();
@@ -291,62 +315,64 @@ impl Columns {
         }
     }
 
-    fn targets(&self, mapping: &Mapping) -> Vec<(&String, &Column, Target)> {
+    fn targets(&self, mapping: &ColumnMapping) -> Vec<(&String, &ObservedColumn, ColumnTarget)> {
         let all = self.by_name.iter();
         all.map(|(name, it)| (name, it, mapping.target(name, &it.sample, it.context).0))
             .collect()
     }
 
-    pub fn has_ids(&self, mapping: &Mapping) -> bool {
+    pub fn has_ids(&self, mapping: &ColumnMapping) -> bool {
         self.targets(mapping)
             .iter()
-            .any(|(_, _, target)| *target == Target::Id)
+            .any(|(_, _, target)| *target == ColumnTarget::Id)
     }
 
     /// True if a column has values for a vector. The first pass may not have known the names of the vectors.
-    pub fn has_vectors(&self, mapping: &Mapping) -> bool {
+    pub fn has_vectors(&self, mapping: &ColumnMapping) -> bool {
         self.targets(mapping).iter().any(|(_, column, target)| {
-            matches!(target, Target::Vector | Target::NamedVector(_))
+            matches!(target, ColumnTarget::Vector | ColumnTarget::NamedVector(_))
                 && column.dimensions.is_some_and(|it| it > 0)
         })
     }
 
     /// The properties and vectors that have a column. The first pass may not have known the definition, so the columns
     /// are mapped again.
-    fn named(&self, mapping: &Mapping) -> NamedColumns {
+    fn property_and_vector_names(&self, mapping: &ColumnMapping) -> PropertyAndVectorNames {
         let mut named = self.named_by_rows.clone();
         for (name, column) in &self.by_name {
             let (target, also) = mapping.target(name, &column.sample, column.context);
             named.properties.extend(also);
             match target {
-                Target::Property(name) => named.add_property(&name),
-                Target::NamedVector(name) => named.add_vector(&name),
+                ColumnTarget::Property(name) => named.add_property(&name),
+                ColumnTarget::NamedVector(name) => named.add_vector(&name),
                 // An object has vectors by name.
-                Target::Vector if column.kind != "object" => named.add_vector(""),
+                ColumnTarget::Vector if column.kind != "object" => named.add_vector(""),
                 _ => {}
             }
         }
         named
     }
 
-    pub fn advice(&self, mapping: &Mapping) -> Advice {
+    pub fn suggest_flags(&self, mapping: &ColumnMapping) -> FlagSuggestions {
         let mut strange = self.targets(mapping);
-        let find = |wanted: Target| {
+        let find = |wanted: ColumnTarget| {
             strange
                 .iter()
                 .find(|(_, _, target)| *target == wanted)
                 .map(|(_, column, _)| *column)
         };
-        let mut ids = find(Target::Id);
-        let vectors = find(Target::Vector);
-        let holder = find(Target::Properties);
+        let mut ids = find(ColumnTarget::Id);
+        let vectors = find(ColumnTarget::Vector);
+        let holder = find(ColumnTarget::Properties);
         strange.retain(|(_, column, target)| match target {
             _ if column.kind == "empty" => false,
-            Target::Property(name) => mapping.property(name).is_none() && mapping.is_selected(name),
-            target => *target == Target::Unknown,
+            ColumnTarget::Property(name) => {
+                mapping.property(name).is_none() && mapping.is_selected(name)
+            }
+            target => *target == ColumnTarget::Unknown,
         });
-        let mut advice = Advice::default();
-        let mut offer = |flag: &str, fits: &dyn Fn(&str, &Column) -> bool| {
+        let mut advice = FlagSuggestions::default();
+        let mut offer = |flag: &str, fits: &dyn Fn(&str, &ObservedColumn) -> bool| {
             let at = strange
                 .iter()
                 .position(|&(name, column, _)| fits(name, column))?;
@@ -356,7 +382,7 @@ impl Columns {
                 .push(format!("{flag} {}", column_as_shell_word(name)));
             Some(column)
         };
-        let holds_properties = |name: &str, column: &Column| {
+        let holds_properties = |name: &str, column: &ObservedColumn| {
             let is_within = |property: &String| column.sample.contains(&format!("\"{property}\":"));
             column.kind == "object"
                 && (matches!(name, "payload" | "metadata" | "_source")
@@ -366,10 +392,12 @@ impl Columns {
             holder.is_none() && offer("--properties-from", &holds_properties).is_some();
         let lacks_ids = ids.is_none();
         if lacks_ids {
-            ids = offer("--id-column", &|name: &str, _: &Column| name == "_id");
+            ids = offer("--id-column", &|name: &str, _: &ObservedColumn| {
+                name == "_id"
+            });
         }
         if vectors.is_none() && mapping.named_vectors.len() <= 1 {
-            offer("--vector-column", &|_: &str, column: &Column| {
+            offer("--vector-column", &|_: &str, column: &ObservedColumn| {
                 column.may_be_vector()
             });
         }
@@ -398,10 +426,10 @@ impl Columns {
     }
 
     /// The column of the ids, unless a property keeps its values or the user has left it out.
-    fn unstored_id_column(&self, mapping: &Mapping) -> Option<&String> {
+    fn unstored_id_column(&self, mapping: &ColumnMapping) -> Option<&String> {
         let renames = &mapping.file_options.columns.renames;
         let mut ids = self.by_name.iter().filter(|(name, it)| {
-            mapping.target(name, &it.sample, it.context) == (Target::Id, None)
+            mapping.target(name, &it.sample, it.context) == (ColumnTarget::Id, None)
         });
         ids.next()
             .map(|(name, _)| name)
@@ -411,14 +439,14 @@ impl Columns {
     /// The properties that the definition lacks, with their types. `keys` is a column of ids that needs a property, too.
     fn undeclared_property_types(
         &self,
-        mapping: &Mapping,
+        mapping: &ColumnMapping,
         keys: Option<&String>,
     ) -> BTreeMap<String, String> {
         let all = self.targets(mapping);
         let has_vectors = all.iter().any(|(_, _, target)| {
             matches!(
                 target,
-                Target::Vector | Target::NamedVector(_) | Target::Vectors
+                ColumnTarget::Vector | ColumnTarget::NamedVector(_) | ColumnTarget::Vectors
             )
         });
         let mut found = BTreeMap::new();
@@ -426,8 +454,8 @@ impl Columns {
             let (property, guess) = match target {
                 // As a property, an embedding would leave its object without a vector.
                 _ if !has_vectors && column.may_be_vector() && column.has_fractions() => continue,
-                Target::Property(property) => (property, column.guess),
-                Target::Id if keys == Some(name) => (
+                ColumnTarget::Property(property) => (property, column.guess),
+                ColumnTarget::Id if keys == Some(name) => (
                     stored_name(
                         mapping
                             .file_options
@@ -445,7 +473,7 @@ impl Columns {
                 && PropertyType::is_valid_name(&property, false)
             {
                 let known = found.entry(property).or_insert(DataTypeGuess::Any);
-                *known = known.and(guess);
+                *known = known.common_type_with(guess);
             }
         }
         found
@@ -458,7 +486,7 @@ impl Columns {
     /// what is lost.
     pub fn plan(
         &self,
-        mapping: &Mapping,
+        mapping: &ColumnMapping,
         has_derived_ids: bool,
         notes: &mut Vec<String>,
         doubts: &mut Vec<String>,
@@ -476,12 +504,14 @@ impl Columns {
         } else {
             None
         };
-        notes.extend(keys.map(|name| lost_keys_warning(name)));
+        notes.extend(keys.map(|name| unstored_id_column_warning(name)));
         if has_derived_ids && !self.has_ids(mapping) {
-            notes.push(format!("the keys of the objects are {LOST_KEYS_REASON}"));
+            notes.push(format!(
+                "the keys of the objects are {UNSTORED_ID_COLUMN_REASON}"
+            ));
         }
         let mut plan = ColumnPlan {
-            named: self.named(mapping),
+            named: self.property_and_vector_names(mapping),
             undeclared: self.undeclared_property_types(mapping, keys),
             unstored_keys: keys
                 .filter(|it| PropertyType::is_valid_name(it, false))
@@ -493,7 +523,7 @@ impl Columns {
             let (target, also) = mapping.target(name, &column.sample, column.context);
             let shown = shown_column(name);
             let dimensions = column.shown_dimensions();
-            let is_vector = matches!(target, Target::Vector | Target::NamedVector(_));
+            let is_vector = matches!(target, ColumnTarget::Vector | ColumnTarget::NamedVector(_));
             if is_vector
                 && column.kind == "bytes"
                 && mapping.file_options.columns.vector_type.is_none()
@@ -507,19 +537,19 @@ impl Columns {
             match &target {
                 _ if column.kind == "empty" => {}
                 // Without the column of the property itself, most objects would lack their value.
-                Target::Exact(name)
+                ColumnTarget::Exact(name)
                     if self
                         .targets(mapping)
                         .iter()
-                        .any(|(_, _, other)| *other == Target::Property(name.clone())) =>
+                        .any(|(_, _, other)| *other == ColumnTarget::Property(name.clone())) =>
                 {
                     plan.properties.extend([name.clone()])
                 }
-                Target::Property(name) => plan.properties.extend([name.clone()]),
+                ColumnTarget::Property(name) => plan.properties.extend([name.clone()]),
                 _ => {}
             }
             // Other names than those of the server may be data of the user.
-            let is_time = matches!(target, Target::Created | Target::Updated);
+            let is_time = matches!(target, ColumnTarget::Created | ColumnTarget::Updated);
             if is_time && !name.ends_with("Unix") && column.kind != "empty" {
                 times.push(name);
             }
@@ -531,10 +561,10 @@ impl Columns {
         if !times.is_empty() {
             notes.push(format!(
                 "left out, because the server sets the times of an object: {}",
-                some_of(times.into_iter())
+                list_first_names_for_message(times.into_iter())
             ));
         }
-        plan.advice = self.advice(mapping);
+        plan.advice = self.suggest_flags(mapping);
         plan
     }
 
@@ -542,28 +572,30 @@ impl Columns {
     /// of it, and to `doubts` what is lost with it.
     fn describe_target(
         &self,
-        mapping: &Mapping,
+        mapping: &ColumnMapping,
         name: &str,
-        column: &Column,
-        target: Target,
+        column: &ObservedColumn,
+        target: ColumnTarget,
         notes: &mut Vec<String>,
         doubts: &mut Vec<String>,
     ) -> String {
         let shown = shown_column(name);
         let dimensions = column.shown_dimensions();
         match target {
-            Target::Id => "id".to_owned(),
-            Target::Class => "collection".to_owned(),
-            Target::Tenant => "tenant".to_owned(),
-            Target::Vector => format!("vector{dimensions}"),
-            Target::NamedVector(name) => format!("vector `{name}`{dimensions}"),
-            Target::Vectors => "named vectors".to_owned(),
-            Target::Properties => "properties".to_owned(),
-            Target::Additional => "id and vectors".to_owned(),
-            Target::Created | Target::Updated => "left out: the server sets the times".to_owned(),
+            ColumnTarget::Id => "id".to_owned(),
+            ColumnTarget::Class => "collection".to_owned(),
+            ColumnTarget::Tenant => "tenant".to_owned(),
+            ColumnTarget::Vector => format!("vector{dimensions}"),
+            ColumnTarget::NamedVector(name) => format!("vector `{name}`{dimensions}"),
+            ColumnTarget::Vectors => "named vectors".to_owned(),
+            ColumnTarget::Properties => "properties".to_owned(),
+            ColumnTarget::Additional => "id and vectors".to_owned(),
+            ColumnTarget::Created | ColumnTarget::Updated => {
+                "left out: the server sets the times".to_owned()
+            }
             _ if column.kind == "empty" => "left out: no values".to_owned(),
-            Target::Property(name) => describe_property(mapping, &name),
-            Target::Exact(name) => {
+            ColumnTarget::Property(name) => describe_property(mapping, &name),
+            ColumnTarget::Exact(name) => {
                 if column.sample != r#""null""# {
                     notes.push(format!(
                         "some values of `{name}` come from {shown}; an edit that leaves \
@@ -575,9 +607,9 @@ impl Columns {
                     describe_property(mapping, &name)
                 )
             }
-            Target::Extra => "further properties and vectors".to_owned(),
+            ColumnTarget::Extra => "further properties and vectors".to_owned(),
             // The table of an archive has no index, so pandas has made this one, whatever order the rows have now.
-            Target::Index
+            ColumnTarget::Index
                 if column.next_number.is_some()
                     || column.context.own_names.is_ours
                         && matches!(name, "" | "__index_level_0__")
@@ -586,7 +618,7 @@ impl Columns {
                 notes.push(format!("{shown} is left out: it numbers the rows"));
                 "left out: it numbers the rows".to_owned()
             }
-            Target::Index => {
+            ColumnTarget::Index => {
                 let name = column_as_shell_word(name);
                 let said = format!(
                     "{shown} is left out, although it may hold keys, such as {}; --id-column \
@@ -602,8 +634,10 @@ impl Columns {
                 }
                 "left out: an index that no flag names".to_owned()
             }
-            Target::LeftOut("") | Target::Unknown => "left out: no data of the object".to_owned(),
-            Target::LeftOut(reason) => {
+            ColumnTarget::LeftOut("") | ColumnTarget::Unknown => {
+                "left out: no data of the object".to_owned()
+            }
+            ColumnTarget::LeftOut(reason) => {
                 if reason != LEFT_OUT_BY_FLAG {
                     notes.push(format!("{shown} is left out: {reason}"));
                 }

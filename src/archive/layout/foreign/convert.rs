@@ -10,16 +10,16 @@ use std::collections::BTreeSet;
 
 use serde_json::value::RawValue;
 
-use super::columns::Columns;
-use super::mapping::Mapping;
+use super::columns::ObservedColumns;
+use super::mapping::ColumnMapping;
 use crate::archive::wrong_class::class_of;
 use crate::error::{Error, Kind, Result};
-use crate::format::parquet::ArchiveColumnNames;
-use crate::format::values::cells::{Origin, ValueConversion};
+use crate::format::parquet::ArchiveColumnRecognizer;
+use crate::format::values::cells::{ValueConversion, ValueOrigin};
 use crate::format::values::json::{
-    JsonObjectWriter, RawJsonMember, identifying_members_only, integer_digits, is_map_of_vectors,
-    is_uuid, members_of, plain_text, replace_bare_numbers, short_excerpt, vector_refusal,
-    vectors_by_name,
+    JsonObjectWriter, RawJsonMember, identifying_members_only, integer_digits,
+    invalid_vector_reason, is_map_of_vectors, is_uuid, members_of, replace_non_finite_with_null,
+    short_excerpt, unquote_if_json_string, vectors_by_name,
 };
 use crate::format::values::{dates, references};
 use crate::model::{CollectionName, DataType, ObjectId};
@@ -32,7 +32,7 @@ pub(super) struct Row {
     pub text: String,
     /// The object's member name, if its list is a JSON object. That name is its id.
     pub name: String,
-    pub origin: Origin,
+    pub origin: ValueOrigin,
     /// The object's file, if a folder is read.
     pub file: String,
     /// The object's line in a table of text, else its place among the objects, from 1.
@@ -42,16 +42,16 @@ pub(super) struct Row {
     /// True if the row's first member is an index that only the metadata of its file has.
     pub has_index: bool,
     /// What the header of the row's table shows about the column names of our own archives; `None` without a header.
-    pub own_names: Option<ArchiveColumnNames>,
+    pub own_names: Option<ArchiveColumnRecognizer>,
 }
 
 impl Row {
     /// The position of the row for a message, such as `line 7`, with its file if a folder is read.
-    pub fn place(&self) -> String {
+    pub fn describe_position(&self) -> String {
         let word = match self.origin {
-            Origin::Text(_) => "line",
-            Origin::Parquet | Origin::Server => "row",
-            Origin::Json | Origin::Property => "object",
+            ValueOrigin::Text(_) => "line",
+            ValueOrigin::Parquet | ValueOrigin::Server => "row",
+            ValueOrigin::Json | ValueOrigin::Property => "object",
         };
         match self.file.as_str() {
             "" => format!("{word} {}", self.number),
@@ -59,13 +59,17 @@ impl Row {
         }
     }
 
-    fn refusal(&self, column: &str, reason: &str) -> String {
-        format!("{}, `{}`: {reason}", self.place(), short_excerpt(column))
+    fn rejection_message(&self, column: &str, reason: &str) -> String {
+        format!(
+            "{}, `{}`: {reason}",
+            self.describe_position(),
+            short_excerpt(column)
+        )
     }
 }
 
 /// An object after its conversion to a JSON line in our archive format.
-pub(super) struct Converted<'a> {
+pub(super) struct ConvertedObject<'a> {
     /// The JSON line. For an object that cannot be restored, it has only the key.
     pub line: Cow<'a, str>,
     /// Why the object cannot be restored.
@@ -89,7 +93,7 @@ pub(super) struct Converted<'a> {
 
 /// Converts the objects of another program to JSON lines in our archive format.
 pub(super) struct Converter {
-    pub mapping: Mapping,
+    pub mapping: ColumnMapping,
     /// False to leave all values as they are, as in a document that was ours.
     pub converts: bool,
 }
@@ -103,13 +107,13 @@ fn replace_properties(members: &[RawJsonMember<'_>], properties: &str) -> String
         } else {
             *value
         };
-        line.raw(name, Some(value));
+        line.add_raw_member(name, Some(value));
     }
     line.close()
 }
 
 impl Converter {
-    pub fn new(mapping: Mapping) -> Self {
+    pub fn new(mapping: ColumnMapping) -> Self {
         Converter {
             mapping,
             converts: true,
@@ -117,16 +121,20 @@ impl Converter {
     }
 
     /// Makes a line of one object, and adds its columns to `seen`. Text that is no JSON object is an error.
-    pub fn convert<'a>(&self, row: &'a Row, seen: Option<&mut Columns>) -> Result<Converted<'a>> {
+    pub fn convert<'a>(
+        &self,
+        row: &'a Row,
+        seen: Option<&mut ObservedColumns>,
+    ) -> Result<ConvertedObject<'a>> {
         let error = match members_of(&row.text) {
             Ok(members) => return self.convert_members(row, members, seen),
             Err(error) => error,
         };
-        self.without_bare_numbers(row, seen).ok_or(error)
+        self.reject_non_finite_numbers(row, seen).ok_or(error)
     }
 
     /// True if the object belongs to another collection that is restored from the same file.
-    pub fn is_of_sibling(&self, row: &Row) -> bool {
+    pub fn belongs_to_sibling_collection(&self, row: &Row) -> bool {
         let siblings = &self.mapping.file_options.columns.siblings;
         let class = || {
             let class = class_of(&self.convert(row, None).ok()?.line).ok()??;
@@ -137,12 +145,12 @@ impl Converter {
 
     /// Converts an object with `NaN` or `Infinity`, which are not JSON. It cannot be restored, but its key is still
     /// read.
-    fn without_bare_numbers<'a>(
+    fn reject_non_finite_numbers<'a>(
         &self,
         row: &Row,
-        seen: Option<&mut Columns>,
-    ) -> Option<Converted<'a>> {
-        let (text, found) = replace_bare_numbers(&row.text)?;
+        seen: Option<&mut ObservedColumns>,
+    ) -> Option<ConvertedObject<'a>> {
+        let (text, found) = replace_non_finite_with_null(&row.text)?;
         let row = Row {
             text,
             ..row.clone()
@@ -150,7 +158,7 @@ impl Converter {
         let converted = self
             .convert_members(&row, members_of(&row.text).ok()?, seen)
             .ok()?;
-        Some(Converted {
+        Some(ConvertedObject {
             line: Cow::Owned(identifying_members_only(&converted.line)?),
             refusal: Some(format!(
                 "it has the value `{found}`, which is not valid JSON"
@@ -160,7 +168,7 @@ impl Converter {
     }
 
     /// True if the object is spelled as ours are, apart from its properties.
-    fn is_plain(&self, members: &[RawJsonMember<'_>]) -> bool {
+    fn is_in_archive_format(&self, members: &[RawJsonMember<'_>]) -> bool {
         let has = |name: &str| members.iter().any(|(member, _)| member == name);
         let reading = &self.mapping.file_options.reading;
         let columns = &self.mapping.file_options.columns;
@@ -168,7 +176,7 @@ impl Converter {
             || reading.id_column.is_some()
             || reading.vector_column.is_some()
             || reading.flat && !has("properties")
-            || !columns.is_plain();
+            || !columns.has_no_user_options();
         let may_repeat_vector = self.converts
             && self.mapping.has_one_kind_of_vectors
             && has("vector")
@@ -178,10 +186,12 @@ impl Converter {
             && has("id")
             && members.iter().all(|(name, value)| match &**name {
                 "id" => is_uuid(value),
-                "vector" => !is_map_of_vectors(value) && vector_refusal(value).is_none(),
+                "vector" => !is_map_of_vectors(value) && invalid_vector_reason(value).is_none(),
                 "properties" => *value == "null" || value.starts_with('{'),
-                "vectors" => vectors_by_name(value)
-                    .is_ok_and(|all| all.iter().all(|(_, it)| vector_refusal(it).is_none())),
+                "vectors" => vectors_by_name(value).is_ok_and(|all| {
+                    all.iter()
+                        .all(|(_, it)| invalid_vector_reason(it).is_none())
+                }),
                 "class" | "tenant" => matches!(value.as_bytes().first(), Some(b'"' | b'n')),
                 "creationTimeUnix" | "lastUpdateTimeUnix" => value.parse::<i64>().is_ok(),
                 "vectorWeights" | "additional" => matches!(*value, "null" | "{}"),
@@ -193,11 +203,11 @@ impl Converter {
         &self,
         row: &'a Row,
         members: Vec<RawJsonMember<'_>>,
-        mut seen: Option<&mut Columns>,
-    ) -> Result<Converted<'a>> {
+        mut seen: Option<&mut ObservedColumns>,
+    ) -> Result<ConvertedObject<'a>> {
         let context = self.mapping.context(&members, row.origin, row.own_names);
         let conversion = self.mapping.conversion(context);
-        let given = self.given_properties(row, &members, conversion);
+        let given = self.raw_properties_json(row, &members, conversion);
         let inner = members_of(if given == "null" { "{}" } else { &given });
         let fault = inner.is_err().then(|| {
             format!(
@@ -214,7 +224,10 @@ impl Converter {
         let mut within = context;
         within.is_inner = true;
         parts.assign(&self.mapping, &inner.unwrap_or_default(), within, &mut seen)?;
-        let extra = parts.extra.filter(|it| *it != "null").map(plain_text);
+        let extra = parts
+            .extra
+            .filter(|it| *it != "null")
+            .map(unquote_if_json_string);
         for (name, value) in extra.as_deref().map_or(Ok(Vec::new()), members_of)? {
             match &*name {
                 "properties" => {
@@ -231,7 +244,7 @@ impl Converter {
             parts.add_names_to(&mut seen.named_by_rows, conversion);
         }
 
-        let (id, id_fault) = self.id(row, parts.id, conversion);
+        let (id, id_fault) = self.resolve_object_id(row, parts.id, conversion);
         let lacks_id = id_fault.is_some() && row.fault.is_none();
         let has_invented_id = id_fault.is_none()
             && row.name.is_empty()
@@ -242,19 +255,22 @@ impl Converter {
             && !has_invented_id
             && parts
                 .id
-                .map_or(Ok(row.name.clone()), |it| conversion.text(it))
+                .map_or(Ok(row.name.clone()), |it| {
+                    conversion.convert_to_plain_text(it)
+                })
                 .is_ok_and(|key| ObjectId::parse(key.trim()).is_err());
         let fault = row.fault.clone().or(id_fault).or(fault).map(|fault| {
             if row.origin.is_table() {
-                format!("{}: {fault}", row.place())
+                format!("{}: {fault}", row.describe_position())
             } else {
                 fault
             }
         });
-        let properties = fault.map_or_else(|| self.properties(row, &parts, conversion), Err);
+        let properties =
+            fault.map_or_else(|| self.convert_properties(row, &parts, conversion), Err);
         let has_data = |(_, value): &&RawJsonMember<'_>| !matches!(*value, "null" | "{}" | "[]");
         let unknown = parts.unknown.iter().filter(has_data);
-        let mut converted = Converted {
+        let mut converted = ConvertedObject {
             line: Cow::Borrowed(&row.text),
             refusal: None,
             flat: if context.has_properties {
@@ -269,13 +285,13 @@ impl Converter {
             has_derived_id,
             missing: Vec::new(),
         };
-        if seen.is_some() && !self.is_trusted(row, conversion) {
-            converted.missing = parts.words_for_missing();
+        if seen.is_some() && !self.is_written_by_server(row, conversion) {
+            converted.missing = parts.missing_value_placeholders();
         }
         if let Ok(properties) = &properties
             && !row.origin.is_table()
             && converted.flat.is_none()
-            && self.is_plain(&members)
+            && self.is_in_archive_format(&members)
         {
             if *properties != given {
                 converted.line = Cow::Owned(replace_properties(&members, properties));
@@ -283,14 +299,14 @@ impl Converter {
             return Ok(converted);
         }
         let mut line = JsonObjectWriter::default();
-        line.text("id", &id.to_string());
+        line.add_string_member("id", &id.to_string());
         converted.refusal = self.add_members(row, &parts, properties, conversion, &mut line)?;
         converted.line = Cow::Owned(line.close());
         Ok(converted)
     }
 
     /// The JSON text of the member that holds the properties of an object; `{}` if it has none.
-    fn given_properties<'m>(
+    fn raw_properties_json<'m>(
         &self,
         row: &Row,
         members: &[RawJsonMember<'m>],
@@ -303,7 +319,7 @@ impl Converter {
             None | Some((_, "null")) => Cow::Borrowed("{}"),
             // A table has them as JSON text.
             Some((_, cell)) if row.origin.is_table() => conversion
-                .text(cell)
+                .convert_to_plain_text(cell)
                 .map_or(Cow::Borrowed(*cell), Cow::Owned),
             Some((_, given)) => Cow::Borrowed(*given),
         }
@@ -319,31 +335,35 @@ impl Converter {
         conversion: ValueConversion,
         line: &mut JsonObjectWriter,
     ) -> Result<Option<String>> {
-        line.raw("class", parts.class);
+        line.add_raw_member("class", parts.class);
         let tenant = parts
             .tenant
             .filter(|tenant| !matches!(*tenant, "null" | "\"\""));
         match (tenant, &self.mapping.file_options.reading.tenant_for_all) {
-            (None, Some(tenant)) => line.text("tenant", tenant),
+            (None, Some(tenant)) => line.add_string_member("tenant", tenant),
             (Some(cell), _) if row.origin.is_table() || cell.parse::<i64>().is_ok() => {
-                line.text(
+                line.add_string_member(
                     "tenant",
-                    conversion.text(cell).as_deref().unwrap_or(cell).trim(),
+                    conversion
+                        .convert_to_plain_text(cell)
+                        .as_deref()
+                        .unwrap_or(cell)
+                        .trim(),
                 );
             }
-            (tenant, _) => line.raw("tenant", tenant),
+            (tenant, _) => line.add_raw_member("tenant", tenant),
         }
         let refusal = match &properties {
             Ok(_) => self.add_vectors(row, parts, conversion, line)?,
             Err(refusal) => Some(refusal.clone()),
         };
         if refusal.is_none() {
-            line.raw("properties", properties.as_deref().ok());
-            line.raw(
+            line.add_raw_member("properties", properties.as_deref().ok());
+            line.add_raw_member(
                 "creationTimeUnix",
                 parts.created.and_then(parse_unix_milliseconds).as_deref(),
             );
-            line.raw(
+            line.add_raw_member(
                 "lastUpdateTimeUnix",
                 parts.updated.and_then(parse_unix_milliseconds).as_deref(),
             );
@@ -352,7 +372,7 @@ impl Converter {
     }
 
     /// Returns the object's id. If it has no usable id, returns a substitute for reports, and the reason.
-    fn id(
+    fn resolve_object_id(
         &self,
         row: &Row,
         id: Option<&str>,
@@ -360,7 +380,7 @@ impl Converter {
     ) -> (ObjectId, Option<String>) {
         let derives = self.mapping.file_options.reading.derive_ids;
         let id = id.filter(|id| !matches!(*id, "null" | "\"\""));
-        let spelled = match id.map(|id| conversion.text(id)) {
+        let spelled = match id.map(|id| conversion.convert_to_plain_text(id)) {
             Some(Ok(spelled)) => spelled,
             Some(Err(_)) => {
                 return (
@@ -388,21 +408,21 @@ impl Converter {
     }
 
     /// True if a server wrote the row for its own definition. The check of such values is left to the server.
-    fn is_trusted(&self, row: &Row, conversion: ValueConversion) -> bool {
-        row.origin == Origin::Server
-            || row.origin == Origin::Json
+    fn is_written_by_server(&self, row: &Row, conversion: ValueConversion) -> bool {
+        row.origin == ValueOrigin::Server
+            || row.origin == ValueOrigin::Json
                 && conversion.is_of_server
                 && self.mapping.file_options.reading.definitions.is_empty()
     }
 
     /// All properties as one JSON object, or why the object cannot be restored.
-    fn properties(
+    fn convert_properties(
         &self,
         row: &Row,
         parts: &MembersByMeaning<'_>,
         conversion: ValueConversion,
     ) -> Result<String, String> {
-        let is_trusted = self.is_trusted(row, conversion);
+        let is_trusted = self.is_written_by_server(row, conversion);
         let mut all = JsonObjectWriter::default();
         let mut names = BTreeSet::new();
         for ((column, cell), name) in &parts.exact {
@@ -413,19 +433,19 @@ impl Converter {
             {
                 continue;
             }
-            let json = plain_text(cell);
+            let json = unquote_if_json_string(cell);
             let of_json = ValueConversion {
-                origin: Origin::Json,
+                origin: ValueOrigin::Json,
                 is_of_server: true,
                 ..conversion
             };
             let converted = serde_json::from_str::<&RawValue>(&json)
                 .map_err(|_| format!("`{}` is not JSON", short_excerpt(&json)))
-                .and_then(|it| of_json.property(it.get(), self.mapping.property(name)));
+                .and_then(|it| of_json.convert_to_property(it.get(), self.mapping.property(name)));
             match converted {
-                Ok(converted) => all.raw(name, Some(&converted)),
+                Ok(converted) => all.add_raw_member(name, Some(&converted)),
                 Err(_) if !self.mapping.is_selected(name) => {}
-                Err(reason) => return Err(row.refusal(column, &reason)),
+                Err(reason) => return Err(row.rejection_message(column, &reason)),
             }
         }
         let exact = std::mem::take(&mut names);
@@ -455,22 +475,22 @@ impl Converter {
             });
             let respelled = if let Some(declared) = declared
                 && property.is_none()
-                && row.origin == Origin::Json
+                && row.origin == ValueOrigin::Json
             {
                 match &declared.data_type {
                     DataType::Reference(targets) => {
-                        references::beacons_from_ids(&plain_text(value), targets)
+                        references::beacons_from_ids(&unquote_if_json_string(value), targets)
                     }
-                    _ => dates::respelled(value, declared),
+                    _ => dates::with_normalized_dates(value, declared),
                 }
             } else {
                 None
             };
-            match respelled.map_or_else(|| conversion.property(value, property), Ok) {
+            match respelled.map_or_else(|| conversion.convert_to_property(value, property), Ok) {
                 Ok(converted) if converted == "null" && *value != "null" => {}
-                Ok(converted) => all.raw(name, Some(&converted)),
+                Ok(converted) => all.add_raw_member(name, Some(&converted)),
                 Err(_) if !self.mapping.is_selected(name) => {}
-                Err(reason) => return Err(row.refusal(column, &reason)),
+                Err(reason) => return Err(row.rejection_message(column, &reason)),
             }
         }
         Ok(all.close())
@@ -487,14 +507,19 @@ impl Converter {
         let mut given: Vec<RawJsonMember<'_>> = parts.vectors.clone();
         let cells = parts.vector_cells.iter();
         let cells: Vec<_> = cells
-            .map(|(column, cell)| (column, conversion.text(cell).unwrap_or_default()))
+            .map(|(column, cell)| {
+                (
+                    column,
+                    conversion.convert_to_plain_text(cell).unwrap_or_default(),
+                )
+            })
             .collect();
         for (column, text) in &cells {
             match vectors_by_name(text) {
                 Ok(vectors) => given.extend(vectors),
                 Err(_) => {
                     return Ok(Some(
-                        row.refusal(column, "it does not have vectors by name"),
+                        row.rejection_message(column, "it does not have vectors by name"),
                     ));
                 }
             }
@@ -505,17 +530,19 @@ impl Converter {
             Some(vector) if is_map_of_vectors(vector) && !vector.starts_with("{\"$") => {
                 given.extend(vectors_by_name(vector)?)
             }
-            Some(vector) => match conversion.vector(vector) {
+            Some(vector) => match conversion.convert_to_vector(vector) {
                 Ok(vector) => unnamed = Some(vector),
-                Err(reason) => return Ok(Some(row.refusal(&parts.vector_column, &reason))),
+                Err(reason) => {
+                    return Ok(Some(row.rejection_message(&parts.vector_column, &reason)));
+                }
             },
         }
         let mut vectors = Vec::new();
         for (name, vector) in given {
-            match conversion.vector(vector) {
+            match conversion.convert_to_vector(vector) {
                 Ok(vector) if vector == "null" => {}
                 Ok(vector) => vectors.push((name, vector)),
-                Err(reason) => return Ok(Some(row.refusal(&name, &reason))),
+                Err(reason) => return Ok(Some(row.rejection_message(&name, &reason))),
             }
         }
         // Clients call the vector without a name `default`.
@@ -547,19 +574,19 @@ impl Converter {
             {
                 unnamed = None;
             } else if vectors.iter().any(|(name, _)| name == "default") {
-                return Ok(Some(row.refusal(
+                return Ok(Some(row.rejection_message(
                     &parts.vector_column,
                     "it differs from the vector `default`",
                 )));
             }
         }
-        line.raw("vector", unnamed.as_deref());
+        line.add_raw_member("vector", unnamed.as_deref());
         if !vectors.is_empty() {
             let mut all = JsonObjectWriter::default();
             for (name, vector) in &vectors {
-                all.raw(name, Some(vector));
+                all.add_raw_member(name, Some(vector));
             }
-            line.raw("vectors", Some(&all.close()));
+            line.add_raw_member("vectors", Some(&all.close()));
         }
         Ok(None)
     }
@@ -568,7 +595,10 @@ impl Converter {
 /// The creation or update time of an object in Unix milliseconds, from that number or from a date.
 fn parse_unix_milliseconds(value: &str) -> Option<String> {
     integer_digits(value).map(str::to_owned).or_else(|| {
-        let time: jiff::Timestamp = dates::normalize(&plain_text(value))?.text.parse().ok()?;
+        let time: jiff::Timestamp = dates::normalize(&unquote_if_json_string(value))?
+            .text
+            .parse()
+            .ok()?;
         Some(time.as_millisecond().to_string())
     })
 }

@@ -4,9 +4,9 @@
 
 use serde_json::Value;
 
-use super::outline::Outline;
+use super::outline::DocumentStructure;
 use super::reading::Reading;
-use super::source::{Source, SourceKind};
+use super::source::{ForeignSource, SourceKind};
 use crate::archive::header::is_foreign_schema_only;
 use crate::archive::layout::Location;
 use crate::error::Result;
@@ -15,14 +15,14 @@ use crate::model::Definition;
 const METADATA_FILE: &str = "metadata.json";
 const SCHEMA_FILE: &str = "schema.json";
 /// The maximum size of `metadata.json` or `schema.json`. A longer file is not read as a description.
-const MAX_BYTES: u64 = 16 << 20;
+const MAX_DESCRIPTION_FILE_BYTES: u64 = 16 << 20;
 
 /// Puts the schema and the metadata of a backup folder into its `outline`. The user's own schema wins. A file that has no
 /// schema, or contradicts the other one, stays among the files that are reported as left out.
-pub(super) fn take_description(
+pub(super) fn load_folder_schema_and_metadata(
     at: &Location,
-    source: &mut Source,
-    outline: &mut Outline,
+    source: &mut ForeignSource,
+    outline: &mut DocumentStructure,
     reading: &Reading,
 ) -> Result<()> {
     let mut tables = source.files.all.iter();
@@ -62,14 +62,17 @@ pub(in crate::archive) fn schema_only_document(at: &Location) -> Result<Option<L
         .all(|(name, _)| name == METADATA_FILE || name == SCHEMA_FILE);
     let is_whole =
         is_bare && is_foreign_schema_only(&read_json_or_null(at, METADATA_FILE)?["metadata"]);
-    Ok(is_whole.then(|| Location::new(&at.storage, at.within(METADATA_FILE))))
+    Ok(is_whole.then(|| Location::new(&at.storage, at.key_of_file(METADATA_FILE))))
 }
 
 /// The JSON of a file in the folder; null if the file is missing, too long or not JSON.
 fn read_json_or_null(at: &Location, name: &str) -> Result<Value> {
-    let key = at.within(name);
-    if !at.storage.exists(&key)? || at.storage.read(&key)?.length()? > MAX_BYTES {
+    let key = at.key_of_file(name);
+    if !at.storage.exists(&key)? || at.storage.read(&key)?.length()? > MAX_DESCRIPTION_FILE_BYTES {
         return Ok(Value::Null);
     }
-    Ok(serde_json::from_slice(&at.storage.read_whole(&key, MAX_BYTES)?).unwrap_or_default())
+    Ok(
+        serde_json::from_slice(&at.storage.read_whole(&key, MAX_DESCRIPTION_FILE_BYTES)?)
+            .unwrap_or_default(),
+    )
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::files::{File, Files};
-use super::reading::FileOptions;
+use super::files::{HashedInputFiles, InputFile};
+use super::reading::ForeignFileOptions;
 use crate::archive::layout::Location;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -17,13 +17,13 @@ use crate::format::parquet::ForeignReader;
 use crate::format::{damaged, unreadable_text};
 use crate::storage::{Storage, Stream, if_found};
 
-pub(in crate::archive) const METADATA: &str = "export_metadata.json";
+pub(in crate::archive) const EXPORT_METADATA_FILE: &str = "export_metadata.json";
 /// The maximum size of a status file, in bytes.
 const MAX_STATUS_FILE_BYTES: u64 = 256 << 20;
 
 /// One collection of an export.
 #[derive(Clone, Debug, Default)]
-pub(in crate::archive) struct Export {
+pub(in crate::archive) struct ExportedCollection {
     pub collection: String,
     /// The keys of the collection's files, in order.
     pub files: Vec<String>,
@@ -39,7 +39,7 @@ struct Metadata {
     #[serde(default)]
     classes: Vec<String>,
     #[serde(default, alias = "shardStatus")]
-    shard_progress: Shards,
+    shard_progress: ShardsByCollection,
     /// The status of the export. For a whole export, it stays `STARTED` when all nodes have succeeded.
     #[serde(default)]
     status: String,
@@ -49,7 +49,7 @@ struct Metadata {
 }
 
 /// The shards of each collection.
-type Shards = BTreeMap<String, BTreeMap<String, Shard>>;
+type ShardsByCollection = BTreeMap<String, BTreeMap<String, Shard>>;
 
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -67,11 +67,12 @@ pub(in crate::archive) fn collections(
     storage: &dyn Storage,
     key: &str,
 ) -> Result<Option<Vec<String>>> {
-    let metadata = read::<Metadata>(storage, &format!("{key}/{METADATA}"))?;
+    let metadata =
+        read_json_if_exists::<Metadata>(storage, &format!("{key}/{EXPORT_METADATA_FILE}"))?;
     Ok(metadata.map(|metadata| metadata.classes))
 }
 
-impl Export {
+impl ExportedCollection {
     /// Finds the exported collection at `at`. `FOLDER/COLLECTION` is one collection of an export, `FOLDER` the only
     /// one. `None` if there is no export.
     pub fn find(at: &Location) -> Result<Option<Self>> {
@@ -82,35 +83,39 @@ impl Export {
             }
             return match collections(storage, &at.key)?.as_deref() {
                 None => Ok(None),
-                Some([only]) => Export::read(&at.storage, &format!("{}/", at.key), only).map(Some),
+                Some([only]) => {
+                    ExportedCollection::read(&at.storage, &format!("{}/", at.key), only).map(Some)
+                }
                 Some(several) => Err(choose_collection_error(
                     several,
                     &format!("{}/", at.path().display()),
                 )),
             };
         }
-        let Some(metadata) = read::<Metadata>(storage, METADATA)? else {
+        let Some(metadata) = read_json_if_exists::<Metadata>(storage, EXPORT_METADATA_FILE)? else {
             return Ok(None);
         };
         if metadata.classes.contains(&at.key) {
-            Export::read(&at.storage, "", &at.key).map(Some)
+            ExportedCollection::read(&at.storage, "", &at.key).map(Some)
         } else {
             Err(choose_collection_error(&metadata.classes, ""))
         }
     }
 
     fn read(storage: &Arc<dyn Storage>, folder: &str, collection: &str) -> Result<Self> {
-        let mut export = Export {
+        let mut export = ExportedCollection {
             collection: collection.to_owned(),
-            ..Export::default()
+            ..ExportedCollection::default()
         };
         let mut shards = BTreeMap::new();
         let mut assigned = Vec::new();
         let mut exported = 0;
         for (name, _) in storage.list(folder.trim_end_matches('/'))? {
             let key = format!("{folder}{name}");
-            if name == METADATA || name.starts_with("node_") && name.ends_with("_status.json") {
-                let Some(mut metadata) = read::<Metadata>(&**storage, &key)? else {
+            if name == EXPORT_METADATA_FILE
+                || name.starts_with("node_") && name.ends_with("_status.json")
+            {
+                let Some(mut metadata) = read_json_if_exists::<Metadata>(&**storage, &key)? else {
                     continue;
                 };
                 if let status @ ("FAILED" | "CANCELED" | "CANCELLED") = metadata.status.as_str() {
@@ -133,8 +138,10 @@ impl Export {
                 continue;
             }
             // `A_b_0000.parquet` may belong to collection `A` or `A_b`: the file itself tells.
-            let file = File::of(Location::new(storage, &key), &FileOptions::default())
-                .and_then(|file| ForeignReader::open_table(Files::new(vec![file]).open(0)?))
+            let file = InputFile::of(Location::new(storage, &key), &ForeignFileOptions::default())
+                .and_then(|file| {
+                    ForeignReader::open_as_flat_table(HashedInputFiles::new(vec![file]).open(0)?)
+                })
                 .map_err(|error| {
                     error.within(format_args!("`{}`", storage.path(&key).display()))
                 })?;
@@ -197,7 +204,10 @@ fn choose_collection_error(collections: &[String], folder: &str) -> Error {
         .with_hint(format!("name those to restore: {}", names.join(", ")))
 }
 
-fn read<T: serde::de::DeserializeOwned>(storage: &dyn Storage, key: &str) -> Result<Option<T>> {
+fn read_json_if_exists<T: serde::de::DeserializeOwned>(
+    storage: &dyn Storage,
+    key: &str,
+) -> Result<Option<T>> {
     let Some(handle) = if_found(storage.read(key))? else {
         return Ok(None);
     };
@@ -220,7 +230,7 @@ mod tests {
     #[test]
     fn counts_whose_sum_overflows_leave_a_doubt() {
         let shards = r#"{"a":{"status":"SUCCESS","objectsExported":18446744073709551615},"b":{"status":"SUCCESS","objectsExported":2}}"#;
-        let mut export = Export::default();
+        let mut export = ExportedCollection::default();
         export.check_against_status_files(&serde_json::from_str(shards).unwrap(), 1);
         assert_eq!(export.doubts.len(), 1);
     }

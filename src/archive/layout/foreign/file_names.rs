@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::format::values::json::some_of;
+use crate::format::values::json::list_first_names_for_message;
 use crate::model::CollectionName;
 
 /// The collection whose name the file has, apart from its extensions and the case of its letters.
@@ -64,7 +64,7 @@ pub(super) fn refuse_mixed_collections<'a>(
     }
     let message = format!(
         "a folder is read as one collection, but its files are named after several collections of the schema: {}",
-        some_of(first_files.values())
+        list_first_names_for_message(first_files.values())
     );
     let are_namesakes = first_files
         .values()

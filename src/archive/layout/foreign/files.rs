@@ -3,8 +3,8 @@
 use std::io::{self, BufReader, Read as _};
 use std::sync::{Arc, OnceLock};
 
-use super::hash::TreeHash;
-use super::reading::FileOptions;
+use super::hash::OutOfOrderHasher;
+use super::reading::ForeignFileOptions;
 use super::table;
 use crate::archive::layout::Location;
 use crate::archive::layout::document::bytes::detect_codec;
@@ -18,28 +18,28 @@ use crate::sync::Mutex;
 pub(super) const TABLE_EXTENSIONS: [&str; 5] = ["parquet", "csv", "tsv", "jsonl", "ndjson"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Syntax {
+pub(super) enum InputFileFormat {
     Json,
     Csv,
     Parquet,
 }
 
-pub(super) struct File {
+pub(super) struct InputFile {
     pub at: Location,
-    pub syntax: Syntax,
+    pub syntax: InputFileFormat,
     pub codec: Codec,
     length: u64,
     /// The file's path in the folder that is read.
     name: String,
 }
 
-impl File {
-    /// Recognises a file by its first bytes. Refuses what is known not to be readable, by its name.
-    pub fn of(at: Location, file_options: &FileOptions) -> Result<Self> {
+impl InputFile {
+    /// Recognises a file by its first bytes. Refuses a known format that cannot be read, and names it in the error.
+    pub fn of(at: Location, file_options: &ForeignFileOptions) -> Result<Self> {
         let codec = detect_codec(&*at.storage, &at.key)?;
         let handle = at.storage.read(&at.key)?;
         let length = handle.length()?;
-        let extension = table::extension(&at.key);
+        let extension = table::extension_without_compression(&at.key);
         // Without the name of a table, its whole header is needed.
         let size = if TABLE_EXTENSIONS.contains(&extension.as_str()) {
             2 << 10
@@ -55,7 +55,7 @@ impl File {
             Err(Error::new(Kind::Incompatible, format!("the file is {what}")).with_hint(hint))
         };
         let syntax = match start[..] {
-            [b'P', b'A', b'R', b'1', ..] if codec == Codec::None => Syntax::Parquet,
+            [b'P', b'A', b'R', b'1', ..] if codec == Codec::None => InputFileFormat::Parquet,
             [b'P', b'A', b'R', b'1', ..] => {
                 return unsupported("compressed Parquet", "decompress it first");
             }
@@ -79,11 +79,11 @@ impl File {
             }
             _ if table::is_csv(&start, &at.key, &file_options.reading) => {
                 table::check_header(&start, file_options)?;
-                Syntax::Csv
+                InputFileFormat::Csv
             }
-            _ => Syntax::Json,
+            _ => InputFileFormat::Json,
         };
-        Ok(File {
+        Ok(InputFile {
             name: at.key.rsplit('/').next().unwrap_or_default().to_owned(),
             at,
             syntax,
@@ -93,7 +93,7 @@ impl File {
     }
 
     pub fn named(self, name: &str) -> Self {
-        File {
+        InputFile {
             name: name.to_owned(),
             ..self
         }
@@ -119,26 +119,26 @@ pub(super) fn server_backup_error(subject: &str) -> Error {
 }
 
 /// Files whose bytes count as one sequence.
-pub(super) struct Files {
-    pub all: Vec<File>,
+pub(super) struct HashedInputFiles {
+    pub all: Vec<InputFile>,
     /// Where each file starts in the sequence, and where the last one ends.
     starts: Vec<u64>,
-    tree: Mutex<TreeHash>,
+    tree: Mutex<OutOfOrderHasher>,
     hash: OnceLock<String>,
 }
 
-impl Files {
-    pub fn new(all: Vec<File>) -> Arc<Self> {
+impl HashedInputFiles {
+    pub fn new(all: Vec<InputFile>) -> Arc<Self> {
         let mut starts = vec![0];
         let mut end = 0;
         for file in &all {
             end += file.length;
             starts.push(end);
         }
-        Arc::new(Files {
+        Arc::new(HashedInputFiles {
             all,
             starts,
-            tree: Mutex::new(TreeHash::new(end)),
+            tree: Mutex::new(OutOfOrderHasher::new(end)),
             hash: OnceLock::new(),
         })
     }
@@ -149,9 +149,9 @@ impl Files {
     }
 
     /// Opens a file. What is read from it is added to the hash.
-    pub fn open(self: &Arc<Self>, index: usize) -> Result<OpenFile> {
+    pub fn open(self: &Arc<Self>, index: usize) -> Result<HashingFileHandle> {
         let Location { storage, key } = &self.all[index].at;
-        Ok(OpenFile {
+        Ok(HashingFileHandle {
             handle: storage.read(key)?,
             files: self.clone(),
             index,
@@ -188,14 +188,14 @@ impl Files {
     }
 }
 
-/// One of the [`Files`], with the length that it had when it was recognised.
-pub(super) struct OpenFile {
+/// One of the [`HashedInputFiles`], with the length that it had when it was recognised.
+pub(super) struct HashingFileHandle {
     handle: Box<dyn Handle>,
-    files: Arc<Files>,
+    files: Arc<HashedInputFiles>,
     index: usize,
 }
 
-impl OpenFile {
+impl HashingFileHandle {
     fn add_to_hash(&self, offset: u64, bytes: &[u8]) {
         let files = &self.files;
         // The file may have grown.
@@ -210,7 +210,7 @@ impl OpenFile {
     }
 }
 
-impl Handle for OpenFile {
+impl Handle for HashingFileHandle {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
         self.handle.read_exact_at(buffer, offset)?;
         self.add_to_hash(offset, buffer);
@@ -228,7 +228,7 @@ impl Handle for OpenFile {
     }
 }
 
-impl Input for OpenFile {
+impl Input for HashingFileHandle {
     fn length(&self) -> u64 {
         self.files.all[self.index].length
     }

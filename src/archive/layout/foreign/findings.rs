@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::columns::{Advice, Columns};
+use super::columns::{FlagSuggestions, ObservedColumns};
 use super::convert::{Converter, Row};
-use super::mapping::Mapping;
+use super::mapping::ColumnMapping;
 use crate::archive::wrong_class::ClassCounts;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::Lines;
-use crate::format::values::cells::has_words_for_missing;
+use crate::format::values::cells::accepts_missing_value_words;
 use crate::format::values::json::{MAX_COLUMNS, members_of, short_excerpt, vectors_by_name};
 
 /// The maximum number of member names that are kept.
@@ -36,7 +36,7 @@ fn has_vector(line: &str) -> bool {
 
 /// What the first pass has found in the objects of a list: counts, columns and faults.
 #[derive(Clone, Default)]
-pub(super) struct Findings {
+pub(super) struct ObjectListStatistics {
     pub objects: u64,
     /// The number of objects that have an id or `properties`.
     pub recognised: u64,
@@ -63,14 +63,14 @@ pub(super) struct Findings {
     missing: BTreeMap<Option<String>, (u64, String)>,
     /// The collections that the objects name.
     pub named_collections: ClassCounts,
-    pub columns: Columns,
+    pub columns: ObservedColumns,
     /// The first object, so that it need not be read again for a check.
     pub sample: Option<Row>,
     /// What made the list unreadable.
     pub failure: Option<Arc<Error>>,
 }
 
-impl Findings {
+impl ObjectListStatistics {
     /// Converts one object, and adds the result to the findings.
     pub fn add(&mut self, converter: &Converter, row: &Row) {
         if self.failure.is_none()
@@ -98,11 +98,12 @@ impl Findings {
         self.has_derived_ids |= converted.has_derived_id;
         if converted.has_invented_id {
             self.invented += 1;
-            self.first_invented.get_or_insert_with(|| row.place());
+            self.first_invented
+                .get_or_insert_with(|| row.describe_position());
         }
         for (name, word) in converted.missing {
             if self.missing.len() < MAX_COLUMNS || self.missing.contains_key(&name) {
-                let first = || (0, format!("`{word}` in {}", row.place()));
+                let first = || (0, format!("`{word}` in {}", row.describe_position()));
                 self.missing.entry(name).or_insert_with(first).0 += 1;
             }
         }
@@ -119,7 +120,7 @@ impl Findings {
     }
 
     /// Adds the findings of another list.
-    pub fn join(&mut self, other: Findings) {
+    pub fn join(&mut self, other: ObjectListStatistics) {
         self.sample = self.sample.take().or(other.sample);
         self.first_lacks_id |= self.objects == 0 && other.first_lacks_id;
         self.objects += other.objects;
@@ -144,7 +145,7 @@ impl Findings {
     }
 
     /// Refuses objects with data that would be lost, and a list of which no object can be restored.
-    pub fn check(&mut self, advice: &Advice) -> Result<()> {
+    pub fn check_restorable_without_loss(&mut self, advice: &FlagSuggestions) -> Result<()> {
         if let Some(error) = self.failure.take() {
             return Err(Error::new(error.kind(), error.message()).with_hint_of(&error));
         }
@@ -162,12 +163,12 @@ impl Findings {
             let general = "pass --flat if they are properties, or remove them from the objects; \
                            --column NAME= leaves one out";
             let flags = if self.first_lacks_id && self.refused == self.objects {
-                advice.flags_with_ids()
+                advice.hint_with_id_flag()
             } else {
-                advice.flags()
+                advice.hint_if_any_flags()
             };
             let hint = flags.unwrap_or_else(|| general.to_owned());
-            return Err(refusal(message).with_remedy(Remedy::DescribeFile, hint));
+            return Err(incompatible_file_error(message).with_remedy(Remedy::DescribeFile, hint));
         }
         match &self.first_refusal {
             Some(first) if self.refused == self.objects => {
@@ -179,8 +180,13 @@ impl Findings {
 
     /// The error for a file without restorable objects. `which` is the subject of the message, and `first` is the
     /// reason for the first object.
-    pub fn nothing_restorable_error(&self, which: &str, first: &str, advice: &Advice) -> Error {
-        let error = refusal(format!(
+    pub fn nothing_restorable_error(
+        &self,
+        which: &str,
+        first: &str,
+        advice: &FlagSuggestions,
+    ) -> Error {
+        let error = incompatible_file_error(format!(
             "{which} can be restored; the reason for the first: {first}"
         ));
         if !self.first_lacks_id {
@@ -191,13 +197,13 @@ impl Findings {
                         or take them from another column with --id-column <NAME>";
             return error.with_remedy(Remedy::DescribeFile, hint);
         }
-        if let Some(flags) = advice.flags_with_ids() {
+        if let Some(flags) = advice.hint_with_id_flag() {
             return error.with_remedy(Remedy::DescribeFile, flags);
         }
         let hint = format!(
             "pass --derive-ids to derive the ids from their texts, \
              or --id-column <NAME> to name the column with the ids; the columns are {}",
-            self.columns.listed()
+            self.columns.names_for_message()
         );
         error.with_remedy(Remedy::DescribeFile, hint)
     }
@@ -208,7 +214,7 @@ impl Findings {
     }
 
     /// The note about objects without an id, whose ids are derived from their values; `None` if there are none.
-    pub fn invented_ids_note(&self, mapping: &Mapping) -> Option<String> {
+    pub fn derived_ids_note(&self, mapping: &ColumnMapping) -> Option<String> {
         let first = self.first_invented.as_ref()?;
         if !self.columns.has_ids(mapping) {
             return Some(
@@ -226,9 +232,12 @@ impl Findings {
 
     /// The note that counts the cells that are read as empty because of a word such as `n/a`. The first pass may not
     /// have known the types of their properties.
-    pub fn missing_values_note(&self, mapping: &Mapping) -> Option<String> {
+    pub fn missing_values_note(&self, mapping: &ColumnMapping) -> Option<String> {
         let is_emptied = |name: &str| {
-            mapping.is_selected(name) && mapping.property(name).is_some_and(has_words_for_missing)
+            mapping.is_selected(name)
+                && mapping
+                    .property(name)
+                    .is_some_and(accepts_missing_value_words)
         };
         let all = Vec::from_iter(
             self.missing
@@ -256,7 +265,7 @@ impl Findings {
     }
 
     /// Says that objects without `properties` are restored with their other members; `None` if there are no such objects.
-    pub fn describe_flat(&self) -> Option<String> {
+    pub fn flat_objects_note(&self) -> Option<String> {
         Some(format!(
             "{} without `properties`; other members, such as `{}`, are restored as properties",
             counted(self.flat, "object"),
@@ -270,7 +279,7 @@ impl Findings {
     }
 
     /// The warning that some objects cannot be restored, with the first reason; `None` if all can.
-    pub fn doubt(&self) -> Option<String> {
+    pub fn unrestorable_objects_warning(&self) -> Option<String> {
         let first = self.first_refusal.as_ref()?;
         let count = counted(self.refused, "object");
         Some(format!(
@@ -279,6 +288,6 @@ impl Findings {
     }
 }
 
-fn refusal(message: String) -> Error {
+fn incompatible_file_error(message: String) -> Error {
     Error::new(Kind::Incompatible, message).with_nothing_written()
 }

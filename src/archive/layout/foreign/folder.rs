@@ -1,11 +1,11 @@
 //! Finds the tables in a folder. A data set has them in subfolders, beside a file that describes it.
 
-use super::export::METADATA;
+use super::export::EXPORT_METADATA_FILE;
 use super::files::{TABLE_EXTENSIONS, is_server_backup, server_backup_error};
-use super::table::extension;
+use super::table::extension_without_compression;
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
-use crate::format::values::json::some_of;
+use crate::format::values::json::list_first_names_for_message;
 use crate::printed;
 
 /// The maximum depth of subfolders that are searched. A link to a folder may lead in a circle.
@@ -24,7 +24,7 @@ const SERVER_DATA_NAMES: [&str; 5] = [
 const MANAGED_TABLE_MARKERS: [&str; 6] = [
     "objects",
     "objects.parquet",
-    METADATA,
+    EXPORT_METADATA_FILE,
     "_delta_log",
     ".hoodie",
     "version-hint.text",
@@ -32,26 +32,29 @@ const MANAGED_TABLE_MARKERS: [&str; 6] = [
 
 /// The entries of one folder, with their paths from the folder that the user has named.
 #[derive(Default)]
-struct Entries {
+struct FolderEntries {
     tables: Vec<String>,
     others: Vec<String>,
     folders: Vec<String>,
     is_managed: bool,
 }
 
-impl Entries {
+impl FolderEntries {
     /// Lists the subfolder `prefix` of `at`. `prefix` is empty, or ends with a slash.
     fn of(at: &Location, prefix: &str) -> Result<Self> {
-        let mut found = Entries::default();
+        let mut found = FolderEntries::default();
         let mut is_of_server = false;
-        for (name, _) in at.storage.list(at.within(prefix).trim_end_matches('/'))? {
+        for (name, _) in at
+            .storage
+            .list(at.key_of_file(prefix).trim_end_matches('/'))?
+        {
             let path = format!("{prefix}{name}");
             is_of_server |= SERVER_DATA_NAMES.contains(&name.as_str());
             found.is_managed |= MANAGED_TABLE_MARKERS.contains(&name.as_str())
                 || path.starts_with("metadata/") && name.ends_with(".metadata.json");
-            match extension(&name).as_str() {
+            match extension_without_compression(&name).as_str() {
                 extension if is_marker_file(&name, extension) => {}
-                _ if at.storage.is_folder(&at.within(&path))? => found.folders.push(path),
+                _ if at.storage.is_folder(&at.key_of_file(&path))? => found.folders.push(path),
                 _ if name.starts_with('.') => found.others.push(path),
                 extension if TABLE_EXTENSIONS.contains(&extension) => found.tables.push(path),
                 _ => found.others.push(path),
@@ -61,7 +64,7 @@ impl Entries {
             return Ok(found);
         }
         if is_of_server {
-            return Err(refusal(
+            return Err(incompatible_folder_error(
                 "this is the data folder of a Weaviate server, which only a server can read",
             )
             .with_hint(
@@ -75,9 +78,9 @@ impl Entries {
         if found.folders.iter().any(|name| name.contains('=')) {
             let message = format!(
                 "the folder is a partitioned table: {}",
-                some_of(found.folders.iter())
+                list_first_names_for_message(found.folders.iter())
             );
-            return Err(refusal(&message).with_hint(
+            return Err(incompatible_folder_error(&message).with_hint(
                 "export the table without partitions; or with the partition columns in its \
                  files, and put all files into one folder",
             ));
@@ -92,7 +95,7 @@ impl Entries {
                 .folders
                 .pop_if(|it| it.matches('/').count() < MAX_DEPTH && !it.contains('='))
         {
-            let below = Entries::of(at, &format!("{folder}/"))?;
+            let below = FolderEntries::of(at, &format!("{folder}/"))?;
             self.tables.extend(below.tables);
             self.others.extend(below.others);
             self.folders.extend(below.folders);
@@ -113,11 +116,11 @@ fn is_marker_file(name: &str, extension: &str) -> bool {
 }
 
 /// The keys of the tables in order, and the paths of the other files.
-pub(super) fn tables_in(at: &Location) -> Result<(Vec<String>, Vec<String>)> {
-    let mut found = Entries::of(at, "")?;
+pub(super) fn list_tables_and_other_files(at: &Location) -> Result<(Vec<String>, Vec<String>)> {
+    let mut found = FolderEntries::of(at, "")?;
     let is_metadata = |name: &String| {
         matches!(
-            extension(name).as_str(),
+            extension_without_compression(name).as_str(),
             "json" | "yaml" | "yml" | "toml" | "md"
         )
     };
@@ -125,25 +128,27 @@ pub(super) fn tables_in(at: &Location) -> Result<(Vec<String>, Vec<String>)> {
         found.expand_folders(at)?;
     }
     if found.tables.is_empty() {
-        let error = refusal("the folder is not an archive: it has no `metadata.json`");
+        let error =
+            incompatible_folder_error("the folder is not an archive: it has no `metadata.json`");
         return Err(error.with_hint(hint_without_tables(at, &found)));
     }
     if !found.folders.is_empty() {
         let message = format!(
             "the folder has tables and other folders: {}",
-            some_of(found.folders.iter())
+            list_first_names_for_message(found.folders.iter())
         );
-        return Err(refusal(&message).with_hint("put the tables into a folder of their own"));
+        return Err(incompatible_folder_error(&message)
+            .with_hint("put the tables into a folder of their own"));
     }
     found.tables.sort();
     Ok((
-        found.tables.iter().map(|it| at.within(it)).collect(),
+        found.tables.iter().map(|it| at.key_of_file(it)).collect(),
         found.others,
     ))
 }
 
 /// The hint for a folder without tables, which may hold documents of another program, or archives.
-fn hint_without_tables(at: &Location, found: &Entries) -> String {
+fn hint_without_tables(at: &Location, found: &FolderEntries) -> String {
     let is_archive = |name: &String| name.contains("_full_") || name.contains("_diff_");
     let is_document = |name: &String| !name.contains('/') && name.ends_with(".json");
     if found.others.iter().any(is_document) && !found.others.iter().any(is_archive) {
@@ -163,14 +168,14 @@ fn hint_without_tables(at: &Location, found: &Entries) -> String {
 }
 
 /// True if a folder whose `metadata.json` is not ours has tables, and is no damaged archive.
-pub(in crate::archive) fn is_data_set(at: &Location) -> Result<bool> {
-    match tables_in(at) {
-        Ok(_) => Ok(!at.storage.exists(&at.within("manifest.json"))?),
+pub(in crate::archive) fn is_folder_of_foreign_tables(at: &Location) -> Result<bool> {
+    match list_tables_and_other_files(at) {
+        Ok(_) => Ok(!at.storage.exists(&at.key_of_file("manifest.json"))?),
         Err(error) if error.kind() == Kind::Incompatible => Ok(false),
         Err(error) => Err(error),
     }
 }
 
-fn refusal(message: &str) -> Error {
+fn incompatible_folder_error(message: &str) -> Error {
     Error::new(Kind::Incompatible, message)
 }

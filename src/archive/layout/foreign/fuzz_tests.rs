@@ -14,10 +14,10 @@ use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::KeyValue;
 use serde_json::value::RawValue;
 
-use super::{ColumnOptions, EXPORT_METADATA, FileOptions, Reading};
+use super::{ColumnOptions, EXPORT_METADATA, ForeignFileOptions, Reading};
 use crate::archive::tests::fuzz::{holding, read_whole};
 use crate::format::parquet::{ColumnNames, ForeignReader};
-use crate::format::values::cells::{Origin, ValueConversion};
+use crate::format::values::cells::{ValueConversion, ValueOrigin};
 use crate::format::values::json::quoted;
 use crate::format::values::{cells::VectorType, dates};
 use crate::fuzz::{fuzz, of_text};
@@ -42,7 +42,7 @@ fn reader(name: &'static str) -> impl FnMut(&[u8]) -> bool {
         };
         let has = |bit: u8| flags & (1 << bit) != 0;
         let name_if = |bit: u8, name: &str| has(bit).then(|| name.to_owned());
-        let file_options = FileOptions {
+        let file_options = ForeignFileOptions {
             reading: Reading {
                 definitions: vec![definition.clone()],
                 collections: Vec::new(),
@@ -59,7 +59,7 @@ fn reader(name: &'static str) -> impl FnMut(&[u8]) -> bool {
                 properties_from: name_if(7, "o"),
                 vector_type: has(5).then_some(VectorType::F16),
             },
-            ..FileOptions::default()
+            ..ForeignFileOptions::default()
         };
         read_whole(&holding(name, file), name, &file_options)
     }
@@ -164,7 +164,7 @@ fn reader_of_parquet() -> impl FnMut(&[u8]) -> bool {
     move |input: &[u8]| {
         let file = Bytes::copy_from_slice(input.get(1..).unwrap_or_default());
         let _ = ForeignReader::open(file.clone(), &ColumnNames::default()).map(is_short);
-        ForeignReader::open_table(file).is_ok_and(is_short) && read(input)
+        ForeignReader::open_as_flat_table(file).is_ok_and(is_short) && read(input)
     }
 }
 
@@ -183,7 +183,7 @@ fn reader_of_exports() -> impl FnMut(&[u8]) -> bool {
     move |input: &[u8]| {
         let storage = holding(&key, input);
         storage.put("export/A_s_0000.parquet", &file).unwrap();
-        read_whole(&storage, "export", &FileOptions::default())
+        read_whole(&storage, "export", &ForeignFileOptions::default())
     }
 }
 
@@ -211,9 +211,9 @@ fn converter() -> impl FnMut(&str) -> bool {
         }
         let cell = quoted(text);
         let json = serde_json::from_str::<&RawValue>(text).ok();
-        let typed = json.map(|json| (Origin::Parquet, json.get()));
+        let typed = json.map(|json| (ValueOrigin::Parquet, json.get()));
         let mut results = Vec::new();
-        for (origin, json) in typed.into_iter().chain([(Origin::Text(b';'), &*cell)]) {
+        for (origin, json) in typed.into_iter().chain([(ValueOrigin::Text(b';'), &*cell)]) {
             let conversion = ValueConversion {
                 origin,
                 coerce_dates: true,
@@ -221,10 +221,10 @@ fn converter() -> impl FnMut(&str) -> bool {
                 is_of_server: false,
                 depth: 0,
             };
-            results.extend(conversion.vector(json));
+            results.extend(conversion.convert_to_vector(json));
             for property in &properties {
-                results.extend(conversion.property(json, Some(property)));
-                results.extend(dates::respelled(json, property));
+                results.extend(conversion.convert_to_property(json, Some(property)));
+                results.extend(dates::with_normalized_dates(json, property));
             }
         }
         for json in &results {

@@ -1,7 +1,7 @@
 //! The data type for a column that no property declares. It holds every value of the column exactly.
 
-use crate::format::parquet::TaggedValue;
-use crate::format::values::cells::Origin;
+use crate::format::parquet::NonJsonValue;
+use crate::format::values::cells::ValueOrigin;
 use crate::format::values::dates;
 use crate::format::values::json::elements_of;
 
@@ -19,20 +19,20 @@ pub(super) enum DataTypeGuess {
 
 impl DataTypeGuess {
     /// Widens the guess so that it also fits this value.
-    pub fn see(&mut self, json: &str, origin: Origin) {
+    pub fn widen_to_fit(&mut self, json: &str, origin: ValueOrigin) {
         if *self != DataTypeGuess::Nothing {
-            *self = self.and(DataTypeGuess::of(json, origin));
+            *self = self.common_type_with(DataTypeGuess::of(json, origin));
         }
     }
 
-    fn of(json: &str, origin: Origin) -> Self {
+    fn of(json: &str, origin: ValueOrigin) -> Self {
         if !json.starts_with('[') {
             return DataTypeGuess::of_element(json, origin);
         }
         let elements = elements_of(json).into_iter().flatten();
         match elements
             .map(|it| DataTypeGuess::of_element(it, origin))
-            .fold(DataTypeGuess::Any, DataTypeGuess::and)
+            .fold(DataTypeGuess::Any, DataTypeGuess::common_type_with)
         {
             DataTypeGuess::Any => DataTypeGuess::List(None),
             DataTypeGuess::One(name) if name != "blob" => DataTypeGuess::List(Some(name)),
@@ -40,24 +40,24 @@ impl DataTypeGuess {
         }
     }
 
-    fn of_element(json: &str, origin: Origin) -> Self {
+    fn of_element(json: &str, origin: ValueOrigin) -> Self {
         let is_date = |text| dates::normalize(text).is_some_and(|it| it.text == text);
         DataTypeGuess::One(match json.as_bytes().first() {
             None | Some(b'n') => return DataTypeGuess::Any,
             // A cell such as `007` would not survive as a number.
-            _ if matches!(origin, Origin::Text(_)) => "text",
+            _ if matches!(origin, ValueOrigin::Text(_)) => "text",
             Some(b'"') if is_date(json.trim_matches('"')) => "date",
             Some(b'"') => "text",
             Some(b't' | b'f') => "boolean",
-            Some(b'[' | b'{') if origin != Origin::Parquet => return DataTypeGuess::Nothing,
-            Some(b'[' | b'{') => match TaggedValue::parse(json) {
-                Some(TaggedValue::Bytes(_)) => "blob",
-                Some(TaggedValue::Uuid(_)) => "uuid",
-                Some(TaggedValue::Day(_)) => "date",
-                Some(TaggedValue::F32(_) | TaggedValue::F64(_)) => {
+            Some(b'[' | b'{') if origin != ValueOrigin::Parquet => return DataTypeGuess::Nothing,
+            Some(b'[' | b'{') => match NonJsonValue::parse(json) {
+                Some(NonJsonValue::Bytes(_)) => "blob",
+                Some(NonJsonValue::Uuid(_)) => "uuid",
+                Some(NonJsonValue::Day(_)) => "date",
+                Some(NonJsonValue::F32(_) | NonJsonValue::F64(_)) => {
                     return DataTypeGuess::List(Some("number"));
                 }
-                Some(TaggedValue::Unreadable(_)) | None => return DataTypeGuess::Nothing,
+                Some(NonJsonValue::Unreadable(_)) | None => return DataTypeGuess::Nothing,
             },
             Some(_) if json.parse::<i64>().is_ok() => "int",
             Some(_) => "number",
@@ -65,7 +65,7 @@ impl DataTypeGuess {
     }
 
     /// The type that holds the values of both.
-    pub fn and(self, other: DataTypeGuess) -> Self {
+    pub fn common_type_with(self, other: DataTypeGuess) -> Self {
         let wider = |one: &'static str, two: &'static str| match (one.min(two), one.max(two)) {
             ("int", "number") => Some("number"),
             ("date", "text") => Some("text"),
@@ -117,7 +117,9 @@ mod tests {
             ("null", None),
         ] {
             let mut guess = DataTypeGuess::Any;
-            values.split(' ').for_each(|it| guess.see(it, Origin::Json));
+            values
+                .split(' ')
+                .for_each(|it| guess.widen_to_fit(it, ValueOrigin::Json));
             assert_eq!(guess.data_type().as_deref(), expected, "{values}");
         }
     }

@@ -22,7 +22,7 @@ const MAX_READ_BYTES: u64 = 1 << 20;
 /// Returns the bytes at an offset, as many as the second number says.
 type ReadAt<'a> = &'a dyn Fn(u64, u64) -> Result<Vec<u8>>;
 
-pub(super) struct TreeHash {
+pub(super) struct OutOfOrderHasher {
     length: u64,
     /// The hashes of the complete subtrees, by offset.
     subtrees: BTreeMap<u64, Subtree>,
@@ -41,9 +41,9 @@ struct IncompleteBlock {
     seen: Vec<u8>,
 }
 
-impl TreeHash {
+impl OutOfOrderHasher {
     pub fn new(length: u64) -> Self {
-        TreeHash {
+        OutOfOrderHasher {
             length,
             subtrees: BTreeMap::new(),
             incomplete: BTreeMap::new(),
@@ -57,7 +57,7 @@ impl TreeHash {
             let (part, rest) = bytes.split_at(bytes.len().min((BLOCK_BYTES - within) as usize));
             let start = offset - within;
             // The last block is left for the end, because the root is hashed in another way.
-            if start + BLOCK_BYTES < self.length && !self.has(start) {
+            if start + BLOCK_BYTES < self.length && !self.is_hashed_at(start) {
                 self.add_to_block(start, within as usize, part);
             }
             offset += part.len() as u64;
@@ -65,7 +65,7 @@ impl TreeHash {
         }
     }
 
-    fn has(&self, offset: u64) -> bool {
+    fn is_hashed_at(&self, offset: u64) -> bool {
         let before = self.subtrees.range(..=offset).next_back();
         before.is_some_and(|(start, subtree)| offset < start + subtree.length)
     }
@@ -122,12 +122,17 @@ impl TreeHash {
     fn hash_halves(&self, start: u64, length: u64, read: ReadAt<'_>) -> Result<[ChainingValue; 2]> {
         let left = left_subtree_len(length);
         Ok([
-            self.value(start, left, read)?,
-            self.value(start + left, length - left, read)?,
+            self.subtree_chaining_value(start, left, read)?,
+            self.subtree_chaining_value(start + left, length - left, read)?,
         ])
     }
 
-    fn value(&self, start: u64, length: u64, read: ReadAt<'_>) -> Result<ChainingValue> {
+    fn subtree_chaining_value(
+        &self,
+        start: u64,
+        length: u64,
+        read: ReadAt<'_>,
+    ) -> Result<ChainingValue> {
         match self.subtrees.range(start..start + length).next() {
             Some((_, subtree)) if subtree.length == length => Ok(subtree.value),
             None if length <= MAX_READ_BYTES => Ok(hash_subtree(start, &read(start, length)?)),
@@ -169,7 +174,7 @@ mod tests {
         ] {
             for reads in [0, 3, 40, 400] {
                 let bytes = &all[..length];
-                let mut hash = TreeHash::new(length as u64);
+                let mut hash = OutOfOrderHasher::new(length as u64);
                 for _ in 0..reads {
                     let start = rng.usize(..=length);
                     let end = length.min(start + rng.usize(..4 * block));

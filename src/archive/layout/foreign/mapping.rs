@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::reading::FileOptions;
+use super::reading::ForeignFileOptions;
 use crate::error::Result;
-use crate::format::parquet::{ArchiveColumn, ArchiveColumnNames};
-use crate::format::values::cells::{Origin, ValueConversion};
-use crate::format::values::json::{RawJsonMember, is_client_metadata, plain_text};
+use crate::format::parquet::{ArchiveColumnRecognizer, SpecialArchiveColumn};
+use crate::format::values::cells::{ValueConversion, ValueOrigin};
+use crate::format::values::json::{RawJsonMember, is_client_metadata, unquote_if_json_string};
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
 
 /// The names of the metadata members that a dump of another database adds to an object.
@@ -24,7 +24,7 @@ pub(super) const LEFT_OUT_BY_FLAG: &str = "by --column";
 
 /// What a column is used for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Target {
+pub(super) enum ColumnTarget {
     Id,
     Class,
     Tenant,
@@ -54,21 +54,21 @@ pub(super) enum Target {
 /// What the mapping must know of the object that a column is in.
 #[derive(Clone, Copy, Default)]
 pub(super) struct RowContext {
-    pub origin: Origin,
+    pub origin: ValueOrigin,
     /// True if one member holds the properties.
     pub has_properties: bool,
     /// True if the column is within the member that holds the properties.
     pub is_inner: bool,
     /// True if the column is an index that only the metadata of the file has.
     pub is_index: bool,
-    pub own_names: ArchiveColumnNames,
+    pub own_names: ArchiveColumnRecognizer,
     has_id: bool,
     has_uuid: bool,
 }
 
 /// Finds the target of each column.
-pub(super) struct Mapping {
-    pub file_options: FileOptions,
+pub(super) struct ColumnMapping {
+    pub file_options: ForeignFileOptions,
     /// The declared properties, by the name that the server stores.
     properties: BTreeMap<String, PropertyType>,
     /// The stored names of the properties, by their spelling in lower case.
@@ -126,9 +126,9 @@ fn looks_like_extra_column(value: &str) -> bool {
             .any(|start| value.starts_with(start))
 }
 
-impl Mapping {
+impl ColumnMapping {
     /// Creates the mapping for objects of the collection with the definition `own`, if that is known yet.
-    pub fn new(file_options: &FileOptions, own: Option<&Definition>) -> Result<Self> {
+    pub fn new(file_options: &ForeignFileOptions, own: Option<&Definition>) -> Result<Self> {
         let reading = &file_options.reading;
         let mut collections = BTreeSet::from_iter(reading.collections.iter().cloned());
         collections.extend(file_options.columns.siblings.iter().cloned());
@@ -146,7 +146,7 @@ impl Mapping {
             declared_properties(given.or(own), file_options.patched.as_ref())?.into_iter();
         let properties: BTreeMap<_, _> = declared.map(|it| (stored_name(&it.name), it)).collect();
         let vectors = own.or(given).map(Definition::vectors).transpose()?;
-        Ok(Mapping {
+        Ok(ColumnMapping {
             file_options: file_options.clone(),
             folded: properties
                 .keys()
@@ -188,17 +188,17 @@ impl Mapping {
 
     /// The name of the declared property that the column `name` fills, or the name that the server would give to a new
     /// one.
-    pub fn stored(&self, name: &str) -> String {
+    pub fn property_name_for_column(&self, name: &str) -> String {
         self.declared_property_name(name, true)
             .unwrap_or_else(|| stored_name(name))
     }
 
     /// True for the name of the member that holds the properties.
-    pub fn holds_properties(&self, name: &str, origin: Origin) -> bool {
+    pub fn holds_properties(&self, name: &str, origin: ValueOrigin) -> bool {
         match &self.file_options.columns.properties_from {
             Some(member) => name == member,
             None => {
-                let is_flat = self.file_options.reading.flat && origin != Origin::Server;
+                let is_flat = self.file_options.reading.flat && origin != ValueOrigin::Server;
                 name == "properties" && !(is_flat && self.properties.contains_key(name))
             }
         }
@@ -209,8 +209,8 @@ impl Mapping {
     pub fn context(
         &self,
         members: &[RawJsonMember<'_>],
-        origin: Origin,
-        own_names: Option<ArchiveColumnNames>,
+        origin: ValueOrigin,
+        own_names: Option<ArchiveColumnRecognizer>,
     ) -> RowContext {
         let renames = &self.file_options.columns.renames;
         let has = |wanted: &str| {
@@ -224,8 +224,9 @@ impl Mapping {
                 .any(|(name, _)| self.holds_properties(name, origin)),
             is_inner: false,
             is_index: false,
-            own_names: own_names
-                .unwrap_or_else(|| ArchiveColumnNames::of(members.iter().map(|(name, _)| &**name))),
+            own_names: own_names.unwrap_or_else(|| {
+                ArchiveColumnRecognizer::from_column_names(members.iter().map(|(name, _)| &**name))
+            }),
             has_id: has("id"),
             has_uuid: has("uuid"),
         }
@@ -248,8 +249,8 @@ impl Mapping {
         column: &str,
         value: &str,
         context: RowContext,
-    ) -> (Target, Option<String>) {
-        let FileOptions {
+    ) -> (ColumnTarget, Option<String>) {
+        let ForeignFileOptions {
             reading, columns, ..
         } = &self.file_options;
         let is_beside = context.has_properties && !context.is_inner && !context.origin.is_table();
@@ -267,12 +268,13 @@ impl Mapping {
         let name = renamed.map_or(column, String::as_str);
         let is_of_server = self.conversion(context).is_of_server && !context.origin.is_table();
         let own_names = if context.is_inner {
-            ArchiveColumnNames::default()
+            ArchiveColumnRecognizer::default()
         } else {
             context.own_names
         };
         let is_server_member = is_beside && is_of_server && !is_key;
-        let is_fixed_column = renamed.is_none() && own_names.has_namesake(name);
+        let is_fixed_column =
+            renamed.is_none() && own_names.fixed_column_clashes_with_property(name);
         let declared = if is_server_member || is_fixed_column {
             None
         } else {
@@ -290,59 +292,68 @@ impl Mapping {
             _ => {
                 (is("id") || is("uuid"))
                     && !(context.has_id || context.has_uuid)
-                    && (declared.is_none() || context.origin == Origin::Parquet)
+                    && (declared.is_none() || context.origin == ValueOrigin::Parquet)
             }
         };
-        if let Some(ArchiveColumn::Exact(property)) = own_names.column(column) {
+        if let Some(SpecialArchiveColumn::Exact(property)) = own_names.classify_column(column) {
             // It follows the column of its property, if that is renamed or left out.
             let mut renames = columns.renames.iter();
-            let of_property = renames.find(|(old, _)| match own_names.column(old) {
-                Some(ArchiveColumn::Property(old)) => old == property,
-                _ => *old == property && !own_names.has_namesake(old),
+            let of_property = renames.find(|(old, _)| match own_names.classify_column(old) {
+                Some(SpecialArchiveColumn::Property(old)) => old == property,
+                _ => *old == property && !own_names.fixed_column_clashes_with_property(old),
             });
             return match renamed
                 .or(of_property.map(|(_, new)| new))
                 .map_or(property, String::as_str)
             {
-                "" => (Target::LeftOut(LEFT_OUT_BY_FLAG), None),
-                name => (Target::Exact(self.stored(name)), None),
+                "" => (ColumnTarget::LeftOut(LEFT_OUT_BY_FLAG), None),
+                name => (
+                    ColumnTarget::Exact(self.property_name_for_column(name)),
+                    None,
+                ),
             };
         }
         let target = match declared {
-            _ if is_named(&reading.id_column) => return (Target::Id, declared),
-            _ if is_named(&reading.vector_column) => return (Target::Vector, declared),
-            _ if renamed.is_some_and(String::is_empty) => Target::LeftOut(LEFT_OUT_BY_FLAG),
+            _ if is_named(&reading.id_column) => return (ColumnTarget::Id, declared),
+            _ if is_named(&reading.vector_column) => return (ColumnTarget::Vector, declared),
+            _ if renamed.is_some_and(String::is_empty) => ColumnTarget::LeftOut(LEFT_OUT_BY_FLAG),
             _ if !context.is_inner && self.holds_properties(column, context.origin) => {
-                Target::Properties
+                ColumnTarget::Properties
             }
             _ if may_be_reserved && is_id && reading.id_column.is_none() => {
-                return (Target::Id, declared);
+                return (ColumnTarget::Id, declared);
             }
             Some(_) if is("tenant") && self.has_tenants && reading.tenant_for_all.is_none() => {
-                return (Target::Tenant, declared);
+                return (ColumnTarget::Tenant, declared);
             }
-            Some(_) if is_own && name == "vector" => Target::Vector,
-            Some(property) => Target::Property(property),
+            Some(_) if is_own && name == "vector" => ColumnTarget::Vector,
+            Some(property) => ColumnTarget::Property(property),
             None if self.named_vectors.contains(name) && !is_of_server && name != "vector" => {
-                Target::NamedVector(name.to_owned())
+                ColumnTarget::NamedVector(name.to_owned())
             }
-            None if is("vector") && reading.vector_column.is_none() => Target::Vector,
-            None if is("tenant") => Target::Tenant,
-            None if context.is_inner => Target::Property(stored_name(name)),
+            None if is("vector") && reading.vector_column.is_none() => ColumnTarget::Vector,
+            None if is("tenant") => ColumnTarget::Tenant,
+            None if context.is_inner => ColumnTarget::Property(stored_name(name)),
             None if renamed.is_some() => self.target_of_undeclared(name, value, context),
-            None => match own_names.column(column) {
-                Some(ArchiveColumn::Created) => Target::Created,
-                Some(ArchiveColumn::Updated) => Target::Updated,
-                Some(ArchiveColumn::Extra) if looks_like_extra_column(value) => Target::Extra,
-                Some(ArchiveColumn::Property(name)) => Target::Property(self.stored(name)),
-                Some(ArchiveColumn::Vector(name)) => Target::NamedVector(name.to_owned()),
+            None => match own_names.classify_column(column) {
+                Some(SpecialArchiveColumn::Created) => ColumnTarget::Created,
+                Some(SpecialArchiveColumn::Updated) => ColumnTarget::Updated,
+                Some(SpecialArchiveColumn::Extra) if looks_like_extra_column(value) => {
+                    ColumnTarget::Extra
+                }
+                Some(SpecialArchiveColumn::Property(name)) => {
+                    ColumnTarget::Property(self.property_name_for_column(name))
+                }
+                Some(SpecialArchiveColumn::Vector(name)) => {
+                    ColumnTarget::NamedVector(name.to_owned())
+                }
                 _ => self.target_of_undeclared(name, value, context),
             },
         };
         (target, None)
     }
 
-    fn target_of_undeclared(&self, name: &str, value: &str, context: RowContext) -> Target {
+    fn target_of_undeclared(&self, name: &str, value: &str, context: RowContext) -> ColumnTarget {
         let is_table = context.origin.is_table();
         let vector = name.strip_prefix("vector_").filter(|vector| {
             let is_list = !vector.is_empty() && !is_table && value.starts_with('[');
@@ -350,31 +361,31 @@ impl Mapping {
         });
         let is_dump = self.file_options.columns.properties_from.is_some();
         match name {
-            _ if context.is_index => Target::Index,
-            "class" if !is_table => Target::Class,
+            _ if context.is_index => ColumnTarget::Index,
+            "class" if !is_table => ColumnTarget::Class,
             "class" | "collection" if context.has_properties || self.may_be_collection(value) => {
-                Target::Class
+                ColumnTarget::Class
             }
-            "vectors" if is_table || !value.starts_with('"') => Target::Vectors,
-            "named_vectors" if is_table => Target::Vectors,
-            "creationTimeUnix" => Target::Created,
-            "lastUpdateTimeUnix" => Target::Updated,
-            "vectorWeights" => Target::Unknown,
-            "additional" | "_additional" => Target::Additional,
+            "vectors" if is_table || !value.starts_with('"') => ColumnTarget::Vectors,
+            "named_vectors" if is_table => ColumnTarget::Vectors,
+            "creationTimeUnix" => ColumnTarget::Created,
+            "lastUpdateTimeUnix" => ColumnTarget::Updated,
+            "vectorWeights" => ColumnTarget::Unknown,
+            "additional" | "_additional" => ColumnTarget::Additional,
             "metadata" if context.has_properties && is_client_metadata(value) => {
-                Target::LeftOut("")
+                ColumnTarget::LeftOut("")
             }
-            "" | "Unnamed: 0" | "__index_level_0__" if is_table => Target::Index,
+            "" | "Unnamed: 0" | "__index_level_0__" if is_table => ColumnTarget::Index,
             _ if is_dump && DUMP_METADATA_NAMES.contains(&name) => {
-                Target::LeftOut("it describes the dump")
+                ColumnTarget::LeftOut("it describes the dump")
             }
             _ => match vector {
-                Some(vector) => Target::NamedVector(vector.to_owned()),
+                Some(vector) => ColumnTarget::NamedVector(vector.to_owned()),
                 None if context.has_properties && !self.file_options.reading.flat => {
-                    Target::Unknown
+                    ColumnTarget::Unknown
                 }
-                None if is_dump && value == "null" => Target::Unknown,
-                None => Target::Property(stored_name(name)),
+                None if is_dump && value == "null" => ColumnTarget::Unknown,
+                None => ColumnTarget::Property(stored_name(name)),
             },
         }
     }
@@ -382,7 +393,7 @@ impl Mapping {
     /// True if a cell may be the name of the object's collection. A cell never names another collection than the user
     /// does.
     fn may_be_collection(&self, value: &str) -> bool {
-        let name = CollectionName::parse(&plain_text(value));
+        let name = CollectionName::parse(&unquote_if_json_string(value));
         self.collections.is_empty() || name.is_ok_and(|name| self.collections.contains(&name))
     }
 }

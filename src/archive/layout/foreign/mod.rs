@@ -35,17 +35,17 @@ use std::collections::BTreeSet;
 
 pub(crate) use columns::ColumnPlan;
 pub(in crate::archive) use description::schema_only_document;
-pub(in crate::archive) use export::METADATA as EXPORT_METADATA;
+pub(in crate::archive) use export::EXPORT_METADATA_FILE as EXPORT_METADATA;
 pub(in crate::archive) use export::collections as exported;
-pub(in crate::archive) use folder::is_data_set;
-pub(in crate::archive) use objects::Objects;
+pub(in crate::archive) use folder::is_folder_of_foreign_tables;
+pub(in crate::archive) use objects::ForeignObjectReader;
 pub use reading::Reading;
-pub(crate) use reading::{ColumnOptions, FileOptions};
+pub(crate) use reading::{ColumnOptions, ForeignFileOptions};
 use survey::FirstPass;
 pub use survey::Foreign;
-pub(crate) use survey::Survey;
+pub(crate) use survey::ForeignFileAnalysis;
 
-use super::{LayoutContents, Location, UnitReader, Units};
+use super::{ArchiveUnits, LayoutContents, Location, UnitReader};
 use crate::archive::trailer::broken_seal_error;
 use crate::error::{Kind, Remedy, Result};
 use crate::model::CollectionName;
@@ -54,7 +54,7 @@ use crate::pipe::Buffers;
 /// Opens a document that another program wrote. One that was ours and no longer has our layout is refused.
 pub(in crate::archive) fn open_document(
     at: &Location,
-    file_options: &FileOptions,
+    file_options: &ForeignFileOptions,
 ) -> Result<LayoutContents> {
     open_after_first_pass(FirstPass::of(at, file_options)?, file_options)
 }
@@ -62,30 +62,36 @@ pub(in crate::archive) fn open_document(
 /// The collections of a document that has several, if they can be restored together; otherwise none.
 pub(in crate::archive) fn collections_in(
     at: &Location,
-    file_options: &FileOptions,
+    file_options: &ForeignFileOptions,
 ) -> Result<BTreeSet<CollectionName>> {
-    choice::all_collections(
+    choice::collections_restorable_together(
         &FirstPass::of(at, file_options)?.outline,
         &file_options.reading,
     )
 }
 
-fn open_after_first_pass(pass: FirstPass, file_options: &FileOptions) -> Result<LayoutContents> {
-    let survey = Survey::from_first_pass(pass.clone(), file_options).map_err(|error| {
-        match choice::hint_for_tenant_lists(&pass.outline, &file_options.reading) {
-            Some(hint)
-                if error.kind() == Kind::Incompatible
-                    && file_options.reading.tenant_for_all.is_none() =>
-            {
-                error.with_remedy(Remedy::DescribeFile, hint)
+fn open_after_first_pass(
+    pass: FirstPass,
+    file_options: &ForeignFileOptions,
+) -> Result<LayoutContents> {
+    let survey =
+        ForeignFileAnalysis::from_first_pass(pass.clone(), file_options).map_err(|error| {
+            match choice::hint_for_tenant_lists(&pass.outline, &file_options.reading) {
+                Some(hint)
+                    if error.kind() == Kind::Incompatible
+                        && file_options.reading.tenant_for_all.is_none() =>
+                {
+                    error.with_remedy(Remedy::DescribeFile, hint)
+                }
+                _ => error,
             }
-            _ => error,
-        }
-    })?;
+        })?;
     if survey.is_ours {
         return Err(broken_seal_error());
     }
-    survey.wrong_class.refuse_all_of(survey.object_count)?;
+    survey
+        .wrong_class
+        .refuse_if_all_wrong(survey.object_count)?;
     survey.check_first_batch()?;
     let own = (survey.wrong_class.count > 0).then(|| survey.header.collection.clone());
     Ok(LayoutContents {
@@ -108,13 +114,13 @@ fn open_after_first_pass(pass: FirstPass, file_options: &FileOptions) -> Result<
 /// A document as one unit. It has no checksums.
 struct WholeDocument {
     pass: FirstPass,
-    survey: Survey,
+    survey: ForeignFileAnalysis,
     /// If set, objects of another collection than this one are returned as unreadable.
     own: Option<CollectionName>,
     buffers: Buffers,
 }
 
-impl Units for WholeDocument {
+impl ArchiveUnits for WholeDocument {
     fn count(&self) -> u64 {
         1
     }
@@ -135,12 +141,12 @@ impl Units for WholeDocument {
         self.survey.doubt_beside_objects.as_deref()
     }
 
-    fn defined_by(&self, file_options: &FileOptions) -> Option<Result<LayoutContents>> {
+    fn defined_by(&self, file_options: &ForeignFileOptions) -> Option<Result<LayoutContents>> {
         Some(open_after_first_pass(self.pass.clone(), file_options))
     }
 
     fn read(&self, _: u64) -> Result<Box<dyn UnitReader>> {
-        let mut objects = self.survey.objects()?;
+        let mut objects = self.survey.open_object_reader()?;
         objects.own = self.own.clone();
         objects.buffers = self.buffers.clone();
         Ok(Box::new(objects))

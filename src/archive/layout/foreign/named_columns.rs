@@ -9,12 +9,12 @@ use crate::format::values::json::MAX_COLUMNS;
 
 /// The names of the properties and vectors that a file names. The unnamed vector has an empty name.
 #[derive(Clone, Default)]
-pub(crate) struct NamedColumns {
+pub(crate) struct PropertyAndVectorNames {
     pub properties: BTreeSet<String>,
     pub vectors: BTreeSet<String>,
 }
 
-impl NamedColumns {
+impl PropertyAndVectorNames {
     pub(super) fn add_property(&mut self, name: &str) {
         insert_within_limit(&mut self.properties, name);
     }
@@ -23,7 +23,7 @@ impl NamedColumns {
         insert_within_limit(&mut self.vectors, name);
     }
 
-    pub(super) fn join(&mut self, other: NamedColumns) {
+    pub(super) fn join(&mut self, other: PropertyAndVectorNames) {
         self.properties.extend(other.properties);
         self.vectors.extend(other.vectors);
     }

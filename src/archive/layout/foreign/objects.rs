@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use super::convert::{Converter, Row};
 use super::outline::ListLocation;
-use super::source::{Rows, Source};
-use super::text::{Text, next_object};
-use crate::archive::layout::lines::{has_room, push_or_reject, taken};
+use super::source::{ForeignSource, MultiFileRowReader};
+use super::text::{JsonScanner, next_object};
+use crate::archive::layout::lines::{has_room, page_from_lines, push_or_reject};
 use crate::archive::layout::{UnitPage, UnitReader};
 use crate::error::Result;
 use crate::format::{Lines, damaged};
@@ -15,7 +15,7 @@ use crate::model::CollectionName;
 use crate::pipe::{Budget, Buffers, Reject};
 
 /// The objects of a foreign document, one after another.
-pub(in crate::archive) struct Objects {
+pub(in crate::archive) struct ForeignObjectReader {
     input: Input,
     converter: Arc<Converter>,
     places: Arc<[ListLocation]>,
@@ -31,17 +31,17 @@ pub(in crate::archive) struct Objects {
 }
 
 enum Input {
-    Json(Text),
-    Table(Box<Rows>),
+    Json(JsonScanner),
+    Table(Box<MultiFileRowReader>),
 }
 
-impl Objects {
+impl ForeignObjectReader {
     pub(super) fn open(
-        source: &Source,
+        source: &ForeignSource,
         places: &Arc<[ListLocation]>,
         converter: &Arc<Converter>,
     ) -> Result<Self> {
-        Ok(Objects {
+        Ok(ForeignObjectReader {
             input: if source.is_table() {
                 Input::Table(Box::new(source.rows()))
             } else {
@@ -61,7 +61,7 @@ impl Objects {
     /// Reads the next object; false once all were read.
     pub(super) fn next(&mut self) -> Result<bool> {
         while self.next_row()? {
-            if !self.converter.is_of_sibling(&self.row) {
+            if !self.converter.belongs_to_sibling_collection(&self.row) {
                 self.ordinal += 1;
                 return Ok(true);
             }
@@ -111,15 +111,15 @@ impl Objects {
     }
 }
 
-impl UnitReader for Objects {
+impl UnitReader for ForeignObjectReader {
     fn take(&mut self, budget: Budget) -> Result<UnitPage> {
-        let mut lines = Lines::with_room(budget.bytes, &self.buffers);
+        let mut lines = Lines::with_capacity(budget.bytes, &self.buffers);
         let mut unreadable = Vec::new();
         while has_room(&lines, &unreadable, budget) && self.next()? {
             self.push_current_object(&mut lines, &mut unreadable)
                 .map_err(|error| error.within(format_args!("object {}", self.ordinal - 1)))?;
         }
-        Ok(taken(lines, unreadable))
+        Ok(page_from_lines(lines, unreadable))
     }
 
     fn skip(&mut self, count: u64) -> Result<()> {

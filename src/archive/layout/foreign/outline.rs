@@ -7,9 +7,9 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::convert::{Converter, Row};
-use super::findings::Findings;
-use super::source::Source;
-use super::text::{ListShape, Text, invalid_json_error, member_name, next_object};
+use super::findings::ObjectListStatistics;
+use super::source::ForeignSource;
+use super::text::{JsonScanner, ListShape, invalid_json_error, next_object, read_member_name};
 use crate::error::{Error, Result};
 use crate::format::values::json::{members_of, short_excerpt};
 use crate::format::{Scanner, damaged, if_well_formed};
@@ -64,23 +64,23 @@ pub(super) struct ListLocation {
 
 /// A list of objects.
 #[derive(Clone)]
-pub(super) struct List {
+pub(super) struct ObjectList {
     /// The member names that lead to the list; empty if the list is the whole file.
     pub path: Vec<String>,
     pub place: ListLocation,
-    pub findings: Findings,
+    pub findings: ObjectListStatistics,
 }
 
 /// The structure of a JSON text: its lists of objects, its schema and its other members.
 #[derive(Clone, Default)]
-pub(super) struct Outline {
+pub(super) struct DocumentStructure {
     pub metadata: Option<String>,
     pub schema: Option<String>,
     /// The collection that the document names.
     pub class: Option<String>,
     pub stated_count: Option<u64>,
     pub has_seal: bool,
-    pub lists: Vec<List>,
+    pub lists: Vec<ObjectList>,
     /// The members of the document that [`ARCHIVE_MEMBER_NAMES`] names.
     pub others: serde_json::Map<String, Value>,
     /// Members that hold neither objects nor anything else that is known.
@@ -95,19 +95,19 @@ pub(super) struct Outline {
     pub first_key: Option<String>,
 }
 
-impl Outline {
+impl DocumentStructure {
     /// Reads the whole text, and finds its lists of objects and its other members.
-    pub fn of(source: &Source, converter: &Converter) -> Result<Self> {
-        let mut outline = Outline::default();
+    pub fn of(source: &ForeignSource, converter: &Converter) -> Result<Self> {
+        let mut outline = DocumentStructure::default();
         if source.is_table() {
-            outline.lists.push(List::of_table(source, converter)?);
+            outline.lists.push(ObjectList::of_table(source, converter)?);
             return Ok(outline);
         }
         let mut text = source.open()?;
         if is_object_sequence(source)? {
             let start = text.position();
             let path = Vec::new();
-            outline.take_list(&mut text, start, ListShape::Lines, path, converter)?;
+            outline.scan_object_list(&mut text, start, ListShape::Lines, path, converter)?;
         } else if text.peek_token()? == Some(b'[') {
             outline.find_nested_lists(&mut text, Vec::new(), converter)?;
         } else {
@@ -120,7 +120,7 @@ impl Outline {
                 are_keys &= text.peek_token()? == Some(b'{')
                     && !OBJECT_LIST_NAMES.contains(&name)
                     && !matches!(name, "schema" | "metadata");
-                outline.take_member(text, name, converter)
+                outline.scan_top_level_member(text, name, converter)
             })?;
             if are_keys && count > 1 {
                 outline.first_key = first;
@@ -133,9 +133,9 @@ impl Outline {
     }
 
     /// The outline of a document with only a schema, if the text is nothing but the schema of one collection.
-    fn or_bare_schema(self, source: &Source) -> Result<Self> {
-        let is_properties = |list: &List| list.path == ["properties"];
-        let may_have_objects = |list: &List| {
+    fn or_bare_schema(self, source: &ForeignSource) -> Result<Self> {
+        let is_properties = |list: &ObjectList| list.path == ["properties"];
+        let may_have_objects = |list: &ObjectList| {
             list.findings.recognised > 0
                 || list
                     .path
@@ -157,17 +157,17 @@ impl Outline {
             properties.is_some_and(|all| all.iter().all(|it| it.get("dataType").is_some()))
         };
         Ok(match text.filter(is_schema) {
-            Some(schema) => Outline {
+            Some(schema) => DocumentStructure {
                 schema: Some(schema),
-                ..Outline::default()
+                ..DocumentStructure::default()
             },
             None => self,
         })
     }
 
     /// True if no list has objects, so that the members of the text may be columns.
-    pub fn may_have_columns(&self) -> bool {
-        let has_objects = |list: &List| match &list.path[..] {
+    pub fn may_be_column_oriented(&self) -> bool {
+        let has_objects = |list: &ObjectList| match &list.path[..] {
             [name] if !OBJECT_LIST_NAMES.contains(&name.as_str()) => {
                 list.findings.recognised > 0 && name != "metadatas"
             }
@@ -186,7 +186,12 @@ impl Outline {
         })
     }
 
-    fn take_member(&mut self, text: &mut Text, name: &str, converter: &Converter) -> Result<()> {
+    fn scan_top_level_member(
+        &mut self,
+        text: &mut JsonScanner,
+        name: &str,
+        converter: &Converter,
+    ) -> Result<()> {
         let is_known = ARCHIVE_MEMBER_NAMES.contains(&name);
         match name {
             "metadata" => read_unique_member(&mut self.metadata, text),
@@ -208,11 +213,11 @@ impl Outline {
                     self.find_nested_lists(text, vec![name.to_owned()], converter)
                 }
             }
-            _ => self.take_plain(text, name),
+            _ => self.record_metadata_member(text, name),
         }
     }
 
-    fn take_plain(&mut self, text: &mut Text, name: &str) -> Result<()> {
+    fn record_metadata_member(&mut self, text: &mut JsonScanner, name: &str) -> Result<()> {
         self.has_seal |= name == "seal";
         let value = read_valid_json(text)?;
         self.detect_pagination_field(name, &value);
@@ -238,7 +243,7 @@ impl Outline {
     /// Reads an array or an object, and records the lists of objects in it.
     fn find_nested_lists(
         &mut self,
-        text: &mut Text,
+        text: &mut JsonScanner,
         path: Vec<String>,
         converter: &Converter,
     ) -> Result<()> {
@@ -247,7 +252,7 @@ impl Outline {
             return match text.peek_token()? {
                 Some(b'{' | b']') => {
                     let start = text.position();
-                    self.take_list(text, start, ListShape::Array, path, converter)
+                    self.scan_object_list(text, start, ListShape::Array, path, converter)
                 }
                 _ => {
                     self.has_column |= path.len() == 1;
@@ -271,12 +276,12 @@ impl Outline {
         text.peek_token()?;
         let start = text.position();
         if text.peek_token()? == Some(b'}') {
-            return self.take_list(text, start, ListShape::Map, path, converter);
+            return self.scan_object_list(text, start, ListShape::Map, path, converter);
         }
-        let mut name = member_name(text)?;
+        let mut name = read_member_name(text)?;
         // GraphQL replies have their lists below `data.Get`.
         if text.peek_token()? == Some(b'{') && name != "Get" {
-            let mut list = List::new(start, ListShape::Map, path);
+            let mut list = ObjectList::new(start, ListShape::Map, path);
             let text_of_first = text.text()?;
             list.add(
                 converter,
@@ -287,7 +292,7 @@ impl Outline {
                     ..Row::default()
                 },
             );
-            return self.finish_list(text, list, converter);
+            return self.scan_rest_of_list(text, list, converter);
         }
         self.has_column |= path.len() == 1 && name.parse::<u64>().is_ok();
         loop {
@@ -302,25 +307,25 @@ impl Outline {
                 return text.token(b'}');
             }
             text.token(b',')?;
-            name = member_name(text)?;
+            name = read_member_name(text)?;
         }
     }
 
-    fn take_list(
+    fn scan_object_list(
         &mut self,
-        text: &mut Text,
+        text: &mut JsonScanner,
         start: u64,
         shape: ListShape,
         path: Vec<String>,
         converter: &Converter,
     ) -> Result<()> {
-        self.finish_list(text, List::new(start, shape, path), converter)
+        self.scan_rest_of_list(text, ObjectList::new(start, shape, path), converter)
     }
 
-    fn finish_list(
+    fn scan_rest_of_list(
         &mut self,
-        text: &mut Text,
-        mut list: List,
+        text: &mut JsonScanner,
+        mut list: ObjectList,
         converter: &Converter,
     ) -> Result<()> {
         let mut row = Row::default();
@@ -332,21 +337,21 @@ impl Outline {
     }
 }
 
-impl List {
+impl ObjectList {
     fn new(start: u64, shape: ListShape, path: Vec<String>) -> Self {
-        List {
+        ObjectList {
             path,
             place: ListLocation {
                 start,
                 shape,
                 count: 0,
             },
-            findings: Findings::default(),
+            findings: ObjectListStatistics::default(),
         }
     }
 
-    fn of_table(source: &Source, converter: &Converter) -> Result<Self> {
-        let mut list = List::new(0, ListShape::Lines, Vec::new());
+    fn of_table(source: &ForeignSource, converter: &Converter) -> Result<Self> {
+        let mut list = ObjectList::new(0, ListShape::Lines, Vec::new());
         let mut rows = source.rows();
         let mut row = Row::default();
         while list.findings.failure.is_none() && rows.next(&mut row)? {
@@ -356,13 +361,13 @@ impl List {
         for name in &rows.names {
             list.findings
                 .columns
-                .see(&converter.mapping, name, "null", context);
+                .record_value(&converter.mapping, name, "null", context);
         }
         Ok(list)
     }
 
     fn add(&mut self, converter: &Converter, row: &Row) {
-        if !converter.is_of_sibling(row) {
+        if !converter.belongs_to_sibling_collection(row) {
             self.findings.add(converter, row);
         }
         self.place.count += 1;
@@ -370,7 +375,7 @@ impl List {
 }
 
 /// True if the file is one object after another, or a single one, and not a document that holds them.
-fn is_object_sequence(source: &Source) -> Result<bool> {
+fn is_object_sequence(source: &ForeignSource) -> Result<bool> {
     let is_document = |names: &[String]| {
         let mut names = names.iter();
         names.any(|name| ["schema", "objects", "classes"].contains(&name.as_str()))
@@ -427,13 +432,16 @@ fn top_level_member_names(mut text: Scanner<impl std::io::Read>) -> Result<Vec<S
     Ok(names)
 }
 
-fn each_member(text: &mut Text, mut take: impl FnMut(&mut Text, &str) -> Result<()>) -> Result<()> {
+fn each_member(
+    text: &mut JsonScanner,
+    mut take: impl FnMut(&mut JsonScanner, &str) -> Result<()>,
+) -> Result<()> {
     text.token(b'{')?;
     if text.peek_token()? == Some(b'}') {
         return text.token(b'}');
     }
     loop {
-        let name = member_name(text)?;
+        let name = read_member_name(text)?;
         take(text, &name)?;
         match text.peek_token()? {
             Some(b',') => text.token(b',')?,
@@ -443,7 +451,7 @@ fn each_member(text: &mut Text, mut take: impl FnMut(&mut Text, &str) -> Result<
 }
 
 /// Skips the rest of an array. Returns true if objects may be in it.
-fn skip_array(text: &mut Text) -> Result<bool> {
+fn skip_array(text: &mut JsonScanner) -> Result<bool> {
     let mut value = Vec::new();
     let mut has_objects = false;
     loop {
@@ -457,14 +465,14 @@ fn skip_array(text: &mut Text) -> Result<bool> {
 }
 
 /// The next value, which must be JSON.
-fn read_valid_json(text: &mut Text) -> Result<String> {
+fn read_valid_json(text: &mut JsonScanner) -> Result<String> {
     let value = text.text()?;
     let _: IgnoredAny =
         serde_json::from_str(&value).map_err(|cause| invalid_json_error(cause, text.position()))?;
     Ok(value)
 }
 
-fn read_unique_member(slot: &mut Option<String>, text: &mut Text) -> Result<()> {
+fn read_unique_member(slot: &mut Option<String>, text: &mut JsonScanner) -> Result<()> {
     match slot.replace(read_valid_json(text)?) {
         Some(_) => Err(duplicate_member_error("metadata` or `schema")),
         None => Ok(()),

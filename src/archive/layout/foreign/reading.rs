@@ -44,7 +44,10 @@ impl Reading {
     }
 
     /// The only one of `all` that the user names. The objects of a file that names no collection may belong to any.
-    pub(super) fn chosen(&self, all: &BTreeSet<CollectionName>) -> Option<&CollectionName> {
+    pub(super) fn only_requested_collection(
+        &self,
+        all: &BTreeSet<CollectionName>,
+    ) -> Option<&CollectionName> {
         let is_there = |name: &&CollectionName| all.is_empty() || all.contains(*name);
         let mut wanted = self.collections.iter().filter(is_there);
         match (wanted.next(), wanted.next()) {
@@ -71,14 +74,14 @@ pub(crate) struct ColumnOptions {
 
 impl ColumnOptions {
     /// True if the user has passed no option for columns.
-    pub fn is_plain(&self) -> bool {
+    pub fn has_no_user_options(&self) -> bool {
         self.renames.is_empty() && self.properties_from.is_none() && self.vector_type.is_none()
     }
 }
 
 /// All of the user's options for reading a file of another program.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FileOptions {
+pub(crate) struct ForeignFileOptions {
     pub reading: Reading,
     pub columns: ColumnOptions,
     /// The properties that are restored; empty means all.
@@ -87,11 +90,11 @@ pub(crate) struct FileOptions {
     pub patched: Option<serde_json::Value>,
 }
 
-impl From<&Reading> for FileOptions {
+impl From<&Reading> for ForeignFileOptions {
     fn from(reading: &Reading) -> Self {
-        FileOptions {
+        ForeignFileOptions {
             reading: reading.clone(),
-            ..FileOptions::default()
+            ..ForeignFileOptions::default()
         }
     }
 }

@@ -6,63 +6,63 @@ use std::sync::Arc;
 
 use super::by_columns::{self, ColumnOrientedTable};
 use super::convert::Row;
-use super::export::Export;
-use super::files::{File, Files, Syntax};
-use super::folder::tables_in;
-use super::reading::FileOptions;
-use super::table::{self, Table};
-use super::text::{ListShape, Text, next_object};
+use super::export::ExportedCollection;
+use super::files::{HashedInputFiles, InputFile, InputFileFormat};
+use super::folder::list_tables_and_other_files;
+use super::reading::ForeignFileOptions;
+use super::table::{self, CsvReader};
+use super::text::{JsonScanner, ListShape, next_object};
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
-use crate::format::parquet::{ArchiveColumnNames, ForeignReader};
-use crate::format::values::cells::Origin;
+use crate::format::parquet::{ArchiveColumnRecognizer, ForeignReader};
+use crate::format::values::cells::ValueOrigin;
 use crate::format::values::json::{MAX_COLUMNS, too_many_columns};
 use crate::format::{Codec, Decoder, Scanner, if_well_formed, unreadable_text};
 use crate::storage::Stream;
 
 /// Where the text of objects comes from.
 #[derive(Clone)]
-pub(super) struct Source {
+pub(super) struct ForeignSource {
     pub kind: SourceKind,
-    pub files: Arc<Files>,
+    pub files: Arc<HashedInputFiles>,
 }
 
 #[derive(Clone)]
 pub(super) enum SourceKind {
-    File(Syntax),
+    File(InputFileFormat),
     ColumnOrientedTable(Arc<ColumnOrientedTable>),
     /// The tables in a folder, in the order of their names. With the names of its other files.
     Folder(Vec<String>),
     /// Files of the server's own export, and what it says of them.
-    Export(Export),
+    Export(ExportedCollection),
 }
 
-impl Source {
-    pub fn of(at: &Location, file_options: &FileOptions) -> Result<Self> {
-        let (keys, kind) = if let Some(export) = Export::find(at)? {
+impl ForeignSource {
+    pub fn of(at: &Location, file_options: &ForeignFileOptions) -> Result<Self> {
+        let (keys, kind) = if let Some(export) = ExportedCollection::find(at)? {
             (export.files.clone(), SourceKind::Export(export))
         } else if at.storage.is_folder(&at.key)? {
-            let (tables, others) = tables_in(at)?;
+            let (tables, others) = list_tables_and_other_files(at)?;
             (tables, SourceKind::Folder(others))
         } else {
-            let file = File::of(at.clone(), file_options)?;
-            return Ok(Source {
+            let file = InputFile::of(at.clone(), file_options)?;
+            return Ok(ForeignSource {
                 kind: SourceKind::File(file.syntax),
-                files: Files::new(vec![file]),
+                files: HashedInputFiles::new(vec![file]),
             });
         };
         let file = |key: &String| {
-            let name = key.strip_prefix(&at.within("")).unwrap_or(key);
-            let file = File::of(Location::new(&at.storage, key), file_options);
+            let name = key.strip_prefix(&at.key_of_file("")).unwrap_or(key);
+            let file = InputFile::of(Location::new(&at.storage, key), file_options);
             file.map(|it| it.named(name))
                 .map_err(|error| error.within(format_args!("`{name}`")))
         };
-        let files = Files::new(keys.iter().map(file).collect::<Result<_>>()?);
-        Ok(Source { kind, files })
+        let files = HashedInputFiles::new(keys.iter().map(file).collect::<Result<_>>()?);
+        Ok(ForeignSource { kind, files })
     }
 
     /// The only file of the source; `None` for a folder or an export.
-    fn file(&self) -> Option<&File> {
+    fn file(&self) -> Option<&InputFile> {
         match self.kind {
             SourceKind::Folder(_) | SourceKind::Export(_) => None,
             _ => self.files.all.first(),
@@ -74,15 +74,15 @@ impl Source {
     }
 
     /// The same file as a table, if its JSON has one member for each column.
-    pub fn by_columns(&self) -> Result<Option<Self>> {
+    pub fn read_as_column_oriented_table(&self) -> Result<Option<Self>> {
         let mut text = String::new();
         let read = self
-            .decoded(0)?
+            .open_decompressed(0)?
             .take(by_columns::MAX_TEXT_BYTES)
             .read_to_string(&mut text);
         let read = if_well_formed(read.map_err(|cause| unreadable_text(cause, 0)))?;
         let table = read.and_then(|_| ColumnOrientedTable::parse(text));
-        Ok(table.map(|table| Source {
+        Ok(table.map(|table| ForeignSource {
             kind: SourceKind::ColumnOrientedTable(Arc::new(table)),
             ..self.clone()
         }))
@@ -90,31 +90,33 @@ impl Source {
 
     /// True if the name of the file says that it has one object in each line.
     pub fn has_jsonl_extension(&self) -> bool {
-        let extension = self.file().map(|file| table::extension(file.name()));
+        let extension = self
+            .file()
+            .map(|file| table::extension_without_compression(file.name()));
         matches!(extension.as_deref(), Some("jsonl" | "ndjson"))
     }
 
-    /// True if every line is an object.
+    /// True if the source is read row by row, as everything but a single file of ordinary JSON is.
     pub fn is_table(&self) -> bool {
-        !matches!(self.kind, SourceKind::File(Syntax::Json))
+        !matches!(self.kind, SourceKind::File(InputFileFormat::Json))
     }
 
     /// Adapts the user's options to this kind of source: the cells of a table are the properties.
-    pub fn file_options(&self, file_options: &FileOptions) -> FileOptions {
+    pub fn adapt_file_options(&self, file_options: &ForeignFileOptions) -> ForeignFileOptions {
         let mut file_options = file_options.clone();
         let reading = &mut file_options.reading;
         let columns = &mut file_options.columns;
         match &self.kind {
-            SourceKind::File(Syntax::Json) => {}
+            SourceKind::File(InputFileFormat::Json) => {}
             // The path has chosen the collection of an export.
             SourceKind::Export(_) => {
                 reading.collections = Vec::new();
                 reading.id_column = None;
                 reading.vector_column = None;
             }
-            SourceKind::ColumnOrientedTable(table) if table.has("ids") => {
+            SourceKind::ColumnOrientedTable(table) if table.has_column("ids") => {
                 // These are the names of Chroma.
-                let present = |name: &str| table.has(name).then(|| name.to_owned());
+                let present = |name: &str| table.has_column(name).then(|| name.to_owned());
                 reading.id_column = reading.id_column.take().or(present("ids"));
                 reading.vector_column = reading.vector_column.take().or(present("embeddings"));
                 columns.properties_from = columns.properties_from.take().or(present("metadatas"));
@@ -126,8 +128,8 @@ impl Source {
     }
 
     /// The rows of a table.
-    pub fn rows(&self) -> Rows {
-        Rows {
+    pub fn rows(&self) -> MultiFileRowReader {
+        MultiFileRowReader {
             source: self.clone(),
             files: 0..self.files.all.len(),
             current: None,
@@ -136,17 +138,18 @@ impl Source {
     }
 
     /// Opens the text in front of its first value.
-    pub fn open(&self) -> Result<Text> {
+    pub fn open(&self) -> Result<JsonScanner> {
         self.open_beginning(u64::MAX)
     }
 
     /// Opens the first `length` bytes of the text.
-    pub fn open_beginning(&self, length: u64) -> Result<Text> {
-        self.text(0, length)
+    pub fn open_beginning(&self, length: u64) -> Result<JsonScanner> {
+        self.open_json_scanner(0, length)
     }
 
-    fn text(&self, index: usize, length: u64) -> Result<Text> {
-        let mut text: Text = Scanner::new(Box::new(self.decoded(index)?.take(length)));
+    fn open_json_scanner(&self, index: usize, length: u64) -> Result<JsonScanner> {
+        let mut text: JsonScanner =
+            Scanner::new(Box::new(self.open_decompressed(index)?.take(length)));
         // A byte order mark is no part of the text.
         if text.peek()? == Some(0xef) {
             [0xef, 0xbb, 0xbf]
@@ -184,12 +187,12 @@ impl Source {
     fn is_tar(&self, index: usize) -> bool {
         let mut header = [0; 262];
         let is_read = self
-            .decoded(index)
+            .open_decompressed(index)
             .is_ok_and(|mut it| it.read_exact(&mut header).is_ok());
         is_read && header.ends_with(b"ustar")
     }
 
-    fn decoded(&self, index: usize) -> Result<Decoder<BufReader<Stream>>> {
+    fn open_decompressed(&self, index: usize) -> Result<Decoder<BufReader<Stream>>> {
         let input = Stream::new(Box::new(self.files.open(index)?));
         Decoder::new(
             self.files.all[index].codec,
@@ -199,23 +202,23 @@ impl Source {
 }
 
 /// The rows of one or several tables, one file after another.
-pub(super) struct Rows {
-    source: Source,
+pub(super) struct MultiFileRowReader {
+    source: ForeignSource,
     /// The indexes of the files that are left.
     files: std::ops::Range<usize>,
-    current: Option<Reader>,
+    current: Option<FileRowReader>,
     /// The names of the columns in the files so far, also of those without values.
     pub names: BTreeSet<String>,
 }
 
-enum Reader {
-    Csv(Box<Table<Decoder<BufReader<Stream>>>>),
+enum FileRowReader {
+    Csv(Box<CsvReader<Decoder<BufReader<Stream>>>>),
     Parquet(Box<ForeignReader>),
-    Lines(Text),
+    Lines(JsonScanner),
     ColumnOrientedTable(Arc<ColumnOrientedTable>),
 }
 
-impl Rows {
+impl MultiFileRowReader {
     /// Takes the next row; false at the end. `row` is the previous one.
     pub fn next(&mut self, row: &mut Row) -> Result<bool> {
         self.advance(row).map_err(|error| match row.file.as_str() {
@@ -239,7 +242,7 @@ impl Rows {
                 row.file = self.source.files.all[index].name().to_owned();
             }
             let reader = self.open(index)?;
-            row.own_names = reader.own_names();
+            row.own_names = reader.archive_column_names();
             self.current = Some(reader);
             if self.names.len() > MAX_COLUMNS {
                 return Err(too_many_columns());
@@ -247,49 +250,56 @@ impl Rows {
         }
     }
 
-    fn open(&mut self, index: usize) -> Result<Reader> {
+    fn open(&mut self, index: usize) -> Result<FileRowReader> {
         let source = &self.source;
         if let SourceKind::ColumnOrientedTable(table) = &source.kind {
-            return Ok(Reader::ColumnOrientedTable(table.clone()));
+            return Ok(FileRowReader::ColumnOrientedTable(table.clone()));
         }
         Ok(match source.files.all[index].syntax {
-            Syntax::Csv => {
-                let table = Table::open(source.decoded(index)?)?;
+            InputFileFormat::Csv => {
+                let table = CsvReader::open(source.open_decompressed(index)?)?;
                 self.names.extend(table.names.iter().cloned());
-                Reader::Csv(Box::new(table))
+                FileRowReader::Csv(Box::new(table))
             }
-            Syntax::Parquet => {
-                let reader = ForeignReader::open_table(source.files.open(index)?)?;
-                self.names.extend(reader.cell_names().map(str::to_owned));
-                Reader::Parquet(Box::new(reader))
+            InputFileFormat::Parquet => {
+                let reader = ForeignReader::open_as_flat_table(source.files.open(index)?)?;
+                self.names
+                    .extend(reader.flat_table_column_names().map(str::to_owned));
+                FileRowReader::Parquet(Box::new(reader))
             }
-            Syntax::Json => Reader::Lines(source.text(index, u64::MAX)?),
+            InputFileFormat::Json => {
+                FileRowReader::Lines(source.open_json_scanner(index, u64::MAX)?)
+            }
         })
     }
 }
 
-impl Reader {
+impl FileRowReader {
     /// What the header of the table shows about the column names of our own archives; `None` if it has no header.
-    fn own_names(&self) -> Option<ArchiveColumnNames> {
+    fn archive_column_names(&self) -> Option<ArchiveColumnRecognizer> {
         match self {
-            Reader::Csv(table) => Some(ArchiveColumnNames::of(
+            FileRowReader::Csv(table) => Some(ArchiveColumnRecognizer::from_column_names(
                 table.names.iter().map(String::as_str),
             )),
-            Reader::Parquet(reader) => Some(ArchiveColumnNames::of(reader.cell_names())),
-            Reader::Lines(_) | Reader::ColumnOrientedTable(_) => None,
+            FileRowReader::Parquet(reader) => Some(ArchiveColumnRecognizer::from_column_names(
+                reader.flat_table_column_names(),
+            )),
+            FileRowReader::Lines(_) | FileRowReader::ColumnOrientedTable(_) => None,
         }
     }
 
     fn next(&mut self, row: &mut Row) -> Result<bool> {
         let text = match self {
-            Reader::Csv(table) => return table.next(row),
-            Reader::Lines(text) => return next_object(text, ListShape::Lines, row.number, row),
-            Reader::ColumnOrientedTable(table) => table.row(row.number as usize),
-            Reader::Parquet(reader) => {
+            FileRowReader::Csv(table) => return table.next(row),
+            FileRowReader::Lines(text) => {
+                return next_object(text, ListShape::Lines, row.number, row);
+            }
+            FileRowReader::ColumnOrientedTable(table) => table.row(row.number as usize),
+            FileRowReader::Parquet(reader) => {
                 row.origin = reader
                     .collection()
-                    .map_or(Origin::Parquet, |_| Origin::Server);
-                row.has_index = reader.has_index();
+                    .map_or(ValueOrigin::Parquet, |_| ValueOrigin::Server);
+                row.has_index = reader.has_pandas_range_index();
                 reader.next_line()?.map(str::to_owned)
             }
         };

@@ -1,6 +1,6 @@
 //! Reads a file of another program once, before anything is restored, and decides how it is understood.
 //!
-//! The [`FirstPass`] finds the lists of objects and the definitions in the file. The [`Survey`] then chooses the
+//! The [`FirstPass`] finds the lists of objects and the definitions in the file. The [`ForeignFileAnalysis`] then chooses the
 //! collection and its lists, and collects the notes and the doubts about everything that is left out.
 
 use std::collections::BTreeSet;
@@ -11,23 +11,23 @@ use serde_json::Value;
 use super::choice::{self, ChosenCollection, ListOwner, owner_of_list};
 use super::columns::ColumnPlan;
 use super::convert::Converter;
-use super::description::take_description;
-use super::export::Export;
-use super::files::Syntax;
-use super::findings::Findings;
-use super::mapping::Mapping;
-use super::objects::Objects;
-use super::outline::{ListLocation, Outline};
-use super::reading::{FileOptions, Reading};
-use super::source::{Source, SourceKind};
+use super::description::load_folder_schema_and_metadata;
+use super::export::ExportedCollection;
+use super::files::InputFileFormat;
+use super::findings::ObjectListStatistics;
+use super::mapping::ColumnMapping;
+use super::objects::ForeignObjectReader;
+use super::outline::{DocumentStructure, ListLocation};
+use super::reading::{ForeignFileOptions, Reading};
+use super::source::{ForeignSource, SourceKind};
 use crate::archive::header::{Contents, Header, sealed_flag};
 use crate::archive::layout::Location;
 use crate::archive::trailer::TenantState;
-use crate::archive::wrong_class::WrongClass;
+use crate::archive::wrong_class::WrongClassSummary;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::Codec;
-use crate::format::values::json::{short_excerpt, some_of};
+use crate::format::values::json::{list_first_names_for_message, short_excerpt};
 use crate::model::{CollectionName, Definition};
 
 /// The number of objects that are tried first. A file is refused if all of them fail.
@@ -49,7 +49,7 @@ pub struct Foreign {
 }
 
 /// How a file of another program is read: the chosen collection, its lists, and what the first pass found in them.
-pub(crate) struct Survey {
+pub(crate) struct ForeignFileAnalysis {
     pub(crate) header: Header,
     pub(crate) object_count: u64,
     /// Why a restore of the file may be incomplete.
@@ -59,56 +59,62 @@ pub(crate) struct Survey {
     /// The objects of the file that are not read, one sentence for each reason.
     pub(in crate::archive) unread: Vec<String>,
     /// Objects of other collections.
-    pub(in crate::archive) wrong_class: WrongClass,
+    pub(in crate::archive) wrong_class: WrongClassSummary,
     /// True if the file has a mark or a seal of ours.
     pub(super) is_ours: bool,
     /// The members of the file that our table of contents also has, such as `tenants` and `aliases`.
     pub(crate) others: Value,
     pub(super) foreign: Foreign,
     pub(crate) codec: Codec,
-    source: Source,
+    source: ForeignSource,
     places: Arc<[ListLocation]>,
     converter: Arc<Converter>,
-    findings: Findings,
+    findings: ObjectListStatistics,
     pub(super) columns: ColumnPlan,
 }
 
 /// What the first pass has read. It knows only the definition that the user gave.
 #[derive(Clone)]
 pub(super) struct FirstPass {
-    pub(super) source: Source,
-    pub(super) outline: Outline,
+    pub(super) source: ForeignSource,
+    pub(super) outline: DocumentStructure,
     /// The files of a folder that hold rows and are not named like tables.
     unread_files_with_rows: Vec<String>,
 }
 
 impl FirstPass {
-    pub(super) fn of(at: &Location, file_options: &FileOptions) -> Result<Self> {
-        let mut pass = FirstPass::over(Source::of(at, file_options)?, file_options)?;
+    pub(super) fn of(at: &Location, file_options: &ForeignFileOptions) -> Result<Self> {
+        let mut pass = FirstPass::scan_source(ForeignSource::of(at, file_options)?, file_options)?;
         if let SourceKind::Folder(others) = &pass.source.kind {
             for name in others {
-                if holds_rows(&Location::new(&at.storage, at.within(name)), file_options)? {
+                if holds_rows(
+                    &Location::new(&at.storage, at.key_of_file(name)),
+                    file_options,
+                )? {
                     pass.unread_files_with_rows.push(name.clone());
                 }
             }
         }
-        take_description(
+        load_folder_schema_and_metadata(
             at,
             &mut pass.source,
             &mut pass.outline,
             &file_options.reading,
         )?;
-        if pass.outline.may_have_columns()
-            && let Some(table) = pass.source.by_columns()?
+        if pass.outline.may_be_column_oriented()
+            && let Some(table) = pass.source.read_as_column_oriented_table()?
         {
-            return FirstPass::over(table, file_options);
+            return FirstPass::scan_source(table, file_options);
         }
         Ok(pass)
     }
 
-    fn over(source: Source, file_options: &FileOptions) -> Result<Self> {
-        let converter = Converter::new(Mapping::new(&source.file_options(file_options), None)?);
-        let outline = Outline::of(&source, &converter)?;
+    fn scan_source(source: ForeignSource, file_options: &ForeignFileOptions) -> Result<Self> {
+        let converter = Converter::new(ColumnMapping::new(
+            &source.adapt_file_options(file_options),
+            None,
+        )?);
+        let outline = DocumentStructure::of(&source, &converter)?;
         Ok(FirstPass {
             source,
             outline,
@@ -118,7 +124,7 @@ impl FirstPass {
 }
 
 /// True if the file has objects when it is read by itself.
-fn holds_rows(at: &Location, file_options: &FileOptions) -> Result<bool> {
+fn holds_rows(at: &Location, file_options: &ForeignFileOptions) -> Result<bool> {
     match FirstPass::of(at, file_options) {
         Ok(pass) => Ok(pass.source.is_table() || pass.outline.has_objects()),
         Err(error) if matches!(error.kind(), Kind::Incompatible | Kind::Difference) => Ok(false),
@@ -128,14 +134,14 @@ fn holds_rows(at: &Location, file_options: &FileOptions) -> Result<bool> {
 
 /// Chooses the collection that is read from the file, and returns its definition with the notes about that choice.
 fn choose_definition(
-    source: &Source,
-    outline: &mut Outline,
-    file_options: &FileOptions,
+    source: &ForeignSource,
+    outline: &mut DocumentStructure,
+    file_options: &ForeignFileOptions,
 ) -> Result<(Definition, Foreign)> {
     if let SourceKind::Export(export) = &source.kind {
         outline.class = Some(export.collection.clone());
     }
-    choice::take_file_names(source, outline, &file_options.reading)?;
+    choice::choose_collection_by_file_name(source, outline, &file_options.reading)?;
     let siblings = &file_options.columns.siblings;
     let choice = ChosenCollection::of(outline, &file_options.reading, !siblings.is_empty())?;
     let mut foreign = Foreign {
@@ -156,7 +162,7 @@ fn choose_definition(
 
 /// What a user should know about the files that are read: which are left out, empty or joined.
 fn notes_about_files(
-    source: &Source,
+    source: &ForeignSource,
     unread_files_with_rows: &[String],
     columns: &ColumnPlan,
 ) -> Vec<String> {
@@ -169,10 +175,10 @@ fn notes_about_files(
                 .iter()
                 .filter(|it| !unread_files_with_rows.contains(it))
                 .collect();
-            let others = some_of(others.into_iter());
+            let others = list_first_names_for_message(others.into_iter());
             notes.push(format!("files that are not tables are left out: {others}"));
         }
-        SourceKind::File(Syntax::Csv) if columns.lines.is_empty() => {
+        SourceKind::File(InputFileFormat::Csv) if columns.lines.is_empty() => {
             notes.push("the file is empty".to_owned())
         }
         _ => {}
@@ -184,7 +190,7 @@ fn notes_about_files(
         .filter_map(|it| it.name().rsplit_once('/'));
     let folders = BTreeSet::from_iter(paths.map(|(folder, _)| folder.to_owned()));
     if folders.len() > 1 {
-        let folders = some_of(folders.iter());
+        let folders = list_first_names_for_message(folders.iter());
         notes.push(format!(
             "the tables of these folders are read as one: {folders}"
         ));
@@ -199,44 +205,48 @@ fn unread_files_warning(unread_files_with_rows: &[String]) -> Option<String> {
             "not restored: the rows of {}; a table in a folder is not hidden, and its name \
              ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by \
              itself with --merge",
-            some_of(unread_files_with_rows.iter())
+            list_first_names_for_message(unread_files_with_rows.iter())
         )
     })
 }
 
-impl Survey {
+impl ForeignFileAnalysis {
     /// Reads the whole document once, also one that was ours and was edited.
     pub(crate) fn of(at: &Location, reading: &Reading) -> Result<Self> {
-        let file_options = FileOptions::from(reading);
-        let mut survey = Survey::from_first_pass(FirstPass::of(at, &file_options)?, &file_options)?;
+        let file_options = ForeignFileOptions::from(reading);
+        let mut survey =
+            ForeignFileAnalysis::from_first_pass(FirstPass::of(at, &file_options)?, &file_options)?;
         if let Some(converter) = Arc::get_mut(&mut survey.converter) {
             converter.converts = false;
         }
         Ok(survey)
     }
 
-    pub(super) fn from_first_pass(pass: FirstPass, file_options: &FileOptions) -> Result<Self> {
+    pub(super) fn from_first_pass(
+        pass: FirstPass,
+        file_options: &ForeignFileOptions,
+    ) -> Result<Self> {
         let FirstPass {
             source,
             mut outline,
             unread_files_with_rows,
         } = pass;
-        let file_options = &source.file_options(file_options);
+        let file_options = &source.adapt_file_options(file_options);
         let (definition, mut foreign) = choose_definition(&source, &mut outline, file_options)?;
         let metadata = outline.metadata.as_deref().unwrap_or("{}");
         let is_ours = outline.has_seal || sealed_flag(metadata).is_some();
-        let mapping = Mapping::new(file_options, Some(&definition))?;
+        let mapping = ColumnMapping::new(file_options, Some(&definition))?;
         let mut header = if is_ours {
             Header::parse(metadata, definition)?
         } else {
-            Header::of_foreign(metadata, definition, &mut foreign.notes)?
+            Header::parse_foreign_metadata(metadata, definition, &mut foreign.notes)?
         };
         let mut doubts = Vec::new();
         if let SourceKind::Export(export) = &source.kind {
             doubts.clone_from(&export.doubts);
-            foreign.take_shards(export);
+            foreign.add_shards_as_tenants(export);
         }
-        let (places, mut findings, total) = take_lists(
+        let (places, mut findings, total) = take_lists_of_collection(
             &mut outline,
             &header.collection,
             &file_options.columns.siblings,
@@ -248,7 +258,9 @@ impl Survey {
         }
         if findings.objects > 0 && findings.failure.is_none() {
             let is_defined = !foreign.lacks_definition && findings.flat == 0;
-            findings.columns.check(&mapping, is_defined)?;
+            findings
+                .columns
+                .check_flagged_columns_exist(&mapping, is_defined)?;
         }
         let mut columns = findings.columns.plan(
             &mapping,
@@ -257,9 +269,12 @@ impl Survey {
             &mut doubts,
         );
         columns.has_vectors = findings.has_vectors || findings.columns.has_vectors(&mapping);
-        findings.check(&columns.advice)?;
-        foreign.notes.extend(findings.invented_ids_note(&mapping));
-        if !foreign.lacks_definition && findings.flat == 0 && file_options.columns.is_plain() {
+        findings.check_restorable_without_loss(&columns.advice)?;
+        foreign.notes.extend(findings.derived_ids_note(&mapping));
+        if !foreign.lacks_definition
+            && findings.flat == 0
+            && file_options.columns.has_no_user_options()
+        {
             columns.lines.clear();
         }
         foreign.notes.extend(notes_about_files(
@@ -278,15 +293,19 @@ impl Survey {
             columns.first_flat.clone_from(&findings.first_flat);
             // Without --flat, the restore asks or refuses.
             if file_options.reading.flat {
-                foreign.notes.extend(findings.describe_flat());
+                foreign.notes.extend(findings.flat_objects_note());
             }
         }
-        let unread = doubts.iter().cloned().chain(findings.doubt()).collect();
+        let unread = doubts
+            .iter()
+            .cloned()
+            .chain(findings.unrestorable_objects_warning())
+            .collect();
         doubts.extend(outline.next_page.iter().map(|member| {
             format!("the file is one page of a longer reply: its `{member}` says that more objects follow")
         }));
         doubts.extend(count_mismatch_warning(&outline, &header, total));
-        doubts.extend(findings.doubt());
+        doubts.extend(findings.unrestorable_objects_warning());
         // An empty list in a document with a definition is an empty collection; an empty table may be a mistake.
         let is_empty = places.is_empty() || findings.objects == 0 && foreign.lacks_definition;
         if header.contents == Contents::Full && is_empty && total == 0 {
@@ -304,9 +323,9 @@ impl Survey {
         let wrong_class = findings
             .named_collections
             .clone()
-            .wrong_class(&header.collection);
-        doubts.extend(wrong_class.doubt());
-        Ok(Survey {
+            .summarize_other_classes(&header.collection);
+        doubts.extend(wrong_class.warning());
+        Ok(ForeignFileAnalysis {
             doubt: (!doubts.is_empty()).then(|| doubts.join("; ")),
             doubt_beside_objects: (!doubts_beside_objects.is_empty())
                 .then(|| doubts_beside_objects.join("; ")),
@@ -336,7 +355,7 @@ impl Survey {
         {
             return Ok(());
         }
-        let mut objects = self.objects()?;
+        let mut objects = self.open_object_reader()?;
         let mut first = None;
         while objects.ordinal < FIRST_BATCH_OBJECTS && objects.next()? {
             let Some(refusal) = self.converter.convert(&objects.row, None)?.refusal else {
@@ -353,21 +372,21 @@ impl Survey {
     }
 
     /// Opens a reader of the file's objects, from the first one.
-    pub(in crate::archive) fn objects(&self) -> Result<Objects> {
-        Objects::open(&self.source, &self.places, &self.converter)
+    pub(in crate::archive) fn open_object_reader(&self) -> Result<ForeignObjectReader> {
+        ForeignObjectReader::open(&self.source, &self.places, &self.converter)
     }
 }
 
-/// The lists that hold the objects of `own`, and their number together with those of its `siblings`. Refuses a file in
-/// which objects lie where nobody looks for them.
-fn take_lists(
-    outline: &mut Outline,
+/// Returns the lists that hold the objects of `own`, what was found in them, and the number of objects including
+/// those of its `siblings`. Refuses a file with objects in places that would not be read.
+fn take_lists_of_collection(
+    outline: &mut DocumentStructure,
     own: &CollectionName,
     siblings: &BTreeSet<CollectionName>,
     doubts: &mut Vec<String>,
-) -> Result<(Vec<ListLocation>, Findings, u64)> {
+) -> Result<(Vec<ListLocation>, ObjectListStatistics, u64)> {
     let mut places = Vec::new();
-    let mut findings = Findings::default();
+    let mut findings = ObjectListStatistics::default();
     let mut elsewhere = Vec::new();
     let is_proper = |list| owner_of_list(list, own, siblings) == ListOwner::Collection;
     let has_proper_list = outline
@@ -447,7 +466,11 @@ fn join_first_few(places: &[String]) -> String {
 
 /// The warning for a document that states another number of objects than `count`. A count is all the integrity that
 /// such a document may have.
-fn count_mismatch_warning(outline: &Outline, header: &Header, count: u64) -> Option<String> {
+fn count_mismatch_warning(
+    outline: &DocumentStructure,
+    header: &Header,
+    count: u64,
+) -> Option<String> {
     let of_metadata = (header.object_count > 0).then_some(header.object_count);
     let stated = outline.stated_count.or(of_metadata);
     stated
@@ -460,7 +483,7 @@ fn count_mismatch_warning(outline: &Outline, header: &Header, count: u64) -> Opt
 
 impl Foreign {
     /// Records the shards of an export as tenants. The shards of a collection with tenants are its tenants.
-    fn take_shards(&mut self, export: &Export) {
+    fn add_shards_as_tenants(&mut self, export: &ExportedCollection) {
         let tenant = |name: &String| TenantState {
             name: name.clone(),
             status: String::new(),
@@ -473,7 +496,7 @@ impl Foreign {
     /// Takes tenants and aliases from the lists of the document.
     fn take_tenants_and_aliases(
         &mut self,
-        outline: &Outline,
+        outline: &DocumentStructure,
         own: &CollectionName,
         doubts: &mut Vec<String>,
     ) {

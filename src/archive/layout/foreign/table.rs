@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
 
 use super::convert::Row;
-use super::reading::{FileOptions, Reading};
+use super::reading::{ForeignFileOptions, Reading};
 use crate::error::{Error, Kind, Result};
-use crate::format::values::cells::Origin;
+use crate::format::values::cells::ValueOrigin;
 use crate::format::values::json::{MAX_COLUMNS, quoted, short_excerpt, too_many_columns};
 use crate::format::{damaged, unreadable_text};
 
@@ -24,18 +24,19 @@ pub(super) fn is_csv(start: &[u8], key: &str, reading: &Reading) -> bool {
     if let Some(b'{' | b'[') = start.trim_ascii_start().first() {
         return false;
     }
-    matches!(extension(key).as_str(), "csv" | "tsv") || is_header(start, reading)
+    matches!(extension_without_compression(key).as_str(), "csv" | "tsv")
+        || is_header(start, reading)
 }
 
 /// The extension of a file in lower case, before that of its compression.
-pub(super) fn extension(key: &str) -> String {
+pub(super) fn extension_without_compression(key: &str) -> String {
     let mut parts = key.rsplit('.').take(key.matches('.').count());
     let found = parts.find(|part| !matches!(*part, "gz" | "zst" | "lz4"));
     found.unwrap_or_default().to_ascii_lowercase()
 }
 
 fn is_header(start: &[u8], reading: &Reading) -> bool {
-    let Ok(Table { names, .. }) = Table::open(start) else {
+    let Ok(CsvReader { names, .. }) = CsvReader::open(start) else {
         return false;
     };
     let is_property = |name: &String| {
@@ -48,7 +49,7 @@ fn is_header(start: &[u8], reading: &Reading) -> bool {
 
 /// Refuses a table with a title, comments or a second header above the names of its columns. These are recognised by
 /// the name of the ids, or by two properties if no ids are needed.
-pub(super) fn check_header(start: &[u8], file_options: &FileOptions) -> Result<()> {
+pub(super) fn check_header(start: &[u8], file_options: &ForeignFileOptions) -> Result<()> {
     let reading = &file_options.reading;
     let renames = &file_options.columns.renames;
     let mut declared = BTreeSet::from_iter(renames.keys().map(|name| name.to_lowercase()));
@@ -128,7 +129,7 @@ fn detect_separator(start: &[u8]) -> u8 {
 }
 
 /// Reads the rows of a table.
-pub(super) struct Table<R> {
+pub(super) struct CsvReader<R> {
     input: BufReader<R>,
     separator: u8,
     /// True if a blank follows every separator of the header; such blanks are no part of the cells.
@@ -159,7 +160,7 @@ enum CellParserState {
     Closed,
 }
 
-impl<R: Read> Table<R> {
+impl<R: Read> CsvReader<R> {
     /// Reads the header.
     pub fn open(input: R) -> Result<Self> {
         let mut input = BufReader::with_capacity(64 << 10, input);
@@ -174,7 +175,7 @@ impl<R: Read> Table<R> {
         };
         let skipped = start.len() - rest.len();
         input.consume(skipped);
-        let mut table = Table {
+        let mut table = CsvReader {
             input,
             separator,
             is_padded: false,
@@ -239,7 +240,7 @@ impl<R: Read> Table<R> {
         row.fault = (count < wanted || filled > wanted).then(|| {
             format!("the row has {count} cells, but the header in line {header} has {wanted}")
         });
-        row.origin = Origin::Text(self.separator);
+        row.origin = ValueOrigin::Text(self.separator);
         row.number = self.row_line;
         row.text.clear();
         row.text.push('{');
@@ -303,7 +304,7 @@ impl<R: Read> Table<R> {
                 return Err(Error::new(Kind::Incompatible, message));
             }
             if matches!(place, CellParserState::Quoted | CellParserState::Unquoted) {
-                self.copy_plain(if place == CellParserState::Quoted {
+                self.copy_until_delimiter(if place == CellParserState::Quoted {
                     b'"'
                 } else {
                     self.separator
@@ -358,7 +359,7 @@ impl<R: Read> Table<R> {
     }
 
     /// Copies the buffered bytes before the next `end` or line end.
-    fn copy_plain(&mut self, end: u8) -> Result<()> {
+    fn copy_until_delimiter(&mut self, end: u8) -> Result<()> {
         self.peek()?;
         let buffer = self.input.buffer();
         let count = memchr::memchr3(end, b'\r', b'\n', buffer).unwrap_or(buffer.len());
@@ -399,7 +400,7 @@ mod tests {
             ("a\n\n'b''", Some(3)),
         ] {
             let text = text.replace('\'', "\"");
-            let read = Table::open(text.as_bytes()).and_then(|mut table| {
+            let read = CsvReader::open(text.as_bytes()).and_then(|mut table| {
                 while table.next(&mut Row::default())? {}
                 Ok(())
             });

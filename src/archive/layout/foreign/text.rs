@@ -6,7 +6,7 @@ use super::convert::Row;
 use crate::error::{Error, Result};
 use crate::format::{Scanner, damaged};
 
-pub(super) type Text = Scanner<Box<dyn Read + Send>>;
+pub(super) type JsonScanner = Scanner<Box<dyn Read + Send>>;
 
 /// How the objects of a list stand one after another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(super) enum ListShape {
 
 /// Takes the object after the first `done` of a list, and its name if it has one; false at the end.
 pub(super) fn next_object(
-    text: &mut Text,
+    text: &mut JsonScanner,
     shape: ListShape,
     done: u64,
     row: &mut Row,
@@ -43,7 +43,7 @@ pub(super) fn next_object(
     row.number = done + 1;
     row.name.clear();
     if shape == ListShape::Map {
-        row.name = member_name(text)?;
+        row.name = read_member_name(text)?;
     }
     let mut bytes = std::mem::take(&mut row.text).into_bytes();
     text.value(&mut bytes)?;
@@ -55,8 +55,8 @@ pub(super) fn next_object(
     Ok(true)
 }
 
-/// The name of the next member, with the colon behind it.
-pub(super) fn member_name(text: &mut Text) -> Result<String> {
+/// Reads the name of the next member, and skips the colon after it.
+pub(super) fn read_member_name(text: &mut JsonScanner) -> Result<String> {
     let name = text.text()?;
     let name =
         serde_json::from_str(&name).map_err(|cause| invalid_json_error(cause, text.position()))?;

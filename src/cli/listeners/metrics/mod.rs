@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::archive::{Assurance, Outline};
+use crate::archive::{Outline, ReplicaReadGuarantee};
 use crate::catalog::DrillMark;
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Ending, Listener, Slots};
@@ -23,31 +23,31 @@ use crate::event::{Event, Notice, Reporter};
 use crate::job::{JobKind, LaneId, Verdict};
 use crate::model::CollectionName;
 use crate::sync::Mutex;
-use numbers::{Labels, Numbers};
+use numbers::{Labels, MetricsRegistry};
 use server::Server;
-use textfile::TextFile;
+use textfile::MetricsTextFile;
 
 /// The label `kind` of a drill.
-const DRILL: &str = "drill";
+const DRILL_KIND_LABEL: &str = "drill";
 
 /// A listener that turns events into Prometheus metrics.
 pub struct Metrics {
     clock: Clock,
-    numbers: Arc<Numbers>,
+    numbers: Arc<MetricsRegistry>,
     running_jobs: Mutex<Slots<JobMetrics>>,
-    collections: Mutex<Collections>,
-    file: Option<TextFile>,
+    collections: Mutex<RunCollectionFacts>,
+    file: Option<MetricsTextFile>,
     server: Option<Server>,
 }
 
 /// What is known about the collections of the run.
 #[derive(Default)]
-struct Collections {
+struct RunCollectionFacts {
     /// The number of collections that have a job of their own.
     selected: usize,
     /// All collections of the server, if the run has listed them.
     existing: Option<Vec<CollectionName>>,
-    /// The label `kind` of drills and repairs, whose ends count as no success of a restore.
+    /// The label `kind` of drills and repairs, which must not count as successful restores.
     own_kind: Option<&'static str>,
     /// The labels of the standbys that the run syncs.
     standbys: Vec<Labels>,
@@ -55,7 +55,7 @@ struct Collections {
     sync_started: i64,
 }
 
-impl Collections {
+impl RunCollectionFacts {
     fn is_deleted(&self, name: &str) -> bool {
         let existing = self.existing.as_ref();
         existing.is_some_and(|all| all.iter().all(|found| found.as_str() != name))
@@ -94,8 +94,14 @@ impl Metrics {
         clock: Clock,
     ) -> (Self, Vec<Error>) {
         let mut failures = Vec::new();
-        let file = file.and_then(|path| TextFile::open(path).map_err(|it| failures.push(it)).ok());
-        let numbers = Arc::new(Numbers::new(file.as_ref().map(TextFile::label)));
+        let file = file.and_then(|path| {
+            MetricsTextFile::open(path)
+                .map_err(|it| failures.push(it))
+                .ok()
+        });
+        let numbers = Arc::new(MetricsRegistry::new(
+            file.as_ref().map(MetricsTextFile::file_name_as_label),
+        ));
         if let Some(file) = &file {
             numbers.carry_over_from_file(&file.read(), |_| false);
         }
@@ -118,15 +124,15 @@ impl Metrics {
     }
 
     /// Records which collections exist, so that the metrics file drops the backups of deleted ones.
-    pub(crate) fn set_existing(&self, names: Vec<CollectionName>) {
+    pub(crate) fn set_existing_collections(&self, names: Vec<CollectionName>) {
         self.collections.lock().existing = Some(names);
     }
 
     /// Records the collections before their jobs start, because one that is refused has no job.
-    pub(crate) fn expect(&self, work: &Work) -> Result<()> {
+    pub(crate) fn record_planned_work(&self, work: &Work) -> Result<()> {
         self.collections.lock().selected = work.collections_with_own_job().len();
         self.collections.lock().own_kind = match work {
-            Work::Drill(_) => Some(DRILL),
+            Work::Drill(_) => Some(DRILL_KIND_LABEL),
             Work::Repair(_) => Some("repair"),
             _ => None,
         };
@@ -147,12 +153,12 @@ impl Metrics {
             self.numbers.record_first_attempt(&labels, time);
         }
         // A run that is killed every night never reaches its end.
-        self.record(&mut JobMetrics::default())
+        self.record_success_and_write_file(&mut JobMetrics::default())
     }
 
     /// Records the result of a drill. The file is written at the end of the run.
     pub(crate) fn record_drill(&self, mark: &DrillMark) {
-        let labels = numbers::kind_labels(DRILL, &mark.collection);
+        let labels = numbers::kind_labels(DRILL_KIND_LABEL, &mark.collection);
         self.numbers
             .record_drill_measurements(&labels, mark.restore_seconds, mark.recall);
         if mark.is_passed() {
@@ -169,7 +175,7 @@ impl Metrics {
     }
 
     /// Records the success of the last job, and writes the file.
-    fn record(&self, current: &mut JobMetrics) -> Result<()> {
+    fn record_success_and_write_file(&self, current: &mut JobMetrics) -> Result<()> {
         if let Some((labels, time)) = current.success.take() {
             self.numbers.record_success(&labels, time);
             if current.is_unproven {
@@ -185,9 +191,9 @@ impl Metrics {
             .carry_over_from_file(&file.read(), |name| collections.is_deleted(name));
         for labels in &collections.standbys {
             self.numbers
-                .measure_lag(labels, self.clock.time().as_second());
+                .update_standby_lag(labels, self.clock.time().as_second());
         }
-        file.write(&self.numbers.text())
+        file.write(&self.numbers.to_prometheus_text())
     }
 }
 
@@ -203,7 +209,7 @@ impl Reporter for Metrics {
         if let Notice::Gathered(objects) = notice {
             let slots = self.running_jobs.lock();
             self.numbers
-                .count_gathered(&slots.current().labels, objects);
+                .raise_object_counter_to(&slots.current().labels, objects);
         }
     }
 
@@ -221,7 +227,7 @@ impl Reporter for Metrics {
             } => {
                 if current.success.is_some() {
                     // The file is written again at the end; that error is reported.
-                    let _ = self.record(current);
+                    let _ = self.record_success_and_write_file(current);
                 }
                 current.jobs += 1;
                 let own_kind = self.collections.lock().own_kind;
@@ -230,27 +236,28 @@ impl Reporter for Metrics {
                 let kind = kind.to_string();
                 let kind = own_kind.unwrap_or(&kind);
                 current.labels = numbers::job_labels(job, kind, subject);
-                self.numbers.count(&current.labels, kept);
+                self.numbers.raise_counters_to_tally(&current.labels, kept);
             }
             Event::Partial => current.is_partial = true,
             Event::Applied { lane, took, .. } => {
-                self.numbers.batch_took(&current.labels, *took);
+                self.numbers.record_batch_duration(&current.labels, *took);
                 current.written.insert(*lane, now);
             }
             Event::Committed { lane, tally, .. } => {
-                self.numbers.count(&current.labels, tally);
+                self.numbers.raise_counters_to_tally(&current.labels, tally);
                 if let Some(written) = current.written.remove(lane) {
                     let took = now.saturating_sub(written);
-                    self.numbers.commit_took(&current.labels, took);
+                    self.numbers.record_commit_duration(&current.labels, took);
                 }
             }
             Event::Retry { error, .. } => self.numbers.count_retry(&current.labels, error),
             Event::Finished { summary, .. } => {
-                self.numbers.count(&current.labels, &summary.tally);
+                self.numbers
+                    .raise_counters_to_tally(&current.labels, &summary.tally);
                 let labels = std::mem::take(&mut current.labels);
                 let is_complete = summary.verdict == Verdict::Complete && !current.is_partial;
                 let time = self.clock.time().as_second();
-                current.is_unproven = Assurance::among(&summary.notes).is_some();
+                current.is_unproven = ReplicaReadGuarantee::find_in_notes(&summary.notes).is_some();
                 current.success = is_complete.then_some((labels, time));
                 if summary.verdict == Verdict::Complete {
                     let collections = self.collections.lock();
@@ -275,7 +282,7 @@ impl Listener for Metrics {
             if ending.code != ExitCode::DONE && is_alone {
                 current.success = None;
             }
-            self.record(current)
+            self.record_success_and_write_file(current)
         })
     }
 }
@@ -308,7 +315,7 @@ mod tests {
         commit(&metrics, 300);
         commit(&metrics, 200);
         retry(&metrics);
-        let text = metrics.numbers.open_metrics();
+        let text = metrics.numbers.to_open_metrics_text();
         let job = "{job=\"7f3c9a1b\",kind=\"backup\",collection=\"Article\"";
         for line in [
             format!("elysiactl_objects_total{job}}} 300"),
@@ -324,7 +331,12 @@ mod tests {
     #[test]
     fn the_objects_of_an_unfinished_file_are_counted_once() {
         let metrics = Metrics::open(None, None, ManualClock::default().clock()).unwrap();
-        let objects = || lines(&metrics.numbers.open_metrics(), "elysiactl_objects_total");
+        let objects = || {
+            lines(
+                &metrics.numbers.to_open_metrics_text(),
+                "elysiactl_objects_total",
+            )
+        };
         start(&metrics, Some(300), 0);
         metrics.notice(Notice::Gathered(200));
         assert!(objects()[0].ends_with(" 200"), "{:?}", objects());

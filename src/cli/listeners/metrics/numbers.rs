@@ -40,7 +40,7 @@ const COMMIT_SECONDS_BUCKETS: [f64; 10] =
     [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0];
 
 /// All metrics of this process.
-pub(super) struct Numbers {
+pub(super) struct MetricsRegistry {
     registry: Registry,
     objects: Family<Labels, Counter>,
     rejects: Family<Labels, Counter>,
@@ -90,12 +90,12 @@ fn keep_later(times: &Family<Labels, Gauge>, labels: &Labels, time: i64) {
     gauge.set(time.max(gauge.get()));
 }
 
-impl Numbers {
+impl MetricsRegistry {
     /// Registers all metrics. `file` becomes a label of every series, because node_exporter refuses the same series in
     /// two files.
     pub fn new(file: Option<String>) -> Self {
         let label = file.map(|name| ("file".into(), name.into()));
-        let numbers = Numbers {
+        let numbers = MetricsRegistry {
             registry: Registry::with_labels(label.into_iter()),
             objects: Family::default(),
             rejects: Family::default(),
@@ -115,11 +115,11 @@ impl Numbers {
             memory: Gauge::default(),
             peak_memory: Gauge::default(),
         };
-        numbers.registered()
+        numbers.with_all_metrics_registered()
     }
 
     // The library adds the full stop of a description, and `_total` to the name of a counter.
-    fn registered(mut self) -> Self {
+    fn with_all_metrics_registered(mut self) -> Self {
         let registry = &mut self.registry;
         registry.register(
             "elysiactl_objects",
@@ -210,7 +210,7 @@ impl Numbers {
     }
 
     /// Raises the counters of a job to its tally.
-    pub fn count(&self, labels: &Labels, tally: &Tally) {
+    pub fn raise_counters_to_tally(&self, labels: &Labels, tally: &Tally) {
         for (family, value) in [
             (&self.objects, tally.accepted),
             (&self.rejects, tally.rejected),
@@ -222,7 +222,7 @@ impl Numbers {
     }
 
     /// Raises the counter of a job's objects to a number that includes those in files which are still being filled.
-    pub fn count_gathered(&self, labels: &Labels, objects: u64) {
+    pub fn raise_object_counter_to(&self, labels: &Labels, objects: u64) {
         let counter = self.objects.get_or_create(labels);
         counter.inc_by(objects.saturating_sub(counter.get()));
     }
@@ -238,14 +238,14 @@ impl Numbers {
         self.retries.get_or_create(&labels).inc();
     }
 
-    pub fn batch_took(&self, labels: &Labels, time: Duration) {
+    pub fn record_batch_duration(&self, labels: &Labels, time: Duration) {
         let histogram = self
             .batch_seconds
             .get_or_create(&labels_without_job_id(labels));
         histogram.observe(time.as_secs_f64());
     }
 
-    pub fn commit_took(&self, labels: &Labels, time: Duration) {
+    pub fn record_commit_duration(&self, labels: &Labels, time: Duration) {
         let histogram = self
             .commit_seconds
             .get_or_create(&labels_without_job_id(labels));
@@ -283,7 +283,7 @@ impl Numbers {
     }
 
     /// Sets the lag of a standby at this time, if it ever had a complete sync.
-    pub fn measure_lag(&self, labels: &Labels, now: i64) {
+    pub fn update_standby_lag(&self, labels: &Labels, now: i64) {
         let synced = self.synced.get(labels).map(|gauge| gauge.get());
         if let Some(synced) = synced {
             self.lags
@@ -319,7 +319,7 @@ impl Numbers {
 
     /// Takes over the times in the text of an earlier run, except those of backups of deleted collections.
     pub fn carry_over_from_file(&self, text: &str, is_deleted: impl Fn(&str) -> bool) {
-        for line in text.lines().filter_map(Sample::parse) {
+        for line in text.lines().filter_map(MetricsFileLine::parse) {
             let labels = kind_labels(line.kind, line.collection);
             if line.kind == JobKind::Backup.to_string() && is_deleted(line.collection) {
                 self.successes.remove(&labels);
@@ -353,7 +353,7 @@ impl Numbers {
     }
 
     /// All metrics in the OpenMetrics format.
-    pub fn open_metrics(&self) -> String {
+    pub fn to_open_metrics_text(&self) -> String {
         self.measure_memory();
         let mut text = String::new();
         // Writing into a string cannot fail.
@@ -362,7 +362,7 @@ impl Numbers {
     }
 
     /// All metrics in the older text format, because node_exporter reads no other one.
-    pub fn text(&self) -> String {
+    pub fn to_prometheus_text(&self) -> String {
         self.measure_memory();
         let mut text = String::new();
         let _ = prometheus_text::encode(&mut text, &self.registry);
@@ -371,21 +371,21 @@ impl Numbers {
 }
 
 /// A parsed line of the metrics file: one value for one collection.
-struct Sample<'a> {
+struct MetricsFileLine<'a> {
     metric: &'a str,
     kind: &'a str,
     collection: &'a str,
     value: f64,
 }
 
-impl<'a> Sample<'a> {
+impl<'a> MetricsFileLine<'a> {
     /// Parses a line of the metrics file. The label `file` may be missing.
     fn parse(line: &'a str) -> Option<Self> {
         let (metric, rest) = line.split_once('{')?;
         let (labels, value) = rest.rsplit_once("\"} ")?;
         let (labels, collection) = labels.rsplit_once("\",collection=\"")?;
         let (_, kind) = labels.rsplit_once("kind=\"")?;
-        Some(Sample {
+        Some(MetricsFileLine {
             metric,
             kind,
             collection,
@@ -399,21 +399,21 @@ mod tests {
     use super::*;
 
     fn earlier_file() -> String {
-        let numbers = Numbers::new(Some("a".to_owned()));
+        let numbers = MetricsRegistry::new(Some("a".to_owned()));
         let labels = kind_labels("backup", "A");
         numbers.record_success(&labels, 5);
         numbers.record_standby_sync(&labels, 5);
         numbers.record_drill_measurements(&labels, Some(1.5), Some(0.5));
-        let text = numbers.text();
+        let text = numbers.to_prometheus_text();
         let lines = text.lines().filter(|line| line.contains("collection="));
         lines.collect::<Vec<_>>().join("\n")
     }
 
     fn keep(text: &str) -> bool {
-        let numbers = Numbers::new(None);
+        let numbers = MetricsRegistry::new(None);
         let labels = kind_labels("backup", "A");
         numbers.carry_over_from_file(text, |collection| collection == "B");
-        numbers.measure_lag(&labels, 7);
+        numbers.update_standby_lag(&labels, 7);
         numbers.successes.get(&labels).is_some()
     }
 

@@ -15,7 +15,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, oneshot};
 
-use super::numbers::Numbers;
+use super::numbers::MetricsRegistry;
 use crate::error::{IoContext, Kind, Result};
 
 /// The maximum number of connections at the same time; others wait.
@@ -25,7 +25,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// The delay after a connection could not be accepted, for example because too many files are open.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const OPEN_METRICS_CONTENT_TYPE: &str =
+    "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// A running server. Dropping it stops the server.
 pub(super) struct Server {
@@ -35,7 +36,7 @@ pub(super) struct Server {
 
 impl Server {
     /// Listens on `address`. Fails with [`Kind::Usage`] if that is not possible.
-    pub fn start(address: SocketAddr, numbers: Arc<Numbers>) -> Result<Self> {
+    pub fn start(address: SocketAddr, numbers: Arc<MetricsRegistry>) -> Result<Self> {
         let doing = || format!("cannot serve metrics on {address}");
         let refused = |error: crate::error::Error| {
             error
@@ -76,7 +77,7 @@ impl Server {
     }
 }
 
-async fn serve(listener: tokio::net::TcpListener, numbers: &Arc<Numbers>) {
+async fn serve(listener: tokio::net::TcpListener, numbers: &Arc<MetricsRegistry>) {
     let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     while let Ok(place) = places.clone().acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
@@ -92,7 +93,7 @@ async fn serve(listener: tokio::net::TcpListener, numbers: &Arc<Numbers>) {
 }
 
 /// Answers one request. A client that sends nonsense or is too slow gets no reply.
-async fn answer(stream: TcpStream, numbers: &Numbers) {
+async fn answer(stream: TcpStream, numbers: &MetricsRegistry) {
     let service = service_fn(|request: Request<Incoming>| {
         std::future::ready(Ok::<_, Infallible>(reply(&request, numbers)))
     });
@@ -102,11 +103,15 @@ async fn answer(stream: TcpStream, numbers: &Numbers) {
     let _ = tokio::time::timeout(TIME_LIMIT, serving).await;
 }
 
-fn reply(request: &Request<Incoming>, numbers: &Numbers) -> Response<Full<Bytes>> {
+fn reply(request: &Request<Incoming>, numbers: &MetricsRegistry) -> Response<Full<Bytes>> {
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     let (status, kind, text) = match (is_read, request.uri().path()) {
         (false, _) => (StatusCode::METHOD_NOT_ALLOWED, "text/plain", String::new()),
-        (true, "/metrics") => (StatusCode::OK, OPEN_METRICS, numbers.open_metrics()),
+        (true, "/metrics") => (
+            StatusCode::OK,
+            OPEN_METRICS_CONTENT_TYPE,
+            numbers.to_open_metrics_text(),
+        ),
         (true, _) => {
             let text = "the metrics are at /metrics\n";
             (StatusCode::NOT_FOUND, "text/plain", text.to_owned())

@@ -9,14 +9,14 @@ use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 
 /// Every file with our metrics begins with this.
-const OWN_FILE_PREFIX: &str = "# HELP elysiactl_";
+const EXPECTED_CONTENT_PREFIX: &str = "# HELP elysiactl_";
 
 /// The file with the metrics.
-pub(super) struct TextFile {
+pub(super) struct MetricsTextFile {
     path: PathBuf,
 }
 
-impl TextFile {
+impl MetricsTextFile {
     /// Prepares to write the metrics to `path`. Fails with [`Kind::Usage`] if the folder is not writable, or if the
     /// file is unreadable or holds anything but metrics of elysiactl.
     pub fn open(path: &Path) -> Result<Self> {
@@ -32,20 +32,20 @@ impl TextFile {
                 .doing(|| format!("cannot read `{}`", path.display()))
                 .map_err(refused)?,
         };
-        if !found.is_empty() && !found.starts_with(OWN_FILE_PREFIX) {
+        if !found.is_empty() && !found.starts_with(EXPECTED_CONTENT_PREFIX) {
             let what = format!(
                 "`{}` is not a file with metrics of elysiactl",
                 path.display()
             );
             return Err(refused(Error::new(Kind::Usage, what)));
         }
-        Ok(TextFile {
+        Ok(MetricsTextFile {
             path: path.to_owned(),
         })
     }
 
     /// The file's name as a label value: without its extension, and with `_` for each character that needs escaping.
-    pub fn label(&self) -> String {
+    pub fn file_name_as_label(&self) -> String {
         let name = self.path.file_stem().unwrap_or_default().to_string_lossy();
         name.replace(['"', '\\', '\n'], "_")
     }

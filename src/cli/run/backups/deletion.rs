@@ -11,7 +11,7 @@ use crate::cli::flags::backups::{BackupsPruneArgs, BackupsRmArgs, destination};
 use crate::cli::flags::retention_time;
 use crate::cli::numbers;
 use crate::cli::render::render_table;
-use crate::cli::run::{Done, GRACE, Run};
+use crate::cli::run::{CommandContext, CommandOutcome, GRACE};
 use crate::commands::{
     self, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope, Session, Verdict, format_to_minute,
     run_on_blocking_thread,
@@ -22,9 +22,9 @@ use crate::event::Plan;
 use crate::journal::StateDir;
 
 /// The maximum number of archives that a question names.
-const MAX_NAMED_ARCHIVES: usize = 20;
+const MAX_ARCHIVES_IN_PROMPT: usize = 20;
 
-pub(super) async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
+pub(super) async fn prune(run: &CommandContext, args: &BackupsPruneArgs) -> Result<CommandOutcome> {
     if !args.accept_loss.is_empty() {
         return accept_losses(run, args).await;
     }
@@ -51,10 +51,10 @@ pub(super) async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     }
     confirm_and_delete(run, &session, request, plan, args.deletion.force)
         .await
-        .map(|_| Done::default())
+        .map(|_| CommandOutcome::default())
 }
 
-pub(super) async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
+pub(super) async fn remove(run: &CommandContext, args: &BackupsRmArgs) -> Result<CommandOutcome> {
     let session = run.plain_session(StateDir::look(&run.state_dir()?), Some(GRACE))?;
     let request = PruneRequest {
         from: destination(&args.from)?,
@@ -82,12 +82,12 @@ pub(super) async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
             format!("archive `{}` was not deleted", args.id),
         ));
     }
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// Asks, deletes, and prints the result.
 async fn confirm_and_delete(
-    run: &Run,
+    run: &CommandContext,
     session: &Session,
     request: PruneRequest,
     plan: PrunePlan,
@@ -97,8 +97,8 @@ async fn confirm_and_delete(
     if count > 0 && !force {
         let question = plan_to_confirm(&request, &plan);
         let wanted = format!("{} will be deleted.", counted(count as u64, "archive"));
-        run.asker(session, false, &[])
-            .agree(&question, wanted, "--force")
+        run.confirmation_prompter(session, false, &[])
+            .confirm_yes_or_no(&question, wanted, "--force")
             .await?;
     }
     run.show_temporarily_kept(&plan);
@@ -108,7 +108,7 @@ async fn confirm_and_delete(
     Ok(pruned)
 }
 
-async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
+async fn accept_losses(run: &CommandContext, args: &BackupsPruneArgs) -> Result<CommandOutcome> {
     let mut session = run.read_only_session()?;
     session.is_dry_run = args.deletion.dry_run;
     let from = destination(&args.scope.from)?;
@@ -124,7 +124,7 @@ async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
         run.screen
             .note(&format!("later prunes {verb} delete `{file}`"));
     }
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 async fn plan_deletion(
@@ -152,7 +152,7 @@ async fn delete_planned(
         .await
 }
 
-fn show_prune_verdicts(run: &Run, plan: &PrunePlan) -> Result<Done> {
+fn show_prune_verdicts(run: &CommandContext, plan: &PrunePlan) -> Result<CommandOutcome> {
     let deleted = plan.deleted().count();
     if run.line.output.json {
         for verdict in &plan.verdicts {
@@ -185,7 +185,7 @@ fn show_prune_verdicts(run: &Run, plan: &PrunePlan) -> Result<Done> {
         counted(deleted as u64, "archive"),
         grouped((plan.verdicts.len() - deleted) as u64)
     ));
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 fn action_and_reasons(verdict: &Verdict) -> (&'static str, Vec<String>) {
@@ -202,7 +202,7 @@ fn action_and_reasons(verdict: &Verdict) -> (&'static str, Vec<String>) {
 
 fn plan_to_confirm(request: &PruneRequest, plan: &PrunePlan) -> Plan {
     let mut question = Plan::new(format!("delete archives in `{}`", request.from.display()));
-    for archived in plan.deleted().take(MAX_NAMED_ARCHIVES) {
+    for archived in plan.deleted().take(MAX_ARCHIVES_IN_PROMPT) {
         let entry = &archived.entry;
         let what = format!(
             "{} of {}, {}, {}",
@@ -213,14 +213,17 @@ fn plan_to_confirm(request: &PruneRequest, plan: &PrunePlan) -> Plan {
         );
         question.words(&entry.id, what);
     }
-    let more = plan.deleted().count().saturating_sub(MAX_NAMED_ARCHIVES);
+    let more = plan
+        .deleted()
+        .count()
+        .saturating_sub(MAX_ARCHIVES_IN_PROMPT);
     if more > 0 {
         question.words("…", format!("and {more} more; --dry-run lists all"));
     }
     question
 }
 
-impl Run {
+impl CommandContext {
     /// Says which archives are kept only for now.
     pub(in crate::cli::run) fn show_temporarily_kept(&self, plan: &PrunePlan) {
         for verdict in &plan.verdicts {

@@ -7,20 +7,20 @@ use super::scope;
 use crate::cli::flags::backups::{BackupsCheckArgs, destination};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
-use crate::cli::render::narrow_table::{NarrowTable, uniform_columns};
-use crate::cli::run::drill::RequiredDrills;
-use crate::cli::run::{Done, Run};
+use crate::cli::render::narrow_table::{NarrowTableLayout, uniform_columns};
+use crate::cli::run::drill::RecentDrillRequirement;
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::{self, CheckedCollection, CheckedScope, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
-pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
+pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Result<CommandOutcome> {
     let session = run.read_only_session()?;
     let from = destination(&args.scope.from)?;
     let now = Timestamp::now();
     let scope = scope(&args.scope);
     let age = args.max_age;
-    let drills = RequiredDrills::read(args.max_drill_age, &session, &from).await?;
+    let drills = RecentDrillRequirement::read(args.max_drill_age, &session, &from).await?;
     let exclude = expand_list(&args.exclude)?;
     let scope = CheckedScope {
         scope,
@@ -29,7 +29,7 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     };
     let check = move || commands::check_freshness_of_collections(&session, &from, &scope, age, now);
     let found = run_on_blocking_thread(check).await?;
-    let row = |it| [freshness_values(it, now), drills.values(it)].concat();
+    let row = |it| [freshness_values(it, now), drills.last_drill_json_values(it)].concat();
     let rows = found.iter().map(row).collect();
     let heading = [
         "collection",
@@ -49,7 +49,7 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     } else {
         let rows = found
             .iter()
-            .map(|it| [freshness_cells(it, now), drills.cells(it)].concat());
+            .map(|it| [freshness_cells(it, now), drills.last_drill_cells(it)].concat());
         let heading = [
             "collection",
             "last complete archive",
@@ -60,7 +60,7 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         let heading = [&heading, drills.column_headings()].concat();
         let rows = Vec::from_iter(rows);
         let optional = uniform_columns(&rows, &[4]);
-        let table = NarrowTable {
+        let table = NarrowTableLayout {
             numbers: &[],
             names: 1,
             optional: &optional,
@@ -83,7 +83,9 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
                 Error::new(Kind::Difference, damage).with_hint("back up again with --with-access")
             );
         }
-        return drills.check(&found, now).map(|()| Done::default());
+        return drills
+            .check(&found, now)
+            .map(|()| CommandOutcome::default());
     };
     let name = &first.freshness.collection;
     let age = humantime::format_duration(args.max_age);

@@ -9,15 +9,15 @@ use crate::cli::flags::backups::{BackupsLsArgs, BackupsShowArgs, destination};
 use crate::cli::flags::restore::split_archive_path;
 use crate::cli::numbers;
 use crate::cli::render::render_table;
-use crate::cli::run::drill::{self, Drills};
-use crate::cli::run::{Done, Run};
+use crate::cli::run::drill::{self, DrillHistory};
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::{self, Archived, run_on_blocking_thread};
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
-pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
+pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<CommandOutcome> {
     let session = run.read_only_session()?;
     let from = destination(&args.scope.from)?;
     let scope = scope(&args.scope);
@@ -39,7 +39,7 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         run.screen.note(&hint);
     }
     let mut archives = listing.archives.clone();
-    let drills = Drills(listing.drills.clone());
+    let drills = DrillHistory(listing.drills.clone());
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
     archives.retain(|archived| args.tags.is_empty() || is_tagged(archived));
     if let Some(text) = &args.note {
@@ -47,18 +47,18 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     }
     if run.line.output.json {
         for archived in &archives {
-            let mut members = with_outline(
+            let mut members = with_feature_fields(
                 archive_as_json(archived),
                 &listing.outline_of_archive(archived),
             );
-            members["drill"] = drill::mark_as_json(drills.of_archive(archived));
+            members["drill"] = drill::drill_record_as_json(drills.of_archive(archived));
             if archived.entry.has_left_out_tenants() {
                 members["restore_point_objects"] =
                     listing.objects_in_restore_point(archived).into();
             }
             run.screen.data_of("backup", String::new, members)?;
         }
-        return Ok(Done::default());
+        return Ok(CommandOutcome::default());
     }
     let labels = |it: &Archived| [it.entry.tags.join(","), it.entry.note.clone()];
     let has_labels = archives
@@ -89,7 +89,7 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
             Some(objects) => grouped(objects),
             None => format!("{} + unknown", cells[4]),
         };
-        let drill = [drill::mark_cell(drills.of_archive(archived))];
+        let drill = [drill::drill_record_cell(drills.of_archive(archived))];
         [&cells, &drill[..drilled], &labels(archived)[..columns]].concat()
     });
     run.screen.table(&render_table(
@@ -97,7 +97,7 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         rows,
         &NUMERIC_COLUMNS,
     ))?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// Like [`contents_label`], but describes the whole restore point, and adds the features of the archive.
@@ -125,14 +125,14 @@ fn contents_with_features(
 }
 
 /// Adds the members of an archive of version 2.0.
-fn with_outline(
+fn with_feature_fields(
     mut members: Value,
     Outline {
         features, changes, ..
     }: &Outline,
 ) -> Value {
     if let Some((base, changes)) = features.base.as_ref().zip(*changes) {
-        members["differential"] = base.members(&changes);
+        members["differential"] = base.differential_as_json(&changes);
     }
     if features.is_base() {
         members["is_base"] = true.into();
@@ -143,7 +143,7 @@ fn with_outline(
     members
 }
 
-pub(super) async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
+pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result<CommandOutcome> {
     let session = run.read_only_session()?;
     let by_path = split_archive_path(&args.id, &args.from)?;
     let path = by_path.as_ref().map(|(folder, name)| folder.join(name));
@@ -205,7 +205,9 @@ pub(super) async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
     if let Some(encryption) = &features.encryption {
         plan.field("encrypted for", &encryption.recipients);
     }
-    if let Value::Object(members) = with_outline(archive_as_json(&archived), &details.outline) {
+    if let Value::Object(members) =
+        with_feature_fields(archive_as_json(&archived), &details.outline)
+    {
         plan.members = members;
         plan.member("archive", path.display().to_string());
     }
@@ -213,5 +215,5 @@ pub(super) async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
         plan.field("query", query);
     }
     run.print_plan("backup", &plan)?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }

@@ -16,7 +16,10 @@ use crate::cli::flags::{self, Environment};
 use crate::cli::output::{Out, Paint};
 
 /// True if the program was started by a completion script. Then the answer is printed.
-pub(in crate::cli) fn answer(words: &[OsString], environment: &Environment) -> bool {
+pub(in crate::cli) fn print_completions_if_requested(
+    words: &[OsString],
+    environment: &Environment,
+) -> bool {
     let Some(shell) = environment.get(VARIABLE) else {
         return false;
     };

@@ -12,7 +12,7 @@ use clap_complete::engine::{
 
 use super::super::connect;
 use crate::catalog::{self, Entry};
-use crate::cli::flags::{self, CommandLine, Environment, Globals};
+use crate::cli::flags::{self, CommandLine, Environment, GlobalConnectionFlags};
 use crate::commands;
 use crate::commands::recorded::JobList;
 use crate::count::counted;
@@ -27,11 +27,11 @@ const SERVER_TIMEOUT: Duration = Duration::from_millis(120);
 const TIMEOUT_VARIABLE: &str = "ELYSIACTL_COMPLETION_LIMIT";
 
 /// A value with a description.
-type Value = (String, String);
+type ValueWithDescription = (String, String);
 
 /// What the values of an argument are.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum ArgumentKind {
     Collections,
     /// Collections, and paths of archives.
     Ends,
@@ -45,17 +45,19 @@ enum Kind {
     Archived,
 }
 
-/// The kind of an argument, by the path of its command, its id and the name of its value.
-fn argument_kind(path: &str, id: &str) -> Option<Kind> {
+/// The kind of an argument, by the path of its command and its id.
+fn argument_kind(path: &str, id: &str) -> Option<ArgumentKind> {
     match (path, id) {
         ("col ls" | "col show" | "col rm" | "col clear" | "col backup" | "col check", "names")
-        | ("col backup", "exclude") => Some(Kind::Collections),
-        ("col copy", "ends") | ("col diff", "one" | "two") => Some(Kind::Ends),
-        ("jobs resume" | "jobs cancel", "id") => Some(Kind::UnfinishedJobs),
-        (path, "id") if path.starts_with("jobs ") => Some(Kind::Jobs),
-        ("backups show" | "backups rm", "id") => Some(Kind::Archives),
-        ("col restore" | "col verify" | "col create", "files" | "file") => Some(Kind::Files),
-        (path, "collections") if path.starts_with("backups ") => Some(Kind::Archived),
+        | ("col backup", "exclude") => Some(ArgumentKind::Collections),
+        ("col copy", "ends") | ("col diff", "one" | "two") => Some(ArgumentKind::Ends),
+        ("jobs resume" | "jobs cancel", "id") => Some(ArgumentKind::UnfinishedJobs),
+        (path, "id") if path.starts_with("jobs ") => Some(ArgumentKind::Jobs),
+        ("backups show" | "backups rm", "id") => Some(ArgumentKind::Archives),
+        ("col restore" | "col verify" | "col create", "files" | "file") => {
+            Some(ArgumentKind::Files)
+        }
+        (path, "collections") if path.starts_with("backups ") => Some(ArgumentKind::Archived),
         _ => None,
     }
 }
@@ -67,14 +69,18 @@ pub(super) fn add_value_completions(
     environment: &Environment,
 ) -> Command {
     let line = line.iter().map(|word| word.to_string_lossy().into_owned());
-    let line = Arc::new(Line {
+    let line = Arc::new(PartialCommandLine {
         words: line.collect(),
         environment: environment.clone(),
     });
     add_completions_recursively(command, "", &line)
 }
 
-fn add_completions_recursively(command: Command, path: &str, line: &Arc<Line>) -> Command {
+fn add_completions_recursively(
+    command: Command,
+    path: &str,
+    line: &Arc<PartialCommandLine>,
+) -> Command {
     // Hidden flags are offered only if there is nothing else. Those of clap cannot be hidden.
     let command = if line.is_at_flag() {
         command
@@ -86,7 +92,10 @@ fn add_completions_recursively(command: Command, path: &str, line: &Arc<Line>) -
         let is_hidden = is_hidden(&arg) || arg.is_hide_set();
         let arg = arg.hide(is_hidden);
         match argument_kind(path, arg.get_id().as_str()) {
-            Some(kind) => arg.add(ArgValueCompleter::new(Values(kind, line.clone()))),
+            Some(kind) => arg.add(ArgValueCompleter::new(ArgumentCompleter(
+                kind,
+                line.clone(),
+            ))),
             None => with_path_completion(arg),
         }
     });
@@ -106,14 +115,14 @@ fn with_path_completion(arg: Arg) -> Arg {
 }
 
 /// The incomplete command line that the shell asks to complete.
-struct Line {
+struct PartialCommandLine {
     words: Vec<String>,
     environment: Environment,
 }
 
-struct Values(Kind, Arc<Line>);
+struct ArgumentCompleter(ArgumentKind, Arc<PartialCommandLine>);
 
-impl ValueCompleter for Values {
+impl ValueCompleter for ArgumentCompleter {
     fn complete(&self, current: &OsStr) -> Vec<CompletionCandidate> {
         let kind = self.0;
         let line = self.1.clone();
@@ -130,7 +139,7 @@ impl ValueCompleter for Values {
         let mut found: Vec<CompletionCandidate> = fitting
             .map(|(value, about)| CompletionCandidate::new(value).help(Some(about.into())))
             .collect();
-        if matches!(kind, Kind::Files | Kind::Ends) {
+        if matches!(kind, ArgumentKind::Files | ArgumentKind::Ends) {
             let mut paths = PathCompleter::any().complete(current);
             paths.retain(|path| !found.iter().any(|one| one.get_value() == path.get_value()));
             found.extend(paths);
@@ -139,7 +148,7 @@ impl ValueCompleter for Values {
     }
 }
 
-impl Line {
+impl PartialCommandLine {
     fn server_timeout(&self) -> Duration {
         let other = self.environment.get(TIMEOUT_VARIABLE);
         let other = other.and_then(|limit| humantime::parse_duration(limit).ok());
@@ -151,22 +160,24 @@ impl Line {
         self.words.last().is_some_and(|word| word.starts_with('-'))
     }
 
-    fn values(&self, kind: Kind) -> Option<Vec<Value>> {
+    fn values(&self, kind: ArgumentKind) -> Option<Vec<ValueWithDescription>> {
         match kind {
-            Kind::Collections | Kind::Ends => self.collections(),
-            Kind::Jobs => self.jobs(false),
-            Kind::UnfinishedJobs => self.jobs(true),
-            Kind::Archives => self.archives(|_, entry| entry.id.clone()),
-            Kind::Files if self.flag("--from").is_some() => {
+            ArgumentKind::Collections | ArgumentKind::Ends => self.collections(),
+            ArgumentKind::Jobs => self.jobs(false),
+            ArgumentKind::UnfinishedJobs => self.jobs(true),
+            ArgumentKind::Archives => self.archives(|_, entry| entry.id.clone()),
+            ArgumentKind::Files if self.flag_value("--from").is_some() => {
                 self.archives(|_, entry| entry.id.clone())
             }
-            Kind::Files => self.archives(|folder, entry| format!("{folder}/{}", entry.file)),
-            Kind::Archived => self.archives(|_, entry| entry.collection.clone()),
+            ArgumentKind::Files => {
+                self.archives(|folder, entry| format!("{folder}/{}", entry.file))
+            }
+            ArgumentKind::Archived => self.archives(|_, entry| entry.collection.clone()),
         }
     }
 
     /// The value of a flag, as typed.
-    fn flag(&self, name: &str) -> Option<&str> {
+    fn flag_value(&self, name: &str) -> Option<&str> {
         let mut words = self.words.iter().map(String::as_str);
         while let Some(word) = words.next() {
             match word.strip_prefix(name) {
@@ -179,7 +190,7 @@ impl Line {
     }
 
     /// The global flags of the typed line, such as `--url`. The line itself is not complete.
-    fn globals(&self) -> Option<Globals> {
+    fn globals(&self) -> Option<GlobalConnectionFlags> {
         let command = flags::command();
         let globals = command.get_arguments().filter(|arg| arg.is_global_set());
         let globals: Vec<&Arg> = globals
@@ -189,15 +200,15 @@ impl Line {
         for arg in globals {
             let Some(long) = arg.get_long() else { continue };
             let short = arg.get_short().map(|short| format!("-{short}"));
-            let value = self.flag(&format!("--{long}"));
-            let value = value.or_else(|| self.flag(short.as_deref()?));
+            let value = self.flag_value(&format!("--{long}"));
+            let value = value.or_else(|| self.flag_value(short.as_deref()?));
             words.extend(value.map(|value| format!("--{long}={value}").into()));
         }
         Some(CommandLine::parse(words, &self.environment).ok()?.globals)
     }
 
-    fn collections(&self) -> Option<Vec<Value>> {
-        let connection = connect::connect_quietly(&self.globals()?, &self.environment)?;
+    fn collections(&self) -> Option<Vec<ValueWithDescription>> {
+        let connection = connect::connect_without_prompting(&self.globals()?, &self.environment)?;
         let client = Client::new(&connection, Role::Source).ok()?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -212,7 +223,7 @@ impl Line {
     }
 
     /// The jobs, the newest first.
-    fn jobs(&self, is_unfinished: bool) -> Option<Vec<Value>> {
+    fn jobs(&self, is_unfinished: bool) -> Option<Vec<ValueWithDescription>> {
         let path = connect::state_dir(&self.globals()?, &self.environment).ok()?;
         let jobs = JobList::all(&StateDir::look(&path)).ok()?;
         let jobs = jobs.shown(is_unfinished).rev().filter_map(|job| {
@@ -230,8 +241,11 @@ impl Line {
     }
 
     /// The archives of a local folder, the newest first. Others are too slow to ask.
-    fn archives(&self, value: impl Fn(&str, &Entry) -> String) -> Option<Vec<Value>> {
-        let folder = self.flag("--from").unwrap_or("backups");
+    fn archives(
+        &self,
+        value: impl Fn(&str, &Entry) -> String,
+    ) -> Option<Vec<ValueWithDescription>> {
+        let folder = self.flag_value("--from").unwrap_or("backups");
         let destination = Destination::parse(folder).ok()?;
         if destination.is_remote() {
             return None;
@@ -239,7 +253,7 @@ impl Line {
         let storage = storage::open(destination.path(), &storage::hurried()).ok()?;
         let mut entries = catalog::cached(&*storage).ok()?;
         entries.sort_by_key(|entry| std::cmp::Reverse(entry.timestamp));
-        let mut values: Vec<Value> = Vec::new();
+        let mut values: Vec<ValueWithDescription> = Vec::new();
         for entry in &entries {
             let objects = counted(entry.object_count, "object");
             let time = entry.timestamp.strftime("%Y-%m-%d %H:%M");

@@ -4,23 +4,26 @@ use crate::api::{CopyOptions, Limits, Request};
 use crate::cli::config::Purpose;
 use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::backup::inactive_tenant_policy;
-use crate::cli::run::ends::names::{self, Names};
-use crate::cli::run::ends::{SecondEnd, Servers};
+use crate::cli::run::ends::names::{self, SourceAndTargetNames};
+use crate::cli::run::ends::{SecondSideSettings, SideConnector};
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
 use crate::cli::run::restore::requested_definition_changes;
-use crate::cli::run::{Done, Run};
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::{BlockWrites, Reshape, show_collection};
 use crate::error::Result;
 use crate::printed;
 
-pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done> {
-    let (one, two) = names::typed_source_and_target(args)?;
-    let servers = Servers {
+pub(in crate::cli::run) async fn run(
+    run: &CommandContext,
+    args: &CopyArgs,
+) -> Result<CommandOutcome> {
+    let (one, two) = names::parse_source_and_target(args)?;
+    let servers = SideConnector {
         run,
         target: &args.server,
     };
-    servers.check_flags(&[&one, &two])?;
+    servers.refuse_unused_connection_flags(&[&one, &two])?;
     // Blocking the wrong server would stop its applications.
     let purpose = if args.changes.block_writes {
         Purpose::Destroy
@@ -33,7 +36,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
     }
     let source_text = one.to_string();
     let target_text = two.to_string();
-    let second = SecondEnd {
+    let second = SecondSideSettings {
         headers: &args.target_headers,
         typed: &target_text,
         first: one.profile().map(|profile| (profile, source_text.as_str())),
@@ -45,7 +48,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         Purpose::Write
     };
     let target = servers.connect(&two, Some(second), purpose)?;
-    let mut session = run.session(&args.job.tuning, &args.resume)?;
+    let mut session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     run.fail_fast_if_interactive(&mut session);
     let names = names::collections_to_copy(&session, &source.connection, args).await?;
     let reshape = requested_definition_changes(&args.definition)?;
@@ -59,7 +62,8 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         }
         Reshape::divide_patch_among_collections(group)?;
     }
-    let mut request = Request::copy(all).limits(run.limits(&args.job, Limits::default())?);
+    let mut request =
+        Request::copy(all).limits(run.override_limits_with_flags(&args.job, Limits::default())?);
     request.is_forced = args.force;
     request.access = args.access.options()?;
     request.limits.skips_index_wait = args.write.no_wait_for_index;
@@ -68,10 +72,10 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         main: target,
         source: Some(source),
     };
-    run.carry_out(&session, &ends, request).await
+    run.run_new_request(&session, &ends, request).await
 }
 
-fn options(args: &CopyArgs, names: Names, reshape: Reshape) -> CopyOptions {
+fn options(args: &CopyArgs, names: SourceAndTargetNames, reshape: Reshape) -> CopyOptions {
     CopyOptions {
         tenants: args.selection.tenants.clone(),
         inactive: inactive_tenant_policy(args.activate_tenants, args.skip_inactive),

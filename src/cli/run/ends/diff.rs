@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::archive::Archive;
-use crate::cli::config::{Purpose, named_profile};
+use crate::cli::config::{Purpose, find_named_or_default_profile};
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::compare::{DiffArgs, VerifyArgs};
@@ -13,9 +13,9 @@ use crate::cli::flags::restore::{DEFAULT_ARCHIVE_FOLDER, is_path};
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
 use crate::cli::run::archives::hint_for_latest;
-use crate::cli::run::ends::{SecondEnd, Servers, TypedEnd};
+use crate::cli::run::ends::{SecondSideSettings, SideArgument, SideConnector};
 use crate::cli::run::replicas::replace_nodes;
-use crate::cli::run::{Done, Run};
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::run_on_blocking_thread;
 use crate::commands::{self, AccessDifferences, Comparison, DiffRequest, Difference, End};
 use crate::count::grouped;
@@ -24,7 +24,10 @@ use crate::format::Part;
 use crate::retry::Policy;
 use crate::weaviate::Replicas;
 
-pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done> {
+pub(in crate::cli::run) async fn diff(
+    run: &CommandContext,
+    args: &DiffArgs,
+) -> Result<CommandOutcome> {
     // Without --from, `latest` and an id are the names of collections.
     let hint_for = |word: &str| {
         let is_id = word.len() == 8
@@ -48,7 +51,7 @@ pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done
     })
 }
 
-async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
+async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome> {
     let request = build_diff_request(run, args).await?;
     let mut session = run.comparing_session()?;
     session.policy.patience = (!args.retry_for.is_zero()).then_some(args.retry_for);
@@ -79,9 +82,9 @@ async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
     if let Some(access) = access {
         access.add_to_comparison(&mut found, request.limit);
     }
-    Ok(Done {
+    Ok(CommandOutcome {
         code: run.show_comparison(&found)?,
-        ..Done::default()
+        ..CommandOutcome::default()
     })
 }
 
@@ -90,7 +93,7 @@ const MAX_PRINTED_DIFFERENCES: usize = 20;
 
 /// `col verify FILE --live [NAME]`, after the archive was checked for damage.
 pub(in crate::cli::run) async fn verify_live(
-    run: &Run,
+    run: &CommandContext,
     args: &VerifyArgs,
     path: &Path,
     name: Option<&str>,
@@ -99,18 +102,18 @@ pub(in crate::cli::run) async fn verify_live(
         Some(name) => name.to_owned(),
         None => Archive::open(path)?.header().collection.to_string(),
     };
-    let written = TypedEnd::parse(&name)?;
-    if let TypedEnd::Archive(_) = written {
+    let written = SideArgument::parse(&name)?;
+    if let SideArgument::Archive(_) = written {
         return Err(
             Error::new(Kind::Usage, format!("`{name}` is not a collection"))
                 .with_hint("use `elysiactl col diff` to compare two archives"),
         );
     }
-    let servers = Servers {
+    let servers = SideConnector {
         run,
         target: &TargetArgs::default(),
     };
-    servers.check_flags(&[&written])?;
+    servers.refuse_unused_connection_flags(&[&written])?;
     let live = open_side(&servers, &written, None)?;
     let mut session = run.comparing_session()?;
     session.policy.first_contact = None;
@@ -133,28 +136,28 @@ pub(in crate::cli::run) async fn verify_live(
     run.show_comparison(&found)
 }
 
-async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
-    let one = resolve_typed_side(run, args, &args.one).await?;
-    let two = resolve_typed_side(run, args, &args.two).await?;
-    if let (Some(flag), TypedEnd::Archive(_)) = (args.server.given(), &two) {
+async fn build_diff_request(run: &CommandContext, args: &DiffArgs) -> Result<DiffRequest> {
+    let one = resolve_side_argument(run, args, &args.one).await?;
+    let two = resolve_side_argument(run, args, &args.two).await?;
+    if let (Some(flag), SideArgument::Archive(_)) = (args.server.given(), &two) {
         return Err(Error::new(
             Kind::Usage,
             format!("{flag} does not apply to the archive `{}`", args.two),
         )
         .with_hint(format!("run the command without {flag}")));
     }
-    let servers = Servers {
+    let servers = SideConnector {
         run,
         target: &args.server,
     };
-    servers.check_flags(&[&one, &two])?;
+    servers.refuse_unused_connection_flags(&[&one, &two])?;
     let first = one.profile().map(|profile| (profile, args.one.as_str()));
     let request = DiffRequest {
         one: open_side(&servers, &one, None)?,
         two: open_side(
             &servers,
             &two,
-            Some(SecondEnd {
+            Some(SecondSideSettings {
                 headers: &[],
                 typed: &args.two,
                 first,
@@ -167,9 +170,16 @@ async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
 }
 
 /// Resolves one side of a comparison, which may be the id of an archive.
-async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<TypedEnd> {
+async fn resolve_side_argument(
+    run: &CommandContext,
+    args: &DiffArgs,
+    word: &str,
+) -> Result<SideArgument> {
     let is_latest = word.starts_with("latest:")
-        && matches!(named_profile(Some("latest"), &run.environment), Ok(None));
+        && matches!(
+            find_named_or_default_profile(Some("latest"), &run.environment),
+            Ok(None)
+        );
     let from = args
         .from
         .as_deref()
@@ -183,21 +193,21 @@ async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<Ty
         let found =
             run_on_blocking_thread(move || commands::find_exactly(&session, &from, &exactly));
         if let Some(path) = found.await? {
-            return Ok(TypedEnd::Archive(path));
+            return Ok(SideArgument::Archive(path));
         }
     }
-    TypedEnd::parse(word)
+    SideArgument::parse(word)
 }
 
 fn open_side(
-    servers: &Servers<'_>,
-    written: &TypedEnd,
-    second: Option<SecondEnd<'_>>,
+    servers: &SideConnector<'_>,
+    written: &SideArgument,
+    second: Option<SecondSideSettings<'_>>,
 ) -> Result<End> {
     let name = match written {
-        TypedEnd::Archive(path) => return Ok(End::Archive(path.clone())),
-        TypedEnd::Collection { name, .. } => name.clone(),
-        TypedEnd::Server(_) => return Err(Error::new(Kind::Usage, "no collection was named")),
+        SideArgument::Archive(path) => return Ok(End::Archive(path.clone())),
+        SideArgument::Collection { name, .. } => name.clone(),
+        SideArgument::Server(_) => return Err(Error::new(Kind::Usage, "no collection was named")),
     };
     let connected = servers.connect(written, second, Purpose::Read)?;
     Ok(End::Collection {
@@ -206,7 +216,7 @@ fn open_side(
     })
 }
 
-impl Run {
+impl CommandContext {
     /// Prints the differences and their number. With --quiet, prints nothing if everything is identical.
     /// Returns the exit code of the comparison.
     fn show_comparison(&self, found: &Comparison) -> Result<ExitCode> {
@@ -253,12 +263,12 @@ fn difference_as_json(difference: &Difference) -> Value {
             part_count,
         } => json!({
             "what": "object", "id": key.id.to_string(), "tenant": key.tenant.name(), "change": change.name(),
-            "parts": parts.iter().map(part_as_json).collect::<Vec<Value>>(), "part_count": part_count,
+            "parts": parts.iter().map(differing_part_as_json).collect::<Vec<Value>>(), "part_count": part_count,
         }),
     }
 }
 
-fn part_as_json(part: &Part) -> Value {
+fn differing_part_as_json(part: &Part) -> Value {
     match part {
         Part::Property { name, one, two } => json!({"property": name, "a": one, "b": two}),
         Part::VectorForm { name, one, two } => json!({"vector": name, "a": one, "b": two}),

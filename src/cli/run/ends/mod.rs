@@ -8,18 +8,18 @@ pub(super) mod verify;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::Run;
-use super::connect::{self, Connected, NamedServer};
+use super::CommandContext;
+use super::connect::{self, ResolvedConnection, ServerChoice};
 use crate::cli::config::Purpose;
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::{Error, Result};
 use crate::model::CollectionName;
 use crate::storage::Destination;
 
 /// One side of a copy or a comparison, as the user typed it.
-pub(super) enum TypedEnd {
+pub(super) enum SideArgument {
     Archive(PathBuf),
     /// The server of several collections, by its profile.
     Server(Option<String>),
@@ -29,13 +29,13 @@ pub(super) enum TypedEnd {
     },
 }
 
-impl TypedEnd {
+impl SideArgument {
     pub fn parse(text: &str) -> Result<Self> {
         let is_path = text.starts_with("file:") || text.contains('/');
         // An address of an unsupported kind is refused, with or without a slash.
         if is_path || Destination::parse(text).is_err() {
             let parsed = Destination::parse(text)?;
-            return Ok(TypedEnd::Archive(parsed.path().to_owned()));
+            return Ok(SideArgument::Archive(parsed.path().to_owned()));
         }
         let (profile, name) = match text.split_once(':') {
             Some((profile, name)) => (Some(profile.to_owned()), name),
@@ -46,33 +46,37 @@ impl TypedEnd {
                 "write a collection as [PROFILE:]NAME, and the path of an archive with a `/`: ./{text}"
             ))
         })?;
-        Ok(TypedEnd::Collection { profile, name })
+        Ok(SideArgument::Collection { profile, name })
     }
 
     pub fn profile(&self) -> Option<&str> {
         match self {
-            TypedEnd::Archive(_) => None,
-            TypedEnd::Server(profile) | TypedEnd::Collection { profile, .. } => profile.as_deref(),
+            SideArgument::Archive(_) => None,
+            SideArgument::Server(profile) | SideArgument::Collection { profile, .. } => {
+                profile.as_deref()
+            }
         }
     }
 }
 
-impl fmt::Display for TypedEnd {
+impl fmt::Display for SideArgument {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            TypedEnd::Archive(path) => write!(f, "{}", path.display()),
-            TypedEnd::Collection {
+            SideArgument::Archive(path) => write!(f, "{}", path.display()),
+            SideArgument::Collection {
                 profile: Some(profile),
                 name,
             } => write!(f, "{profile}:{name}"),
-            TypedEnd::Server(profile) => write!(f, "{}:", profile.as_deref().unwrap_or_default()),
-            TypedEnd::Collection { name, .. } => write!(f, "{name}"),
+            SideArgument::Server(profile) => {
+                write!(f, "{}:", profile.as_deref().unwrap_or_default())
+            }
+            SideArgument::Collection { name, .. } => write!(f, "{name}"),
         }
     }
 }
 
 /// The settings that only the second side of a copy or a comparison needs.
-pub(super) struct SecondEnd<'a> {
+pub(super) struct SecondSideSettings<'a> {
     pub typed: &'a str,
     /// The profile of the first end, and that end as typed.
     pub first: Option<(&'a str, &'a str)>,
@@ -82,18 +86,18 @@ pub(super) struct SecondEnd<'a> {
 
 /// The server of an end: that of its profile; else `--target-url` for the second end; else the flags, the environment
 /// or the default.
-pub(super) struct Servers<'a> {
-    pub run: &'a Run,
+pub(super) struct SideConnector<'a> {
+    pub run: &'a CommandContext,
     pub target: &'a TargetArgs,
 }
 
-impl Servers<'_> {
+impl SideConnector<'_> {
     /// Refuses a connection flag that applies to neither end, because it would be ignored.
-    pub fn check_flags(&self, ends: &[&TypedEnd]) -> Result<()> {
-        let takes_flags = |(at, end): (usize, &&TypedEnd)| {
+    pub fn refuse_unused_connection_flags(&self, ends: &[&SideArgument]) -> Result<()> {
+        let takes_flags = |(at, end): (usize, &&SideArgument)| {
             matches!(
                 end,
-                TypedEnd::Collection { profile: None, .. } | TypedEnd::Server(None)
+                SideArgument::Collection { profile: None, .. } | SideArgument::Server(None)
             ) && (at == 0 || self.target.target_url.is_none())
         };
         if ends.iter().enumerate().any(takes_flags) {
@@ -103,29 +107,30 @@ impl Servers<'_> {
             return Ok(());
         };
         Err(
-            refused(format!("--{flag} applies neither to A nor to B")).with_hint(
-                "connection flags apply to a collection without a profile in front of its name",
-            ),
+            usage_error_nothing_changed(format!("--{flag} applies neither to A nor to B"))
+                .with_hint(
+                    "connection flags apply to a collection without a profile in front of its name",
+                ),
         )
     }
 
     /// Connects to the server of a collection.
     pub fn connect(
         &self,
-        written: &TypedEnd,
-        second: Option<SecondEnd<'_>>,
+        written: &SideArgument,
+        second: Option<SecondSideSettings<'_>>,
         purpose: Purpose,
-    ) -> Result<Connected> {
+    ) -> Result<ResolvedConnection> {
         let is_second = second.is_some();
         let no_flags = TargetArgs::default();
-        let named = NamedServer {
+        let named = ServerChoice {
             profile: written.profile(),
             target: if is_second { self.target } else { &no_flags },
             headers: second.as_ref().map_or(&[][..], |it| it.headers),
             purpose,
         };
         if let (Some(profile), Some(_)) = (named.profile, &named.target.target_url) {
-            return Err(ambiguous_end_error(
+            return Err(ambiguous_server_error(
                 &written.to_string(),
                 &format!("profile `{profile}`"),
                 "--target-url",
@@ -137,7 +142,7 @@ impl Servers<'_> {
             .screen
             .names
             .set_hints(&connected.connection, &connected.hints);
-        if let Some(SecondEnd {
+        if let Some(SecondSideSettings {
             typed,
             first: Some((profile, first)),
             ..
@@ -145,7 +150,7 @@ impl Servers<'_> {
             && connected.is_default
         {
             let url = &connected.connection.url;
-            return Err(ambiguous_end_error(
+            return Err(ambiguous_server_error(
                 typed,
                 &format!("profile `{profile}`, as for `{first}`"),
                 &format!("the default {url}"),
@@ -163,8 +168,8 @@ impl Servers<'_> {
     }
 }
 
-fn ambiguous_end_error(end: &str, one: &str, other: &str) -> Error {
-    refused(format!(
+fn ambiguous_server_error(end: &str, one: &str, other: &str) -> Error {
+    usage_error_nothing_changed(format!(
         "the server of `{end}` is ambiguous: either {one}, or {other}"
     ))
 }

@@ -3,46 +3,46 @@
 use std::collections::BTreeMap;
 
 use crate::cli::flags::copy::CopyArgs;
-use crate::cli::run::ends::TypedEnd;
+use crate::cli::run::ends::SideArgument;
 use crate::cli::run::several::choose_collections;
-use crate::cli::usage::refused;
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Selector};
 use crate::weaviate::Connection;
 
 /// One collection of a copy.
-pub(super) struct Names {
+pub(super) struct SourceAndTargetNames {
     pub source: CollectionName,
     pub target: CollectionName,
     pub alias: Option<CollectionName>,
 }
 
 /// The source and the target of a copy as typed. With `--to` they name only servers.
-pub(super) fn typed_source_and_target(args: &CopyArgs) -> Result<(TypedEnd, TypedEnd)> {
+pub(super) fn parse_source_and_target(args: &CopyArgs) -> Result<(SideArgument, SideArgument)> {
     if let (None, [source, target]) = (&args.to, &args.ends[..]) {
         if source.contains(['*', '?']) && !source.contains('/') {
-            return Err(
-                refused(format!("`{source}` is a pattern, which needs --to"))
-                    .with_hint("name the target server with --to, or one collection as the source"),
-            );
+            return Err(usage_error_nothing_changed(format!(
+                "`{source}` is a pattern, which needs --to"
+            ))
+            .with_hint("name the target server with --to, or one collection as the source"));
         }
-        return Ok((TypedEnd::parse(source)?, TypedEnd::parse(target)?));
+        return Ok((SideArgument::parse(source)?, SideArgument::parse(target)?));
     }
     let mut profiles = args.ends.iter().map(|end| split_profile_and_name(end).0);
     let source = profiles.next().flatten();
     if profiles.any(|other| other != source) {
-        return Err(
-            refused("the sources of one copy must be on the same server")
-                .with_hint("write the same profile in front of each name"),
-        );
+        return Err(usage_error_nothing_changed(
+            "the sources of one copy must be on the same server",
+        )
+        .with_hint("write the same profile in front of each name"));
     }
     let target = match args.to.as_deref() {
         Some(":") => source,
         Some(profile) if args.server.target_url.is_none() => profile.strip_suffix(':'),
         _ => None,
     };
-    let server = |profile: Option<&str>| TypedEnd::Server(profile.map(str::to_owned));
+    let server = |profile: Option<&str>| SideArgument::Server(profile.map(str::to_owned));
     Ok((server(source), server(target)))
 }
 
@@ -65,15 +65,18 @@ pub(super) async fn collections_to_copy(
     session: &Session,
     source: &Connection,
     args: &CopyArgs,
-) -> Result<Vec<Names>> {
-    let mut all = match typed_source_and_target(args)? {
-        (TypedEnd::Archive(path), _) | (_, TypedEnd::Archive(path)) => {
+) -> Result<Vec<SourceAndTargetNames>> {
+    let mut all = match parse_source_and_target(args)? {
+        (SideArgument::Archive(path), _) | (_, SideArgument::Archive(path)) => {
             let message = format!("`{}` is not a collection", path.display());
             return Err(Error::new(Kind::Usage, message)
                 .with_hint("use `elysiactl col backup` or `elysiactl col restore` for archives"));
         }
-        (TypedEnd::Collection { name: source, .. }, TypedEnd::Collection { name: target, .. }) => {
-            vec![Names {
+        (
+            SideArgument::Collection { name: source, .. },
+            SideArgument::Collection { name: target, .. },
+        ) => {
+            vec![SourceAndTargetNames {
                 source,
                 target,
                 alias: None,
@@ -82,10 +85,10 @@ pub(super) async fn collections_to_copy(
         _ => select_copy_group(session, source, args).await?,
     };
     if all.len() > 1 && args.selection.subset.subset().ids.is_some() {
-        return Err(
-            refused("--ids selects objects of one collection, not of several")
-                .with_hint("run the command once for each collection"),
-        );
+        return Err(usage_error_nothing_changed(
+            "--ids selects objects of one collection, not of several",
+        )
+        .with_hint("run the command once for each collection"));
     }
     for typed in &args.changes.switch_alias {
         add_alias(&mut all, typed)?;
@@ -97,7 +100,7 @@ async fn select_copy_group(
     session: &Session,
     source: &Connection,
     args: &CopyArgs,
-) -> Result<Vec<Names>> {
+) -> Result<Vec<SourceAndTargetNames>> {
     let patterns: Vec<String> = args
         .ends
         .iter()
@@ -119,15 +122,19 @@ async fn select_copy_group(
     let mut renames = BTreeMap::new();
     for typed in &args.names {
         let Some((old, new)) = typed.split_once('=') else {
-            return Err(refused(format!("--name `{typed}` lacks the old name"))
-                .with_hint("write --name OLD=NEW"));
+            return Err(usage_error_nothing_changed(format!(
+                "--name `{typed}` lacks the old name"
+            ))
+            .with_hint("write --name OLD=NEW"));
         };
         let old = CollectionName::parse(old.trim())?;
         if !sources.contains(&old) {
             return Err(not_a_source_error("--name", &old));
         }
         if renames.insert(old.clone(), new.trim().to_owned()).is_some() {
-            return Err(refused(format!("--name renames `{old}` twice")));
+            return Err(usage_error_nothing_changed(format!(
+                "--name renames `{old}` twice"
+            )));
         }
     }
     let suffix = args.name_suffix.as_deref().unwrap_or_default();
@@ -135,7 +142,7 @@ async fn select_copy_group(
         let target = renames
             .remove(&source)
             .unwrap_or_else(|| format!("{source}{suffix}"));
-        Ok(Names {
+        Ok(SourceAndTargetNames {
             source,
             target: CollectionName::parse(&target)?,
             alias: None,
@@ -144,7 +151,7 @@ async fn select_copy_group(
     let mut all = sources
         .into_iter()
         .map(names)
-        .collect::<Result<Vec<Names>>>()?;
+        .collect::<Result<Vec<SourceAndTargetNames>>>()?;
     if args.to.as_deref() == Some(":") {
         // When the command is repeated, a pattern may match the targets of its first run.
         let renamed = all.iter().filter(|it| it.source != it.target);
@@ -155,12 +162,12 @@ async fn select_copy_group(
 }
 
 /// Adds a value of `--switch-alias`. Aliases follow the rules of collection names.
-fn add_alias(all: &mut [Names], typed: &str) -> Result<()> {
+fn add_alias(all: &mut [SourceAndTargetNames], typed: &str) -> Result<()> {
     let (alias, source) = match (typed.split_once('='), &*all) {
         (Some((alias, source)), _) => (alias, CollectionName::parse(source)?),
         (None, [only]) => (typed, only.source.clone()),
         (None, _) => {
-            return Err(refused(format!(
+            return Err(usage_error_nothing_changed(format!(
                 "--switch-alias `{typed}` does not name its collection"
             ))
             .with_hint(format!("write --switch-alias {typed}=SOURCE")));
@@ -171,7 +178,7 @@ fn add_alias(all: &mut [Names], typed: &str) -> Result<()> {
         .iter()
         .any(|it| it.target == alias || it.alias.as_ref() == Some(&alias))
     {
-        return Err(refused(format!(
+        return Err(usage_error_nothing_changed(format!(
             "--switch-alias: `{alias}` is already the name of a target or of another alias"
         )));
     }
@@ -179,14 +186,14 @@ fn add_alias(all: &mut [Names], typed: &str) -> Result<()> {
     let names = names.ok_or_else(|| not_a_source_error("--switch-alias", &source))?;
     match names.alias.replace(alias) {
         None => Ok(()),
-        Some(_) => Err(refused(format!(
+        Some(_) => Err(usage_error_nothing_changed(format!(
             "--switch-alias names two aliases for `{source}`"
         ))),
     }
 }
 
 fn not_a_source_error(flag: &str, name: &CollectionName) -> Error {
-    refused(format!(
+    usage_error_nothing_changed(format!(
         "{flag}: collection `{name}` is not a source of this copy"
     ))
 }

@@ -6,13 +6,16 @@ use super::diff;
 use crate::api::Outcomes;
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::compare::VerifyArgs;
-use crate::cli::run::{Done, Run};
+use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::{self, Outcome};
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::event::Plan;
 
-pub(in crate::cli::run) async fn verify(run: &Run, args: &VerifyArgs) -> Result<Done> {
+pub(in crate::cli::run) async fn verify(
+    run: &CommandContext,
+    args: &VerifyArgs,
+) -> Result<CommandOutcome> {
     if args.files == ["-"] {
         return run
             .with_stdin_archive(async |file| verify_all(run, args, &[file]).await)
@@ -22,7 +25,11 @@ pub(in crate::cli::run) async fn verify(run: &Run, args: &VerifyArgs) -> Result<
     verify_all(run, args, &files).await
 }
 
-async fn verify_all(run: &Run, args: &VerifyArgs, files: &[String]) -> Result<Done> {
+async fn verify_all(
+    run: &CommandContext,
+    args: &VerifyArgs,
+    files: &[String],
+) -> Result<CommandOutcome> {
     let mut all = Outcomes::default();
     for file in files {
         let outcome = verify_one(run, args, file).await;
@@ -38,7 +45,7 @@ async fn verify_all(run: &Run, args: &VerifyArgs, files: &[String]) -> Result<Do
     Ok(all.into())
 }
 
-async fn verify_one(run: &Run, args: &VerifyArgs, file: &str) -> Result<ExitCode> {
+async fn verify_one(run: &CommandContext, args: &VerifyArgs, file: &str) -> Result<ExitCode> {
     let path = Path::new(file);
     if args.reseal {
         let sealed = commands::reseal(path).await?;

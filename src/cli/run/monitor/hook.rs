@@ -12,18 +12,18 @@ use tokio::process::{Child, Command};
 
 use super::super::signals;
 use crate::cli::flags::env_file;
-use crate::cli::flags::job_commands::BareResume;
+use crate::cli::flags::job_commands::ResumeWithoutNames;
 use crate::cli::numbers;
 use crate::cli::render::clean;
 use crate::error::{Error, Kind, Result};
 
 /// How much of the output of a hook that failed is shown.
-const SHOWN_OUTPUT: usize = 1000;
+const MAX_SHOWN_OUTPUT_BYTES: usize = 1000;
 /// How long the output of a hook is read after its end. A process in the background may keep it open.
 const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Parts of the names of variables with secrets.
-const SECRET_NAMES: [&str; 6] = [
+const SECRET_NAME_FRAGMENTS: [&str; 6] = [
     "KEY",
     "TOKEN",
     "SECRET",
@@ -34,7 +34,7 @@ const SECRET_NAMES: [&str; 6] = [
 /// Variables for the flags of this run that a hook must not see: they may contain secrets, or would start hooks again.
 const VARIABLES_HIDDEN_FROM_HOOKS: [&str; 9] = [
     env_file::USED_PATH_VARIABLE,
-    BareResume::VARIABLE,
+    ResumeWithoutNames::VARIABLE,
     "ELYSIACTL_HEADER",
     "ELYSIACTL_PING_URL",
     "ELYSIACTL_ON_SUCCESS",
@@ -107,7 +107,7 @@ impl Hook {
                 let limit = numbers::duration(self.time_limit);
                 Err(format!("did not end within {limit} and was killed"))
             }
-            () = signals::interruption() => Err("was killed, because a signal arrived".to_owned()),
+            () = signals::wait_for_interrupt() => Err("was killed, because a signal arrived".to_owned()),
         };
         if let Some(group) = signals::forget_hook()
             && ended.is_err()
@@ -166,7 +166,7 @@ async fn keep_tail(stream: Option<impl AsyncRead + Unpin>, end: &mut VecDeque<u8
     let mut buffer = [0; 8192];
     while let Ok(length @ 1..) = stream.read(&mut buffer).await {
         end.extend(&buffer[..length]);
-        end.drain(..end.len().saturating_sub(SHOWN_OUTPUT));
+        end.drain(..end.len().saturating_sub(MAX_SHOWN_OUTPUT_BYTES));
     }
 }
 
@@ -189,7 +189,9 @@ fn is_secret(name: &str, value: &str) -> bool {
         authority.rsplit_once('@')
     });
     VARIABLES_HIDDEN_FROM_HOOKS.contains(&name)
-        || SECRET_NAMES.iter().any(|part| upper.contains(part))
+        || SECRET_NAME_FRAGMENTS
+            .iter()
+            .any(|part| upper.contains(part))
         || credentials.is_some_and(|(user, _)| user.contains(':'))
 }
 

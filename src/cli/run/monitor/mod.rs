@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::signals;
-use super::surroundings::Resumed;
+use super::surroundings::ResumedJobSettings;
 use crate::cli::config::HookSettings;
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::Command;
@@ -24,35 +24,35 @@ use crate::error::{IoContext, Result};
 use crate::journal::StateDir;
 use hook::Hook;
 use ping::Ping;
-use summary::Summary;
+use summary::CapturedJsonSummary;
 
 /// The default time limit of a hook.
-const TIME_LIMIT: Duration = Duration::from_secs(60);
+const DEFAULT_HOOK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The hooks to run and the ping to send at the end of the run.
 #[derive(Default)]
-pub(super) struct Monitor {
+pub(super) struct OutcomeNotifier {
     on_success: Option<Hook>,
     on_failure: Option<Hook>,
     ping: Option<Ping>,
-    summary: Summary,
+    summary: CapturedJsonSummary,
     /// The collections as typed, for a run that fails before its job starts.
     names: String,
     /// Where hooks run.
     directory: Option<PathBuf>,
 }
 
-impl Monitor {
+impl OutcomeNotifier {
     /// Starts what the flags and the profile ask for. Only a command that runs a job does that, and no dry run.
     pub(super) fn start(
         command: &Command,
         of_profile: HookSettings,
-        resumed: &Resumed,
+        resumed: &ResumedJobSettings,
         state_dir: Option<PathBuf>,
         screen: &mut Screen,
-    ) -> Result<Monitor> {
+    ) -> Result<OutcomeNotifier> {
         let Some(args) = &command.monitoring() else {
-            return Ok(Monitor::default());
+            return Ok(OutcomeNotifier::default());
         };
         serve_metrics(args, screen);
         // Without a state directory the command fails.
@@ -61,7 +61,7 @@ impl Monitor {
             screen.attach(ProgressFile::start(jobs, Clock::system()));
         }
         let settings = hook_settings(args, of_profile);
-        let time_limit = settings.timeout.unwrap_or(TIME_LIMIT);
+        let time_limit = settings.timeout.unwrap_or(DEFAULT_HOOK_TIMEOUT);
         let hook = |command: Option<String>| {
             let command = command.map(|command| Hook::parse(&command, time_limit));
             command.transpose()
@@ -69,12 +69,20 @@ impl Monitor {
         // A task does not know yet whether it will tell the end.
         let is_task = command.partition().is_some()
             || matches!(command, Command::Jobs(JobsCommand::Finish(_)));
-        let ping = |url| Ping::new(url).map(|ping| if is_task { ping } else { ping.started() });
-        let monitor = Monitor {
+        let ping = |url| {
+            Ping::new(url).map(|ping| {
+                if is_task {
+                    ping
+                } else {
+                    ping.send_start_in_background()
+                }
+            })
+        };
+        let monitor = OutcomeNotifier {
             on_success: hook(settings.on_success)?,
             on_failure: hook(settings.on_failure)?,
             ping: settings.ping_url.as_ref().map(ping).transpose()?,
-            summary: Summary::default(),
+            summary: CapturedJsonSummary::default(),
             names: match command {
                 Command::Col(command) => command.typed_names().join(","),
                 _ => String::new(),
@@ -114,7 +122,7 @@ impl Monitor {
             let sent = runtime.block_on(async {
                 tokio::select! {
                     sent = ping.finish(code) => sent,
-                    () = signals::interruption() => Err("the ping was not sent, because a signal arrived".to_owned()),
+                    () = signals::wait_for_interrupt() => Err("the ping was not sent, because a signal arrived".to_owned()),
                 }
             });
             if let Err(why) = sent {
@@ -122,7 +130,8 @@ impl Monitor {
             }
         }
         if let Some(hook) = hook {
-            let (text, mut variables) = self.summary.take(code, &self.names);
+            let (text, mut variables) =
+                self.summary.into_json_and_hook_variables(code, &self.names);
             variables.push(("ELYSIACTL_HOOK", name.to_owned()));
             if let Err(why) =
                 runtime.block_on(hook.run(text, self.directory.as_deref(), &variables))

@@ -21,7 +21,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// What healthchecks.io answers, with status 200, to a ping that it ignores.
 const IGNORED_PING_REPLIES: [&str; 2] = ["OK (not found)", "OK (rate limited)"];
 /// The maximum number of bytes that are read from the reply to a ping.
-const LONGEST_ANSWER: usize = 64;
+const MAX_REPLY_BYTES: usize = 64;
 
 /// A service that is told about this run.
 pub(super) struct Ping {
@@ -39,7 +39,7 @@ impl Ping {
     }
 
     /// Tells the service in the background that the run has started.
-    pub fn started(self) -> Self {
+    pub fn send_start_in_background(self) -> Self {
         let url = self.url;
         let start = with_path_segment(&url, "start");
         let (sent, started) = oneshot::channel();
@@ -132,7 +132,7 @@ async fn send(url: &Url) -> std::result::Result<(), String> {
         return Err(format!("it answered {}", reply.status()));
     }
     let mut start = Vec::new();
-    while start.len() < LONGEST_ANSWER
+    while start.len() < MAX_REPLY_BYTES
         && let Some(bytes) = reply
             .chunk()
             .await

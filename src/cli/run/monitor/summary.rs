@@ -16,12 +16,12 @@ const MAX_VARIABLE_LENGTH: usize = 4096;
 
 /// Keeps the last line of the JSON output, which is the summary.
 #[derive(Clone, Default)]
-pub(super) struct Summary(Arc<Mutex<Vec<u8>>>);
+pub(super) struct CapturedJsonSummary(Arc<Mutex<Vec<u8>>>);
 
 /// A writer that keeps the last write. Every write is a whole line.
-struct LastLine(Summary);
+struct LastLineWriter(CapturedJsonSummary);
 
-impl Write for LastLine {
+impl Write for LastLineWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         *self.0.0.lock() = bytes.to_vec();
         Ok(bytes.len())
@@ -32,15 +32,19 @@ impl Write for LastLine {
     }
 }
 
-impl Summary {
+impl CapturedJsonSummary {
     /// A JSON listener that writes its last line into this summary.
     pub fn listener(&self) -> JsonLines {
-        let writer = Arc::new(Mutex::new(LastLine(self.clone())));
+        let writer = Arc::new(Mutex::new(LastLineWriter(self.clone())));
         JsonLines::new(Out::new(writer, Paint::OFF), Clock::system())
     }
 
     /// The summary as one line of JSON, and as variables. `names` are the collections of a run without a job.
-    pub fn take(self, code: ExitCode, names: &str) -> (String, Vec<(&'static str, String)>) {
+    pub fn into_json_and_hook_variables(
+        self,
+        code: ExitCode,
+        names: &str,
+    ) -> (String, Vec<(&'static str, String)>) {
         let line = self.0.lock();
         let mut summary: Value = serde_json::from_slice(&line).unwrap_or_default();
         // A result that could not be printed has changed the code.
@@ -104,10 +108,10 @@ mod tests {
 
     #[test]
     fn a_failure_before_the_job_has_its_error_and_the_exit_code_of_the_process() {
-        let summary = Summary::default();
+        let summary = CapturedJsonSummary::default();
         let error = Error::new(Kind::Exhausted, "cannot reach\nWeaviate");
         summary.listener().end(&Ending::of(&error)).unwrap();
-        let (text, variables) = summary.take(ExitCode(1), "Article");
+        let (text, variables) = summary.into_json_and_hook_variables(ExitCode(1), "Article");
         let value: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(
             (&value["type"], &value["exit_code"]),

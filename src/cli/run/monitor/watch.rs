@@ -8,10 +8,10 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::super::{Done, Run};
+use super::super::{CommandContext, CommandOutcome};
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::job_commands::JobsWatchArgs;
-use crate::cli::listeners::{RunState, load_of, progress_of, status};
+use crate::cli::listeners::{RunState, build_status_body, load_of, progress_of};
 use crate::cli::render::clean;
 use crate::cli::report::account;
 use crate::commands;
@@ -31,7 +31,7 @@ const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a scheduler may take to start the next task of a partitioned job.
 const NEXT_TASK_TIMEOUT: Duration = Duration::from_mins(1);
 /// The minimum time between two lines in a pipe.
-const LINE_EVERY: Duration = Duration::from_secs(10);
+const PIPED_LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The members of the progress that are shown.
 #[derive(Deserialize)]
@@ -51,17 +51,17 @@ struct Progress {
 /// Follows a job to its end. The result is a success, whatever the result of the job. `members` describes a job as
 /// `jobs ls --json` does.
 pub(in crate::cli::run) async fn watch(
-    run: &Run,
+    run: &CommandContext,
     args: &JobsWatchArgs,
     members: fn(&Listed) -> Value,
-) -> Result<Done> {
-    let jobs = run.jobs()?;
-    reload_job_shares(&jobs, None)?;
+) -> Result<CommandOutcome> {
+    let jobs = run.read_only_state_dir()?;
+    reload_partition_progress(&jobs, None)?;
     let id = match args.id.as_ref().or(args.run_id.as_ref()) {
         Some(id) => commands::find_job(&jobs, id)?,
         None => only_running(&jobs)?,
     };
-    let mut view = View::new(run);
+    let mut view = JobProgressView::new(run);
     let mut holder: Option<Holder> = None;
     let mut is_seen_ended = false;
     let ended = loop {
@@ -81,14 +81,14 @@ pub(in crate::cli::run) async fn watch(
             .checkpoint()
             .map_or(POLL_INTERVAL, |_| CHECKPOINT_POLL_INTERVAL);
         tokio::time::sleep(every).await;
-        reload_job_shares(&jobs, Some(&id))?;
+        reload_partition_progress(&jobs, Some(&id))?;
     };
     view.end(&ended, holder.as_ref(), members(&ended))?;
-    Ok(Done::default())
+    Ok(CommandOutcome::default())
 }
 
 /// Reads the shares of the jobs in a checkpoint again, or one job with its shares.
-fn reload_job_shares(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
+fn reload_partition_progress(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
     let Some(checkpoint) = jobs.checkpoint() else {
         return Ok(());
     };
@@ -128,8 +128,8 @@ fn only_running(jobs: &StateDir) -> Result<JobId> {
 }
 
 /// How the job is shown: lines that are drawn again, or lines in a pipe, or JSON.
-struct View<'a> {
-    run: &'a Run,
+struct JobProgressView<'a> {
+    run: &'a CommandContext,
     bar: Option<ProgressBar>,
     state: RunState,
     began: Instant,
@@ -138,15 +138,15 @@ struct View<'a> {
     last: Vec<u8>,
 }
 
-impl<'a> View<'a> {
-    fn new(run: &'a Run) -> Self {
+impl<'a> JobProgressView<'a> {
+    fn new(run: &'a CommandContext) -> Self {
         let is_drawn = std::io::stdout().is_terminal() && !run.line.output.json;
         let bar = is_drawn.then(|| {
             let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stdout());
             let style = ProgressStyle::with_template("{msg}");
             bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
         });
-        View {
+        JobProgressView {
             run,
             bar,
             state: RunState::default(),
@@ -173,8 +173,11 @@ impl<'a> View<'a> {
         }
         let lines = self.lines(history);
         match &self.bar {
-            Some(bar) => bar.set_message(self.run.screen.fitted(&lines.join("\n"))),
-            None if self.printed.is_none_or(|time| time.elapsed() >= LINE_EVERY) => {
+            Some(bar) => bar.set_message(self.run.screen.wrap_to_stdout_width(&lines.join("\n"))),
+            None if self
+                .printed
+                .is_none_or(|time| time.elapsed() >= PIPED_LINE_INTERVAL) =>
+            {
                 self.printed = Some(Instant::now());
                 self.run.screen.table(&format!(
                     "{}  at {:.0}",
@@ -195,7 +198,7 @@ impl<'a> View<'a> {
         let members: Map<String, Value> = serde_json::from_slice(&bytes).unwrap_or_default();
         self.last = bytes;
         let is_common = |name: &str| ["schema", "type", "time"].contains(&name);
-        let mut all = json!(status(&self.state, self.began.elapsed()));
+        let mut all = json!(build_status_body(&self.state, self.began.elapsed()));
         all["job"] = json!(self.state.job.as_ref().map(JobId::as_str));
         for (name, value) in members.into_iter().filter(|(name, _)| !is_common(name)) {
             all[name] = value;
@@ -252,14 +255,14 @@ impl<'a> View<'a> {
     fn follow_stage(&mut self, attempt: &AttemptRecord) {
         let now = self.began.elapsed();
         self.state
-            .set_waiting(attempt.current_outage().is_some(), now);
+            .set_waiting_for_server(attempt.current_outage().is_some(), now);
         let doing = attempt.latest_stage().filter(|it| *it != MOVING);
         if doing != self.state.doing.as_ref() {
             self.state
-                .notice(doing.map_or(Notice::Moving, |it| Notice::Activity(it)), now);
+                .apply_notice(doing.map_or(Notice::Moving, |it| Notice::Activity(it)), now);
         }
         if let Some((done, total)) = attempt.counted {
-            self.state.notice(Notice::Counted(done, total), now);
+            self.state.apply_notice(Notice::Counted(done, total), now);
         }
     }
 
@@ -269,17 +272,17 @@ impl<'a> View<'a> {
         let attempt = history.runs.last();
         let progress = match attempt.and_then(|it| Some((it, it.stages.last()?.0))) {
             // The stage may have begun before this command.
-            Some((attempt, began)) if state.is_uncounted() => {
+            Some((attempt, began)) if state.is_in_stage_without_counts() => {
                 format!("for {}", account::duration_text(attempt.last - began))
             }
             _ => progress_of(state, self.began.elapsed()),
         };
         let mut lines = vec![
-            format!("{}:  {progress}", state.step()),
+            format!("{}:  {progress}", state.current_step_label()),
             format!(
                 "{}  {}",
                 load_of(state),
-                account::remarks(history, state.kind).join("  ")
+                account::summary_line_remarks(history, state.kind).join("  ")
             )
             .trim()
             .to_owned(),
@@ -287,7 +290,7 @@ impl<'a> View<'a> {
         lines.extend(
             attempt
                 .and_then(AttemptRecord::current_outage)
-                .map(|it| format!("outage since {}", account::time(it.time_of_day()))),
+                .map(|it| format!("outage since {}", account::timestamp_text(it.time_of_day()))),
         );
         lines.extend(
             history
@@ -304,7 +307,7 @@ impl<'a> View<'a> {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
-        let history = self.run.jobs()?.read_history(&ended.id);
+        let history = self.run.read_only_state_dir()?.read_history(&ended.id);
         let found = ended
             .state
             .as_ref()
@@ -319,7 +322,7 @@ impl<'a> View<'a> {
                 holder.map_or_else(|| "the process".to_owned(), ToString::to_string),
                 printed::jobs_resume(&ended.id)
             ),
-            Ok((state, Some(ending))) => result(state, ending, &history),
+            Ok((state, Some(ending))) => describe_job_result(state, ending, &history),
         };
         let screen = &self.run.screen;
         screen.data_of(
@@ -330,7 +333,7 @@ impl<'a> View<'a> {
     }
 }
 
-fn result(state: &State, ending: &AttemptEnd, history: &History) -> String {
+fn describe_job_result(state: &State, ending: &AttemptEnd, history: &History) -> String {
     let code = ExitCode(ending.exit_code);
     let what = format!(
         "{} of `{}`",
@@ -339,7 +342,7 @@ fn result(state: &State, ending: &AttemptEnd, history: &History) -> String {
     );
     let done = [
         vec![counted(state.tally.accepted + history.unchanged, "object")],
-        account::remarks(history, Some(state.spec.identity.kind)),
+        account::summary_line_remarks(history, Some(state.spec.identity.kind)),
     ]
     .concat()
     .join(", ");

@@ -8,7 +8,7 @@ use std::iter::Peekable;
 use serde::{Deserialize, Serialize};
 
 use super::DifferentialCounts;
-use crate::archive::{Entries, IndexWriter, Indexed};
+use crate::archive::{IndexWriter, ObjectIndexEntry, SortedIndexEntries};
 use crate::commands::live::progress::ListedObjects;
 use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
@@ -34,13 +34,13 @@ pub(super) struct DifferentialLists<'a> {
 }
 
 impl DifferentialLists<'_> {
-    pub fn add_unchanged_base_entry(&mut self, old: Indexed) -> Result<()> {
+    pub fn add_unchanged_base_entry(&mut self, old: ObjectIndexEntry) -> Result<()> {
         self.survey.unchanged += 1;
         self.unchanged.add(old)
     }
 
     /// Lists an entry of the base as outdated, and keeps its key for the record of the current step.
-    pub fn add_outdated_base_entry(&mut self, old: Indexed) -> Result<()> {
+    pub fn add_outdated_base_entry(&mut self, old: ObjectIndexEntry) -> Result<()> {
         self.step.outdated.push(old.key.clone());
         self.outdated.add(old)
     }
@@ -50,7 +50,7 @@ impl DifferentialLists<'_> {
         let hash = [0; 32];
         self.survey.wanted += 1;
         self.step.wanted.push(key.clone());
-        self.wanted.add(Indexed { key, updated, hash })
+        self.wanted.add(ObjectIndexEntry { key, updated, hash })
     }
 
     /// Rebuilds the lists of unchanged, outdated and wanted objects as far as earlier attempts have come, from their
@@ -59,8 +59,8 @@ impl DifferentialLists<'_> {
     pub fn refill_from_earlier_steps(
         &mut self,
         progress: &StageProgress,
-        base: Entries,
-        mut on_unchanged: impl FnMut(&Indexed),
+        base: SortedIndexEntries,
+        mut on_unchanged: impl FnMut(&ObjectIndexEntry),
     ) -> Result<(KeyWalk, BaseComparisonStep)> {
         let mut base = base.peekable();
         let mut sums = BaseComparisonStep::default();
@@ -97,9 +97,9 @@ impl DifferentialLists<'_> {
     /// Adds the next entries of the base as unchanged, for as long as `holds` is true for their keys.
     fn add_unchanged_entries_while(
         &mut self,
-        base: &mut Peekable<Entries>,
+        base: &mut Peekable<SortedIndexEntries>,
         holds: impl Fn(&Key) -> bool,
-        on_unchanged: &mut impl FnMut(&Indexed),
+        on_unchanged: &mut impl FnMut(&ObjectIndexEntry),
     ) -> Result<()> {
         while let Some(old) = base.next_if(|entry| entry.as_ref().map_or(true, |it| holds(&it.key)))
         {

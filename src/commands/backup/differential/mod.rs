@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::{Base, Indexed, List};
+use crate::archive::{Base, DifferentialListKind, ObjectIndexEntry};
 use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::versions::{LiveVersion, hash_objects};
@@ -53,16 +53,16 @@ pub(super) type BaseComparison = Result<DifferentialCounts, String>;
 
 /// Whether and how an object of the collection has changed since the base of a differential was written.
 enum ChangeSinceBase {
-    Unchanged(Indexed),
+    Unchanged(ObjectIndexEntry),
     /// The object has the same update time as in the base, but may have been written again within that millisecond.
-    Doubtful(Indexed),
-    Changed(Indexed),
+    Doubtful(ObjectIndexEntry),
+    Changed(ObjectIndexEntry),
     New(Key),
-    Missing(Indexed),
+    Missing(ObjectIndexEntry),
 }
 
 impl ChangeSinceBase {
-    fn classify(key: Key, pair: Pair<Indexed, LiveVersion>, read_after: i64) -> Self {
+    fn classify(key: Key, pair: Pair<ObjectIndexEntry, LiveVersion>, read_after: i64) -> Self {
         match pair {
             Pair::First(old) => ChangeSinceBase::Missing(old),
             Pair::Second(_) => ChangeSinceBase::New(key),
@@ -165,14 +165,14 @@ impl Backup<'_> {
             || !index.omits_stamps && StrayStamps::can_occur(&definition);
         let workspace = archive_workspace_of_job(&self.folder);
         let mut lists = DifferentialLists {
-            unchanged: workspace.writer(List::Unchanged)?,
-            outdated: workspace.writer(List::Outdated)?,
-            wanted: workspace.writer(List::Wanted)?,
+            unchanged: workspace.writer(DifferentialListKind::Unchanged)?,
+            outdated: workspace.writer(DifferentialListKind::Outdated)?,
+            wanted: workspace.writer(DifferentialListKind::Wanted)?,
             survey: DifferentialCounts::default(),
             step: BaseComparisonStep::default(),
         };
         let mut sample = Sample::default();
-        let mut offer = |old: &Indexed| {
+        let mut offer = |old: &ObjectIndexEntry| {
             if !by_content && self.is_tenant_independently_active(&old.key) {
                 sample.maybe_add_at_random(old);
             }
@@ -227,9 +227,9 @@ impl Backup<'_> {
                 "objects have changed without a new update time".to_owned()
             ));
         }
-        workspace.keep(List::Unchanged, lists.unchanged)?;
-        workspace.keep(List::Outdated, lists.outdated)?;
-        workspace.keep(List::Wanted, lists.wanted)?;
+        workspace.finish_and_save_list(DifferentialListKind::Unchanged, lists.unchanged)?;
+        workspace.finish_and_save_list(DifferentialListKind::Outdated, lists.outdated)?;
+        workspace.finish_and_save_list(DifferentialListKind::Wanted, lists.wanted)?;
         let mut counts = sums.listed.counts;
         counts.retain(|tenant, _| !self.seen.to_activate.contains(tenant));
         Ok(Ok(DifferentialCounts {
@@ -267,12 +267,12 @@ impl Backup<'_> {
         &self,
         mut keys: Vec<Key>,
         shape: &Arc<Shape>,
-    ) -> Result<HashMap<Key, Indexed>> {
+    ) -> Result<HashMap<Key, ObjectIndexEntry>> {
         keys.retain(|key| self.is_tenant_independently_active(key));
-        let mut now: HashMap<Key, Indexed> = HashMap::new();
+        let mut now: HashMap<Key, ObjectIndexEntry> = HashMap::new();
         let source = self.selected_objects_source(Vec::new(), self.seen.fields);
         let most = self.seen.live.rate.max_objects_per_request().min(100);
-        for keys in keys.chunks(source.ids_at_once().min(most)) {
+        for keys in keys.chunks(source.ids_per_request().min(most)) {
             let page = match self
                 .seen
                 .live

@@ -1,6 +1,6 @@
 //! The objects pass of a differential: reads the objects of a list by their ids.
 
-use crate::archive::{Index, List};
+use crate::archive::{DifferentialListKind, Index};
 use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::tenants::activation::{ActivatingSource, CollectionBackedSource};
@@ -22,7 +22,8 @@ impl Backup<'_> {
     pub(in crate::commands::backup) fn changed_objects_source(
         &self,
     ) -> Result<ActivatingSource<WantedObjects>> {
-        let list = archive_workspace_of_job(&self.folder).list(List::Wanted)?;
+        let list =
+            archive_workspace_of_job(&self.folder).load_list(DifferentialListKind::Wanted)?;
         let mut tenants: Vec<Tenant> = Vec::new();
         for entry in list.after(None) {
             let tenant = entry?.key.tenant;
@@ -93,7 +94,7 @@ impl Source for WantedObjects {
             return Ok(None);
         };
         let is_ahead = |end: &&Key| *end > read && until.as_ref().is_none_or(|it| *end <= it);
-        let ends: Vec<&Key> = self.list.ends().filter(is_ahead).collect();
+        let ends: Vec<&Key> = self.list.last_key_of_each_file().filter(is_ahead).collect();
         Ok((ends.len() >= 2).then(|| Cursor::After(ends[(ends.len() - 1) / 2].clone())))
     }
 

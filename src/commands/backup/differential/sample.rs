@@ -3,7 +3,7 @@
 //! A classification, and a named vector that is dropped and added again, change objects and leave their update times as
 //! they were.
 
-use crate::archive::Indexed;
+use crate::archive::ObjectIndexEntry;
 
 /// The number of objects in the sample. It is enough to find a change of 2 % of the objects in 99 of 100 backups.
 const SIZE: usize = 256;
@@ -11,13 +11,13 @@ const SIZE: usize = 256;
 /// A random sample of at most [`SIZE`] objects, which shows whether contents have changed without a new update time.
 #[derive(Default)]
 pub(super) struct Sample {
-    chosen: Vec<Indexed>,
+    chosen: Vec<ObjectIndexEntry>,
     offered: usize,
 }
 
 impl Sample {
     /// Considers `object` for the sample. Every offered object has the same chance to be in it at the end.
-    pub fn maybe_add_at_random(&mut self, object: &Indexed) {
+    pub fn maybe_add_at_random(&mut self, object: &ObjectIndexEntry) {
         self.offered += 1;
         if self.chosen.len() < SIZE {
             self.chosen.push(object.clone());
@@ -26,7 +26,7 @@ impl Sample {
         }
     }
 
-    pub fn into_sorted(mut self) -> Vec<Indexed> {
+    pub fn into_sorted(mut self) -> Vec<ObjectIndexEntry> {
         self.chosen.sort_by(|one, two| one.key.cmp(&two.key));
         self.chosen
     }

@@ -49,7 +49,12 @@ impl LeaseRequest<'_> {
         let storage = &**self.storage;
         // An archive with a report, or in the catalogue, was finished once. Leaving those out saves a request for each.
         let is_there = |report: &String| hidden.binary_search(report).is_ok();
-        names.retain(|name| !Staging::of(storage, name).reports().iter().any(is_there));
+        names.retain(|name| {
+            !Staging::of(storage, name)
+                .report_file_keys()
+                .iter()
+                .any(is_there)
+        });
         if !names.is_empty() {
             let finished =
                 BTreeSet::from_iter(catalog::cached(storage)?.into_iter().map(|it| it.file));

@@ -15,7 +15,7 @@ use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::format::Conversion;
+use crate::format::ObjectConversion;
 use crate::journal::StageProgress;
 use crate::model::{CollectionName, Key, Renames, Times};
 use crate::pipe::TenantMove;
@@ -38,7 +38,7 @@ pub(crate) struct CopiedPart<'a> {
     pub renames: Renames,
     /// The names of the tenant in the source and in the target, if one tenant was copied into a tenant of another name.
     pub moved: Option<TenantMove>,
-    pub conversion: Option<Arc<Conversion>>,
+    pub conversion: Option<Arc<ObjectConversion>>,
     /// The keys of the objects that the target server has rejected during the copy.
     pub rejected: BTreeSet<Key>,
     /// True if the copy has merged into an existing collection, so that the target may hold objects that the source

@@ -56,7 +56,9 @@ fn setting_differences(
     let theirs = &two.definition;
     let mut in_newer = |older: &Definition, newer: &Definition| {
         let mut differences = definition_holds(older, newer)?;
-        notes.extend(SettingDifference::take_dropped_tuning(&mut differences));
+        notes.extend(SettingDifference::take_dropped_tuning_as_warning(
+            &mut differences,
+        ));
         Ok::<_, Error>(differences)
     };
     let mut differences = match (

@@ -11,7 +11,7 @@ use super::merge::{Merge, Progress, Side};
 use super::reading::{ReadRange, ReadTask, Stop};
 use super::report::{Comparison, EndTally};
 use super::steps::{StepRecorder, load_step_recorders};
-use crate::archive::{Assurance, Selection};
+use crate::archive::{ReplicaReadGuarantee, Selection};
 use crate::commands::live::progress::ListedObjects;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -82,7 +82,7 @@ impl Ends {
                         rounds.iter().try_for_each(|it| it.progress.start_over())?;
                         continue 'again;
                     }
-                    ControlFlow::Break(None | Some(Assurance::Proven)) => {}
+                    ControlFlow::Break(None | Some(ReplicaReadGuarantee::Proven)) => {}
                     ControlFlow::Break(Some(assurance)) => unproven.push((*end, assurance)),
                 }
             }
@@ -237,9 +237,9 @@ impl Ends {
         if reaches.is_empty() {
             return Ok(Vec::new());
         }
-        let mut shape = Shape::stored(&end.definition, names.clone())?;
+        let mut shape = Shape::as_stored_by_server(&end.definition, names.clone())?;
         for other in [&self.one, &self.two] {
-            shape = shape.aligned_with(&*Shape::of(&other.definition)?);
+            shape = shape.with_numeric_types_aligned(&*Shape::of(&other.definition)?);
         }
         let ranges = Vec::from_iter(reaches.iter().map(|it| it.range.clone()));
         let feeds = end.open_sorted_feeds(

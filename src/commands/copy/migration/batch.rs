@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::job::Cursor;
 use crate::model::Key;
 use crate::pipe::{Nothing, Page, Reject};
-use crate::weaviate::{CollectionEraser, CollectionSink, Effect, ReferenceSink};
+use crate::weaviate::{CollectionEraser, CollectionSink, ObjectChangeKind, ReferenceSink};
 
 /// Copies and deletes given objects in the target outside of the engine's passes, using the current schemas of source
 /// and target.
@@ -133,12 +133,13 @@ impl Copier {
         if !page.keys.is_empty() {
             let client = target.client.clone();
             let name = target.name.clone();
-            let eraser = CollectionEraser::new(client, name, target.guard.clone()).thorough();
+            let eraser = CollectionEraser::new(client, name, target.guard.clone())
+                .with_single_delete_fallback();
             let stuck = write_page_with_retries(&self.comparison.policy, &eraser, &page).await?;
             page.keys
                 .retain(|key| stuck.iter().all(|it| it.key != *key));
             target
-                .ensure_replicas_agree(page.keys.clone(), Effect::Deleted)
+                .ensure_replicas_agree(page.keys.clone(), ObjectChangeKind::Deleted)
                 .await?;
         }
         Ok(page.keys)

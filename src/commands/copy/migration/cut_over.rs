@@ -10,7 +10,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::archive::Assurance;
+use crate::archive::ReplicaReadGuarantee;
 use crate::commands::copy::BlockWrites;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
@@ -368,7 +368,7 @@ async fn check_and_prepare_targets(
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
             .source_assurance_recorder()
-            .record_and_warn_if_unproven(is_replicated.then_some(Assurance::Proven))?;
+            .record_and_warn_if_unproven(is_replicated.then_some(ReplicaReadGuarantee::Proven))?;
         switches |= member.alias_to_switch()?.is_some();
     }
     if switches {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use crate::archive::Assurance;
+use crate::archive::ReplicaReadGuarantee;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
 use crate::commands::copy::sync::foreign_changes::CheckedStandbyKeys;
@@ -33,7 +33,7 @@ pub(super) struct Scan {
     pub tenants: BTreeSet<Tenant>,
     pub counts: Counts,
     /// The weakest assurance, among all reads of the source, that the read has missed no object of any replica.
-    pub assurance: Option<Assurance>,
+    pub assurance: Option<ReplicaReadGuarantee>,
     /// The interval of the sample: the contents of one in this many unchanged objects are compared.
     stride: u64,
 }
@@ -188,7 +188,7 @@ impl Standby<'_> {
                     &mut counts,
                 ))
                 .await?;
-                if matches!(scan.assurance, None | Some(Assurance::Proven)) {
+                if matches!(scan.assurance, None | Some(ReplicaReadGuarantee::Proven)) {
                     scan.assurance = assurance;
                 }
                 scan.counts = counts;

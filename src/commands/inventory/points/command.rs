@@ -36,7 +36,7 @@ pub(in crate::commands) fn restore_command_for_archive(
     path: &Path,
 ) -> PrintedCommand {
     if !archive.is_ours()
-        || left_out_tenant_names(archive).is_empty() && archive.holder_names().is_empty()
+        || left_out_tenant_names(archive).is_empty() && archive.older_archive_names().is_empty()
     {
         return PrintedCommand::of(Verb::Restore, path.display());
     }

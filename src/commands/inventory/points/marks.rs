@@ -139,10 +139,13 @@ pub(in crate::commands) fn has_unfinished_archive(
     }
     for (name, _) in storage.list_starting(&start)? {
         let staging = Staging::of(storage, &name);
-        let has_report = staging.reports().iter().any(|it| hidden.contains_key(it));
+        let has_report = staging
+            .report_file_keys()
+            .iter()
+            .any(|it| hidden.contains_key(it));
         if is_own(&name)
             && !has_report
-            && (staging.is_unfinished()? || staging.is_being_appended()?)
+            && (staging.is_unfinished()? || staging.is_unfinished_append_only_backup()?)
         {
             return Ok(true);
         }

@@ -171,7 +171,7 @@ impl DestinationContents {
             #[serde(default)]
             left_out: bool,
         }
-        let [key, _] = Staging::of(&*self.storage, file).reports();
+        let [key, _] = Staging::of(&*self.storage, file).report_file_keys();
         let bytes = read_bytes(&*self.storage, &key, LONGEST_REPORT)?;
         let report = bytes.and_then(|it| serde_json::from_slice::<Report>(&it).ok());
         Ok(report.map(|report| {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::missing_holders::LostArchive;
 use super::record::{Gap, GapCause, TenantSources, UsedHolder};
-use crate::archive::{Archive, HeldTenants};
+use crate::archive::{Archive, TenantsSuppliedByArchive};
 use crate::catalog::{
     ArchiveRef, CatalogArchive, Condition, LastCopy, Outdated, PointRecord, TenantHash,
     TenantSearch,
@@ -52,7 +52,7 @@ pub(in crate::commands) struct HolderSearch<'a> {
 /// Whether an earlier archive can serve as the holder of the tenants that it has read. The texts name the archive.
 enum Candidate {
     /// The archive can be used. The value is what a restore reads from it, or `None` if it was not opened.
-    Usable(Option<HeldTenants>),
+    Usable(Option<TenantsSuppliedByArchive>),
     /// The archive's copy of the tenants is damaged or incomplete, so the search continues with an older archive.
     Damaged(String),
     /// The archive cannot be used now, but its copy of the tenants may be intact, so no older archive may take its
@@ -64,7 +64,7 @@ enum Candidate {
 struct SearchFindings<'a> {
     wanted: &'a BTreeMap<TenantHash, String>,
     sources: TenantSources,
-    parts: Vec<HeldTenants>,
+    parts: Vec<TenantsSuppliedByArchive>,
     /// For each tenant with a usable holder, the index of that holder in the holdings.
     holder_of: BTreeMap<TenantHash, usize>,
     /// For each tenant, the reason why the newest archive that has or may have the tenant is not used.
@@ -83,7 +83,7 @@ impl HolderSearch<'_> {
     pub fn find_holders(
         &self,
         wanted: &BTreeMap<TenantHash, String>,
-    ) -> Result<(TenantSources, Vec<HeldTenants>)> {
+    ) -> Result<(TenantSources, Vec<TenantsSuppliedByArchive>)> {
         let mut found = SearchFindings::new(wanted, self.newest.hash());
         let mut unseen = Vec::new();
         match restore_point_record(self.newest) {
@@ -222,7 +222,11 @@ impl HolderSearch<'_> {
     fn is_holder_compatible(&self, holding: &CatalogArchive) -> bool {
         let outline = self.stock.listing.outlines.get(&holding.entry.file);
         let theirs = outline.and_then(|it| it.features.encryption.as_ref());
-        let ours = self.newest.outline().features.encryption;
+        let ours = self
+            .newest
+            .summary_readable_without_key()
+            .features
+            .encryption;
         let shape = holding.summary.as_ref().map(|it| &it.backup.schema);
         theirs.map(|it| &it.recipients) == ours.as_ref().map(|it| &it.recipients)
             && shape.is_some_and(|it| it.fits(self.newest.last_definition()))
@@ -291,9 +295,9 @@ impl HolderSearch<'_> {
             return Ok(Candidate::Usable(None));
         }
         let tenants = tenants.iter().map(|it| Tenant::named(it));
-        let mut part = HeldTenants::of(&archive, tenants.collect());
+        let mut part = TenantsSuppliedByArchive::of(&archive, tenants.collect());
         if self.check == HolderCheck::Contents
-            && let Err(error) = part.check(&archive, || self.session.stop.check())
+            && let Err(error) = part.verify_checksums(&archive, || self.session.stop.check())
         {
             if error.kind() == Kind::Difference {
                 self.mark_holder_damaged(&archive);
@@ -391,7 +395,7 @@ impl<'a> SearchFindings<'a> {
         mut self,
         stock: &DestinationContents,
         unseen: &[LostArchive],
-    ) -> (TenantSources, Vec<HeldTenants>) {
+    ) -> (TenantSources, Vec<TenantsSuppliedByArchive>) {
         let mut gaps: BTreeMap<GapCause, BTreeSet<&String>> = BTreeMap::new();
         for (tenant, name) in self.wanted {
             let holder = self.holder_of.get(tenant);

@@ -142,7 +142,7 @@ fn remove_old_revisions(
     storage: &dyn Storage,
 ) -> Result<()> {
     let old = old_revisions(&request.from, &session.context().policy)?;
-    let names = old.names()?;
+    let names = old.names_with_revisions()?;
     let names: Vec<&String> = names.iter().collect();
     let remove = |name: &String| session.stop.check().and_then(|()| old.remove(name));
     let mut removed = map_on_threads(storage, &names, remove).into_iter();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{MAX_RUN, Version};
 use crate::error::{IoContext, Result};
-use crate::format::PackedKeys;
+use crate::format::KeySequenceCodec;
 use crate::model::Key;
 
 /// The size, in bytes, of the length and the checksum before each sorted run in the file.
@@ -89,7 +89,7 @@ fn read_entries(file: &File, offset: u64, end: u64) -> Option<Vec<(Key, Version)
 
 pub(super) fn encode_versions(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
     let mut body = Vec::with_capacity(entries.len() * 25);
-    let mut keys = PackedKeys::new();
+    let mut keys = KeySequenceCodec::new();
     for (key, version) in entries {
         keys.write(key, &mut body)?;
         body.extend(version.to_stored_number().to_le_bytes());
@@ -102,7 +102,7 @@ pub(super) fn encode_versions(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
 
 pub(super) fn decode_versions(mut body: &[u8]) -> Option<Vec<(Key, Version)>> {
     let mut entries = Vec::with_capacity(body.len() / 25);
-    let mut keys = PackedKeys::new();
+    let mut keys = KeySequenceCodec::new();
     while !body.is_empty() {
         let (key, rest) = keys.read(body)?;
         let (version, rest) = rest.split_first_chunk()?;

@@ -16,7 +16,7 @@ const DEGRADED: Note<String> = Note::named("degraded");
 /// Warns about the missing replicas that the client has noticed, and about collections whose replicas are slow to
 /// compare. Each warning is given only once.
 pub(crate) fn warn_of_replica_problems(session: &Session, client: &Client) {
-    for (name, why) in client.take_slow_comparisons() {
+    for (name, why) in client.take_slow_comparison_warnings() {
         session.warn(&format!(
             "{why}, comparing the replicas of `{name}` takes a request for each object, about \
              20 times as long as a plain read; to avoid that, pass the address of each node \

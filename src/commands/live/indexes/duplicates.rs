@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use crate::commands::live::indexes::IndexCheck;
 use crate::error::Result;
 use crate::model::Key;
-use crate::weaviate::{Client, Embedding, Hit, Index, Query};
+use crate::weaviate::{Client, Embedding, Hit, Index, IndexQuery};
 
 /// The number of objects with the same vector from which even a healthy HNSW graph may fail to lead to every object.
 pub(super) const HARMFUL_DUPLICATE_COUNT: usize = 32;
@@ -65,7 +65,7 @@ impl IndexCheck<'_> {
         if let Some(count) = known {
             return Ok(count);
         }
-        let wide = Query {
+        let wide = IndexQuery {
             with_distances: true,
             ..self.build_unfiltered_search_query(key, index, near)
         };

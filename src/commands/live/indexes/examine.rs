@@ -18,7 +18,7 @@ use crate::job::Bounds;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Suspicion};
 use crate::sync::erased;
-use crate::weaviate::{Client, CollectionSource, Embedding, Index, Points, VectorIndex};
+use crate::weaviate::{Client, CollectionSource, Embedding, Index, ObjectEmbeddings, VectorIndex};
 
 /// The size of a page when the index check reads a range of objects with their vectors.
 const READ_BUDGET: Budget = Budget::of(IDS_PER_SEARCH as u32, 4 << 20);
@@ -76,9 +76,9 @@ fn group_small_pages(pages: Vec<&[Key]>) -> Vec<Vec<&[Key]>> {
 /// The objects that have a finite vector or coordinates for this index, each with that value. Only such objects can be
 /// searched for.
 fn objects_with_searchable_values<'p>(
-    objects: &'p [Points],
+    objects: &'p [ObjectEmbeddings],
     index: &Index,
-) -> Vec<(&'p Points, &'p Embedding)> {
+) -> Vec<(&'p ObjectEmbeddings, &'p Embedding)> {
     let values = objects
         .iter()
         .filter_map(|it| Some((it, it.values.get(index)?)));
@@ -86,11 +86,11 @@ fn objects_with_searchable_values<'p>(
 }
 
 /// Builds a [`Miss`] in `index` for each of `objects` whose key is among `keys`, which must be sorted.
-fn build_misses_for_keys(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
+fn build_misses_for_keys(objects: &[ObjectEmbeddings], index: &Index, keys: &[Key]) -> Vec<Miss> {
     let missed = objects
         .iter()
         .filter(|it| keys.binary_search(&it.key).is_ok());
-    let miss = |it: &Points| Miss {
+    let miss = |it: &ObjectEmbeddings| Miss {
         key: it.key.clone(),
         index: index.clone(),
         is_cut_off: false,
@@ -233,7 +233,7 @@ impl IndexCheck<'_> {
     async fn find_misses_on_node(
         &self,
         node: &Client,
-        objects: &[Points],
+        objects: &[ObjectEmbeddings],
         expires: bool,
     ) -> Result<Vec<Miss>> {
         let mut lacked = Vec::new();
@@ -295,7 +295,7 @@ impl IndexCheck<'_> {
         &self,
         node: &Client,
         index: &Index,
-        objects: &[Points],
+        objects: &[ObjectEmbeddings],
         trusts_ids: bool,
     ) -> Result<Vec<Key>> {
         let values = objects_with_searchable_values(objects, index);
@@ -446,7 +446,7 @@ pub(super) struct StoredObjectReader<'a> {
 
 impl StoredObjectReader<'_> {
     /// Reads the next group of wanted objects, sorted by key; `None` once all have been read. A group may be empty.
-    pub async fn next(&mut self) -> Result<Option<Vec<Points>>> {
+    pub async fn next(&mut self) -> Result<Option<Vec<ObjectEmbeddings>>> {
         self.check.session.stop.check()?;
         if self.wanted.is_empty() {
             return Ok(None);
@@ -490,11 +490,11 @@ impl StoredObjectReader<'_> {
     }
 
     /// Returns the vectors and coordinates of the wanted objects in a page, and marks those objects as read.
-    fn take_wanted_vectors(&mut self, page: &Page) -> Result<Vec<Points>> {
+    fn take_wanted_vectors(&mut self, page: &Page) -> Result<Vec<ObjectEmbeddings>> {
         page.unreadable
             .iter()
             .for_each(|it| self.skip_unreadable_object(&it.key));
-        let mut objects = Points::of(&*page.objects, &self.check.indexes.geo)?;
+        let mut objects = ObjectEmbeddings::of(&*page.objects, &self.check.indexes.geo)?;
         objects.retain(|it| self.wanted.remove(&it.key));
         Ok(objects)
     }

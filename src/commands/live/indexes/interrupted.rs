@@ -16,7 +16,7 @@ use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage
 use crate::model::{CollectionName, Definition, Key};
 use crate::printed::{PrintedCommand, Verb};
 use crate::retry::Policy;
-use crate::weaviate::{Client, Collection, Doubts, Mender};
+use crate::weaviate::{Client, Collection, Doubts, Reindexer};
 
 /// The record of the writes to one collection whose outcome is unknown, and of the nudges that must be undone there.
 pub(crate) const DOUBTS: JobRecord<FilePerCollection, Doubts> = JobRecord {
@@ -37,19 +37,19 @@ pub(crate) fn read_recorded_doubts(folder: &JobFolder, collection: &str) -> Resu
     Ok(doubts.unwrap_or_default())
 }
 
-/// Creates the `Mender` that has objects of one collection indexed again, and that keeps its doubts in the job's
+/// Creates the `Reindexer` that has objects of one collection indexed again, and that keeps its doubts in the job's
 /// folder. An attempt must have only one for each collection.
-pub(crate) fn mender_with_recorded_doubts(
+pub(crate) fn reindexer_with_recorded_doubts(
     client: &Arc<Client>,
     folder: &Arc<JobFolder>,
     definition: &Definition,
-) -> Result<Arc<Mender>> {
+) -> Result<Arc<Reindexer>> {
     let folder = folder.clone();
     let name = definition.name()?;
     let doubts = read_recorded_doubts(&folder, name.as_str())?;
     let save =
         Box::new(move |bytes: &[u8]| DOUBTS.in_folder(&folder, name.as_str()).save_encoded(bytes));
-    Mender::new(client.clone(), definition, doubts, save).map(Arc::new)
+    Reindexer::new(client.clone(), definition, doubts, save).map(Arc::new)
 }
 
 /// The targets of a job in which an object may still have a nudged vector or coordinates, each with its recorded
@@ -62,7 +62,7 @@ fn targets_with_nudged_vectors(folder: &JobFolder) -> Result<Vec<(CollectionName
     }
     for name in identity.targets() {
         let doubts = read_recorded_doubts(folder, name)?;
-        if !doubts.nudged().is_empty() {
+        if !doubts.keys_with_altered_values().is_empty() {
             all.push((CollectionName::parse(name)?, doubts));
         }
     }
@@ -89,9 +89,9 @@ pub(crate) async fn undo_nudges(
         let Collection::Found(definition) = found.await? else {
             continue;
         };
-        let keys = doubts.nudged();
+        let keys = doubts.keys_with_altered_values();
         // The record of the doubts is not updated, because a request with a nudge may still arrive at the server.
-        let mender = Mender::new(client.clone(), &definition, doubts, Box::new(|_| Ok(())))?;
+        let reindexer = Reindexer::new(client.clone(), &definition, doubts, Box::new(|_| Ok(())))?;
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
         let policy = session.context().policy;
         let scope = TenantScope::new(&policy, folder, client, &name);
@@ -100,7 +100,7 @@ pub(crate) async fn undo_nudges(
             Box::pin(undo_nudges_in_tenant(
                 &scope,
                 &policy,
-                &mender,
+                &reindexer,
                 keys,
                 &mut counter,
             ))
@@ -115,15 +115,17 @@ pub(crate) async fn undo_nudges(
 async fn undo_nudges_in_tenant(
     scope: &TenantScope<'_>,
     policy: &Policy,
-    mender: &Mender,
+    reindexer: &Reindexer,
     keys: &[Key],
     counter: &mut ProgressCounter<'_>,
 ) -> Result<()> {
     let tenants = Vec::from_iter(keys[0].tenant.name().map(str::to_owned));
     let work = async {
-        for some in keys.chunks(Mender::AT_ONCE) {
+        for some in keys.chunks(Reindexer::OBJECTS_PER_CALL) {
             policy
-                .run("put vectors back", || mender.put_back(some))
+                .run("put vectors back", || {
+                    reindexer.restore_original_values(some)
+                })
                 .await?;
             counter.add_done(some.len());
         }

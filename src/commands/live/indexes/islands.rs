@@ -16,7 +16,7 @@ use crate::commands::live::indexes::{IndexCheck, Miss, keys_of_misses};
 use crate::commands::session::OperationFuture;
 use crate::error::Result;
 use crate::model::{Key, ObjectId};
-use crate::weaviate::{Embedding, Mender};
+use crate::weaviate::{Embedding, Reindexer};
 
 /// In a large graph that may have an island, one of this many objects is searched for by its own vector.
 const OBJECTS_PER_SAMPLE: usize = 100;
@@ -73,7 +73,7 @@ impl IndexCheck<'_> {
     /// misses that remain. Any object of the same tenants may be written.
     pub async fn repair_islands(
         &self,
-        mender: &Mender,
+        reindexer: &Reindexer,
         mut misses: Vec<Miss>,
         before_rewrite: BeforeRewrite<'_, '_>,
     ) -> Result<Vec<Miss>> {
@@ -88,7 +88,8 @@ impl IndexCheck<'_> {
                 break;
             }
             before_rewrite(keys.clone()).await?;
-            self.reindex_objects_without_checking(mender, &keys).await?;
+            self.reindex_objects_without_checking(reindexer, &keys)
+                .await?;
             let tenants = BTreeSet::from_iter(keys.iter().map(|it| it.tenant.clone()));
             self.wait_for_indexing_queue(&tenants).await?;
             let missed = keys_of_misses(&misses);

@@ -34,10 +34,10 @@ use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
+use crate::weaviate::{Client, Embedding, Index, Reindexer, VectorAndGeoIndexes};
 pub(crate) use confirmation::OtherWriters;
 pub(crate) use interrupted::{
-    DOUBTS, has_nudges_to_undo, mender_with_recorded_doubts, read_recorded_doubts, undo_nudges,
+    DOUBTS, has_nudges_to_undo, read_recorded_doubts, reindexer_with_recorded_doubts, undo_nudges,
     warn_of_unindexed_objects,
 };
 pub(crate) use islands::GraphDoubt;
@@ -203,7 +203,7 @@ impl CheckGaps {
 pub(crate) struct IndexCheck<'a> {
     session: &'a Session,
     pub live: CollectionHandle,
-    indexes: Indexes,
+    indexes: VectorAndGeoIndexes,
     /// The most results that a search may ask for. It is lowered when the server refuses a search as too large.
     limit: AtomicUsize,
     /// For each of the tenants that were examined last and each index, a vector to search it with (a probe).
@@ -246,7 +246,7 @@ impl<'a> IndexCheck<'a> {
         let mut live = CollectionHandle::new(session, &client, &definition.name()?, &definition);
         live.policy = live.policy.apart();
         Ok(IndexCheck {
-            indexes: Indexes::of(&definition)?,
+            indexes: VectorAndGeoIndexes::of(&definition)?,
             limit: AtomicUsize::new(MAX_RESULTS),
             reached: Mutex::default(),
             split: Mutex::default(),
@@ -401,7 +401,7 @@ impl<'a> IndexCheck<'a> {
     /// still miss. `is_first` is true unless an earlier round has mended the tenant.
     pub async fn reindex_until_found(
         &self,
-        mender: &Mender,
+        reindexer: &Reindexer,
         mut misses: Vec<Miss>,
         is_first: bool,
     ) -> Result<Vec<Miss>> {
@@ -411,7 +411,11 @@ impl<'a> IndexCheck<'a> {
                 left.extend(misses.extract_if(.., |it| !it.is_worth_rewriting_again()));
             }
             let keys = keys_of_misses(&misses);
-            if self.reindex_objects_without_checking(mender, &keys).await? == 0 {
+            if self
+                .reindex_objects_without_checking(reindexer, &keys)
+                .await?
+                == 0
+            {
                 break;
             }
             misses = self.search_again_after_indexing(&keys).await?;
@@ -426,11 +430,11 @@ impl<'a> IndexCheck<'a> {
     /// of objects for which that was possible.
     pub async fn reindex_objects_without_checking(
         &self,
-        mender: &Mender,
+        reindexer: &Reindexer,
         keys: &[Key],
     ) -> Result<usize> {
         let mut done = Vec::new();
-        let outcome = self.reindex_in_batches(mender, keys, &mut done).await;
+        let outcome = self.reindex_in_batches(reindexer, keys, &mut done).await;
         if let Some(rewritten) = self.rewritten.as_ref()
             && !done.is_empty()
         {
@@ -442,7 +446,7 @@ impl<'a> IndexCheck<'a> {
     /// Adds each object that the server has indexed again to `done`, also if a later batch fails.
     async fn reindex_in_batches(
         &self,
-        mender: &Mender,
+        reindexer: &Reindexer,
         keys: &[Key],
         done: &mut Vec<Key>,
     ) -> Result<()> {
@@ -455,10 +459,9 @@ impl<'a> IndexCheck<'a> {
         for some in keys.chunks(self.reindex_batch_size()) {
             self.session.stop.check()?;
             let _permit = self.wait_for_write_permit(some).await?;
-            let stuck = self
-                .live
-                .policy
-                .run("index objects again", || Box::pin(mender.mend(some)));
+            let stuck = self.live.policy.run("index objects again", || {
+                Box::pin(reindexer.reindex_objects(some))
+            });
             let stuck = stuck.await?;
             done.extend(some.iter().filter(|key| !stuck.contains(key)).cloned());
             counter.add_done(some.len());
@@ -468,14 +471,20 @@ impl<'a> IndexCheck<'a> {
 
     /// Has the server index again the objects with these keys, whose writes were interrupted. Afterwards those writes
     /// are no longer doubts (writes with an unknown outcome).
-    pub async fn repair_interrupted_writes(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
+    pub async fn repair_interrupted_writes(
+        &self,
+        reindexer: &Reindexer,
+        keys: &[Key],
+    ) -> Result<()> {
         let mut counter = self.start_progress_counter("repair interrupted writes", keys.len());
         for some in keys.chunks(self.reindex_batch_size()) {
             self.session.stop.check()?;
             let _permit = self.wait_for_write_permit(some).await?;
             self.live
                 .policy
-                .run("index objects again", || mender.resolve(some))
+                .run("index objects again", || {
+                    reindexer.repair_interrupted_writes(some)
+                })
                 .await?;
             counter.add_done(some.len());
         }
@@ -484,7 +493,7 @@ impl<'a> IndexCheck<'a> {
 
     /// The number of objects that are indexed again in one step, within the limit of `--rate`.
     fn reindex_batch_size(&self) -> usize {
-        Mender::AT_ONCE.min(self.live.rate.max_objects_per_request())
+        Reindexer::OBJECTS_PER_CALL.min(self.live.rate.max_objects_per_request())
     }
 
     /// Waits until `--rate` allows these objects to be written again, and returns the permit for the write.
@@ -505,7 +514,7 @@ impl<'a> IndexCheck<'a> {
 
     /// Waits until the indexes show the lasting effect of the writes, if objects were written since the last search.
     async fn wait_after_recent_writes(&self) -> Result<()> {
-        let time = self.indexes.settling_time(&self.live.client);
+        let time = self.indexes.stale_geo_results_duration(&self.live.client);
         if self.is_unsettled.swap(false, Ordering::Relaxed) && !time.is_zero() {
             self.sleep_unless_stopped(time).await?;
         }

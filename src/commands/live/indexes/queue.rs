@@ -56,7 +56,11 @@ impl IndexCheck<'_> {
         if let Some((answer, _)) = known {
             return Ok(answer);
         }
-        let answer = self.live.server_handle().rules_out_queues().await?;
+        let answer = self
+            .live
+            .server_handle()
+            .all_nodes_index_synchronously()
+            .await?;
         *self.no_queue.0.lock() = Some((answer, retries));
         Ok(answer)
     }
@@ -122,7 +126,13 @@ impl IndexCheck<'_> {
         }
         let shards = self.indexes.shards;
         let flush = |tenant| {
-            let flush = move || Box::pin(self.live.client.flush(&self.live.name, tenant, shards));
+            let flush = move || {
+                Box::pin(
+                    self.live
+                        .client
+                        .flush_index_logs(&self.live.name, tenant, shards),
+                )
+            };
             self.live.policy.run("flush the indexes", flush)
         };
         let is_refused = map_with_concurrency_limit(self.max_concurrent_tenants(), tenants, flush)
@@ -142,7 +152,10 @@ impl IndexCheck<'_> {
     /// True if a crash of the server can lose vectors that its indexing queue has added to an index, although their
     /// batch was flushed.
     pub async fn can_crash_lose_queued_vectors(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        if self.indexes.are_flushed_by_queue(&self.live.client) {
+        if self
+            .indexes
+            .are_durable_once_queue_empties(&self.live.client)
+        {
             return Ok(false);
         }
         let shards = self.fetch_shard_index_status(tenants).await?;

@@ -11,7 +11,7 @@ use crate::commands::live::indexes::duplicates::HARMFUL_DUPLICATE_COUNT;
 use crate::commands::live::indexes::{IDS_PER_SEARCH, IndexCheck};
 use crate::error::{Kind, Reaction, Result};
 use crate::model::{Key, ObjectId};
-use crate::weaviate::{Client, Embedding, Hit, Index, Query};
+use crate::weaviate::{Client, Embedding, Hit, Index, IndexQuery};
 
 /// The number of results that the first search for an object's own vector asks for. The object is almost always among
 /// them.
@@ -32,8 +32,8 @@ impl IndexCheck<'_> {
         key: &'q Key,
         index: &'q Index,
         near: &'q Embedding,
-    ) -> Query<'q> {
-        Query {
+    ) -> IndexQuery<'q> {
+        IndexQuery {
             collection: &self.live.name,
             tenant: &key.tenant,
             index,
@@ -62,7 +62,7 @@ impl IndexCheck<'_> {
                 keys.iter().flat_map(|key| key.id.spellings()).collect()
             };
             let limit = keys.len() as u32;
-            let query = Query {
+            let query = IndexQuery {
                 among: &among,
                 limit,
                 ..self.build_unfiltered_search_query(key, index, near)
@@ -94,14 +94,14 @@ impl IndexCheck<'_> {
         let is_vector = matches!(index, Index::Vector(_));
         let without_it =
             |hits: Option<Vec<Hit>>| hits.filter(|all| all.iter().all(|it| it.id != key.id));
-        let few = Query {
+        let few = IndexQuery {
             limit: FIRST_SEARCH_LIMIT,
             ..self.build_unfiltered_search_query(key, index, near)
         };
         if is_vector && without_it(self.send_search_to_node(node, few).await?).is_none() {
             return Ok(true);
         }
-        let many = Query {
+        let many = IndexQuery {
             limit: IDS_PER_SEARCH as u32,
             with_distances: is_vector,
             ..self.build_unfiltered_search_query(key, index, near)
@@ -115,7 +115,7 @@ impl IndexCheck<'_> {
             match self
                 .send_search_to_node(
                     node,
-                    Query {
+                    IndexQuery {
                         among,
                         limit: 1,
                         ..many
@@ -150,7 +150,7 @@ impl IndexCheck<'_> {
     pub(super) async fn send_search_to_node(
         &self,
         node: &Client,
-        query: Query<'_>,
+        query: IndexQuery<'_>,
     ) -> Result<Option<Vec<Hit>>> {
         let place = (node.address().to_owned(), query.index.clone());
         let mut tries = self.live.policy.tries("search");
@@ -164,7 +164,7 @@ impl IndexCheck<'_> {
             let error = match Box::pin(
                 self.live
                     .client
-                    .hits_at_node(node, Query { limit, ..query }),
+                    .search_index_at_node(node, IndexQuery { limit, ..query }),
             )
             .await
             {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::archive::Training;
+use crate::archive::QuantizerTrainingStates;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{IdentityGuard, read_first_witnesses};
 use crate::commands::live::indexes::queue::poll_interval;
@@ -25,7 +25,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::Event;
 use crate::journal::JobFolder;
 use crate::model::Tenant;
-use crate::weaviate::{Collection, Quantizers, ShardIndexes};
+use crate::weaviate::{Collection, ShardIndexes, TrainableQuantizers};
 
 /// How often the training of a vector compression is requested at most. A shard that has just been loaded ignores the
 /// request.
@@ -86,7 +86,7 @@ pub(crate) struct TrainingOutcome {
 pub(crate) struct CompressionTrainer {
     pub session: Session,
     pub live: CollectionHandle,
-    pub quantizers: Quantizers,
+    pub quantizers: TrainableQuantizers,
     pub folder: Arc<JobFolder>,
     pub guard: Arc<IdentityGuard>,
     pub inactive: Arc<InactiveTenants>,
@@ -97,7 +97,7 @@ impl CompressionTrainer {
     /// `source` says where the source has it trained. The job must not write to the collection meanwhile.
     pub async fn train_compression_where_due(
         &self,
-        source: &Training,
+        source: &QuantizerTrainingStates,
         only: Option<&BTreeSet<Tenant>>,
         filled: FillProgress<'_>,
     ) -> Result<TrainingOutcome> {
@@ -119,7 +119,7 @@ impl CompressionTrainer {
         let open = &self.fetch_active_tenants(only, None).await? - &trained;
         let open = open.iter().filter(|it| is_wanted(it));
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
-        let limit = self.quantizers.limit();
+        let limit = self.quantizers.objects_for_full_training();
         let mut due = BTreeSet::new();
         for (tenant, objects) in self
             .count_objects_per_tenant(open.cloned().collect())
@@ -147,7 +147,7 @@ impl CompressionTrainer {
                         grouped(limit)
                     )
                 }));
-            } else if objects < self.quantizers.least() {
+            } else if objects < self.quantizers.min_objects_for_training() {
                 outcome
                     .notes
                     .insert(self.untrained_compression_message(TOO_FEW_VECTORS));
@@ -186,8 +186,12 @@ impl CompressionTrainer {
         let names = only.map(|it| BTreeSet::from_iter(it.iter().map(Tenant::to_string)));
         let shown = shards.map(|all| BTreeSet::from_iter(all.iter().map(|it| it.name.clone())));
         let list = async || match (&names, &shown) {
-            (Some(names), _) => client.states_among(name, names).await,
-            (None, Some(shown)) => client.states_of_active(name, shown.clone()).await,
+            (Some(names), _) => client.fetch_selected_tenant_states(name, names).await,
+            (None, Some(shown)) => {
+                client
+                    .states_of_possibly_active_tenants(name, shown.clone())
+                    .await
+            }
             (None, None) => client.list_all_tenants(name).await,
         };
         let states = self.live.policy.run("list tenants", list).await?;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::sync::{RwLock, RwLockReadGuard};
 
-use crate::archive::Training;
+use crate::archive::QuantizerTrainingStates;
 use crate::commands::live::indexes::training::{
     CompressionTrainer, FillProgress, is_compression_training_due,
 };
@@ -21,7 +21,7 @@ use crate::sync::Mutex;
 
 /// A function that returns in which tenants the source's vector compression is trained, as far as that is known now. A
 /// copy learns this for an inactive tenant only when it reads the tenant.
-pub(crate) type SourceTraining = Box<dyn Fn() -> Result<Training> + Send + Sync>;
+pub(crate) type SourceTraining = Box<dyn Fn() -> Result<QuantizerTrainingStates> + Send + Sync>;
 
 /// A sink that passes batches on to another one, and trains the target's vector compression between them once that is
 /// due. It must be wrapped by the sink that activates tenants, not the other way round: a lane that waits to activate a
@@ -47,7 +47,7 @@ pub(crate) struct TrainingDuringWrites {
 /// training. The trainer counts the objects again before it trains.
 #[derive(Default)]
 struct WrittenObjects {
-    source: Training,
+    source: QuantizerTrainingStates,
     objects: BTreeMap<Tenant, u64>,
     /// The tenants that are due for training and wait for it.
     due: BTreeSet<Tenant>,
@@ -86,7 +86,7 @@ impl TrainingDuringWrites {
     /// training.
     fn add_written_object_counts(&self, written: Vec<(Tenant, u64)>) {
         let mut fill = self.fill.lock();
-        let limit = self.trainer.quantizers.limit();
+        let limit = self.trainer.quantizers.objects_for_full_training();
         for (tenant, more) in written {
             let objects = fill.objects.entry(tenant.clone()).or_default();
             *objects += more;
@@ -110,7 +110,7 @@ impl TrainingDuringWrites {
     /// writes to a tenant that was deactivated for the training.
     fn must_train_before_writing(&self) -> bool {
         let fill = self.fill.lock();
-        fill.is_unknown || fill.objects_due >= self.trainer.quantizers.limit()
+        fill.is_unknown || fill.objects_due >= self.trainer.quantizers.objects_for_full_training()
     }
 
     /// Trains the vector compression if that is due, and returns once a batch may be written. No training starts until

@@ -100,7 +100,7 @@ impl BlockLimit {
         let began = Instant::now();
         let has_time = || began.elapsed() < self.left();
         client
-            .set_shards_while(name, shards, true, &has_time)
+            .set_shard_statuses_while(name, shards, true, &has_time)
             .await?;
         *self.blocking_time.lock() += began.elapsed();
         Ok(())

@@ -22,7 +22,7 @@ use crate::printed;
 use crate::retry::Policy;
 use crate::sync::{Mutex, erased};
 use crate::weaviate::{
-    Client, Collection, Quantizers, ShardState, ShardStatus, TenantStatus, automation,
+    Client, Collection, ShardState, ShardStatus, TenantStatus, TrainableQuantizers, automation,
     with_automation,
 };
 
@@ -72,9 +72,9 @@ impl WriteBlock<'_> {
             self.folder
                 .update_state(|state| PROPERTIES_AT_BLOCK.set(state, &text))?;
         }
-        if self.client.checks_replicas(self.name) && !self.client.is_blocked(self.name) {
+        if self.client.checks_replicas(self.name) && !self.client.are_writes_blocked(self.name) {
             tokio::time::sleep(SECOND_PHASE_WAIT).await;
-            self.client.note_blocked(self.name);
+            self.client.note_writes_blocked(self.name);
         }
         Ok(std::mem::take(&mut *writable.lock()))
     }
@@ -84,7 +84,7 @@ impl WriteBlock<'_> {
         let client = self.client;
         let name = self.name;
         let is_single = ServerHandle::new(policy, client).is_single_node().await?;
-        let was_blocked = client.is_blocked(name);
+        let was_blocked = client.are_writes_blocked(name);
         self.folder
             .save_obligation(&self.obligation_for(tenants.to_vec(), Vec::new()))?;
         let block = || erased(self.set_tenants_read_only(tenants, None));
@@ -93,7 +93,7 @@ impl WriteBlock<'_> {
             tokio::time::sleep(SECOND_PHASE_WAIT).await;
         }
         if was_blocked {
-            client.note_blocked(name);
+            client.note_writes_blocked(name);
         }
         Ok(())
     }
@@ -365,7 +365,7 @@ pub(super) fn is_migration(folder: &JobFolder) -> Result<bool> {
 /// True if the schema has a quantizer that must be trained (PQ or SQ), which an update of the collection would train
 /// for good.
 fn has_quantizer_to_train(definition: &Definition) -> Result<bool> {
-    Ok(Quantizers::of(definition)?.is_some())
+    Ok(TrainableQuantizers::of(definition)?.is_some())
 }
 
 /// Marks all blocks of writes of a job as temporary, so that even those that were meant to outlast the job are undone.

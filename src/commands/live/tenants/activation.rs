@@ -84,7 +84,7 @@ pub(crate) trait CollectionBackedSource: Source {
 
 impl CollectionBackedSource for CollectionSource {
     fn page_with_key_renaming_undone<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
-        CollectionSource::as_stored(self, page)
+        CollectionSource::with_original_tenant(self, page)
     }
 
     fn tenant_name_on_server<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {

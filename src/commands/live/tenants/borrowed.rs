@@ -22,7 +22,7 @@ use crate::journal::{
     OneFile, State, StateDir,
 };
 use crate::model::{CollectionName, Tenant};
-use crate::weaviate::{Client, Role, TenantStatus, WatchedTenant};
+use crate::weaviate::{Client, Role, TenantStatus, TenantWriteCheck};
 
 /// The record of the tenants that a job has borrowed, by the names of their collections.
 const BORROWED_TENANTS: JobRecord<OneFile, BTreeMap<String, BorrowedTenants>> = JobRecord {
@@ -262,7 +262,7 @@ async fn tenants_written_by_others(
         return Ok(Vec::new());
     };
     let watched = names.iter().filter_map(|tenant| {
-        Some(WatchedTenant {
+        Some(TenantWriteCheck {
             tenant: Tenant::named(tenant),
             since: activation(tenant)?.time,
             count: None,

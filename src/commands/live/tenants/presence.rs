@@ -255,7 +255,10 @@ impl TenantStateTracker {
             return Ok(Vec::new());
         }
         let names = BTreeSet::from_iter(unlisted.iter().map(Tenant::to_string));
-        let listed = client.states_among(name, &names).await?.into_iter();
+        let listed = client
+            .fetch_selected_tenant_states(name, &names)
+            .await?
+            .into_iter();
         let listed = BTreeMap::from_iter(listed.map(|it| (Tenant::named(&it.name), it.status)));
         unlisted.retain(|it| !listed.contains_key(it) && !self.is_deleted(it));
         for tenant in find_deleted_tenants(client, name, &unlisted).await? {

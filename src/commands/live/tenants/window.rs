@@ -85,7 +85,7 @@ impl TenantWindow {
                 visitor.send_and_await_check(self.tenants.clone()).await?;
             }
             live.new_object_source(Fields::KeysOverRest, self.tenants.clone())
-                .check_replica()
+                .check_replica_is_complete()
                 .await?;
             Box::pin(quantizers::record_activated_tenants_training(
                 live,

@@ -12,7 +12,7 @@ use crate::commands::listing::versions::{Version, Versions};
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Key, Tenant};
-use crate::weaviate::{Client, Collection, WatchedTenant};
+use crate::weaviate::{Client, Collection, TenantWriteCheck};
 
 /// The number of milliseconds by which the clocks of the server's nodes may differ from each other. The difference
 /// between the server's clock and ours is measured instead.
@@ -52,7 +52,7 @@ pub(super) async fn tenants_written_since_activation(
         None => (false, object_counts_or_empty(client, name, tenants).await),
     };
     let watched = tenants.iter().enumerate().filter_map(|(at, tenant)| {
-        Some(WatchedTenant {
+        Some(TenantWriteCheck {
             tenant: Tenant::named(tenant),
             since: activation(tenant)?.time,
             count: before.get(at).copied(),
@@ -81,7 +81,7 @@ pub(super) async fn tenants_written_since_activation(
 /// The names of the `watched` tenants that were written to. `answers` has one result for each tenant, and an error
 /// counts as no write.
 fn tenants_with_detected_writes(
-    watched: &[WatchedTenant],
+    watched: &[TenantWriteCheck],
     answers: Vec<Result<bool>>,
 ) -> Vec<String> {
     let written = watched
@@ -159,7 +159,7 @@ impl OwnWritesFile {
         &self,
         client: &Client,
         name: &CollectionName,
-        watched: &[WatchedTenant],
+        watched: &[TenantWriteCheck],
     ) -> Vec<String> {
         let excuse = |keys: &[Key], times: &mut [i64], since: i64| {
             let mut recorded = self.0.reader_for_keys(keys);

@@ -196,7 +196,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
     refusal.map_or(Ok(()), Err)?;
     if is_listed {
         let names = Vec::from_iter(at_risk.iter().map(|(name, _)| name));
-        let ask = || client.with_hidden_aliases(&names);
+        let ask = || client.collections_with_hidden_aliases(&names);
         let policy = session.context().policy;
         let hidden = policy.run("check the permissions of the key", ask).await?;
         at_risk.retain(|(name, _)| hidden.contains(name));

@@ -23,7 +23,7 @@ impl TargetObjectReader {
     /// wrote them. `self` must be set up not to read vectors.
     pub fn make_sink_skip_changed_objects(self, sink: ReferenceSink) -> ReferenceSink {
         let existing = Arc::new(self);
-        sink.watching(Box::new(move |page| {
+        sink.with_overwrite_guard(Box::new(move |page| {
             let ours = existing.hash_source_without_vectors(page)?;
             let existing = existing.clone();
             Ok(Arc::new(ChangedObjectsLookout { existing, ours }))

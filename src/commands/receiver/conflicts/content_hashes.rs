@@ -380,7 +380,7 @@ impl Visit for HashingVisitor<'_> {
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         let settings = self.settings;
-        let stored = settings.shape.vector_name(name);
+        let stored = settings.shape.stored_vector_name(name);
         if settings.protected.vectors.contains(stored)
             && !matches!(vector, Vector::Json("null" | "[]"))
             && let Some(filled) = self.protected_values()

@@ -166,7 +166,7 @@ impl IdListing {
         }
         listing.lookups += 1;
         loop {
-            let uptime = live.client.uptime().await?;
+            let uptime = live.client.cluster_restart_state().await?;
             // A job with a rate limit may pause for so long that a restart makes no request fail.
             if uptime.is_none() && !live.rate.is_unlimited() {
                 listing.held_at = None;

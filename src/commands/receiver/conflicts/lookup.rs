@@ -22,7 +22,7 @@ use crate::job::{Bounds, Cursor, Lane};
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Budget, Page, Source};
 use crate::sync::{Mutex, erased};
-use crate::weaviate::{CollectionSource, Mender, ReadPlan};
+use crate::weaviate::{CollectionSource, ReadPlan, Reindexer};
 
 /// The maximum number of objects and bytes in one page of existing objects that is read from the target.
 const MAX_PAGE: Budget = Budget::of(2_000, 16 << 20);
@@ -51,7 +51,7 @@ pub(in crate::commands) struct TargetObjectReader {
     live: CollectionHandle,
     /// The job's record of nudges (temporary changes to one bit of a vector), which the comparison must ignore. `None`
     /// before the job has begun, when no object has a nudge.
-    mender: Option<Arc<Mender>>,
+    reindexer: Option<Arc<Reindexer>>,
     /// The target's tenants that a lookup has found to be deleted.
     pub(super) deleted: Mutex<BTreeSet<Tenant>>,
     pub(super) name: CollectionName,
@@ -75,10 +75,10 @@ impl TargetObjectReader {
         live: CollectionHandle,
         mut ours: ContentHasher,
         with_vectors: bool,
-        mender: Option<Arc<Mender>>,
+        reindexer: Option<Arc<Reindexer>>,
     ) -> Result<Self> {
-        let stored = Shape::of(&live.definition)?.aligned_with(&ours.shape);
-        ours.shape = ours.shape.aligned_with(&stored);
+        let stored = Shape::of(&live.definition)?.with_numeric_types_aligned(&ours.shape);
+        ours.shape = ours.shape.with_numeric_types_aligned(&stored);
         Ok(TargetObjectReader {
             name: live.name.clone(),
             fields: Fields::properties_and_optional_vectors(with_vectors),
@@ -91,7 +91,7 @@ impl TargetObjectReader {
             crowded: CrowdedRanges::default(),
             listing: None,
             live,
-            mender,
+            reindexer,
             ours,
         })
     }
@@ -203,8 +203,8 @@ impl TargetObjectReader {
                 self.fetch_by_range_or_ids(of_tenant).await
             };
             for mut page in self.pages_or_note_deleted_tenant(of_tenant, read).await? {
-                if let Some(mender) = &self.mender {
-                    page.objects = mender.without_nudges(page.objects)?;
+                if let Some(reindexer) = &self.reindexer {
+                    page.objects = reindexer.with_original_values(page.objects)?;
                 }
                 let readable = self.theirs.hash_objects(&*page.objects)?;
                 // An object that cannot be read cannot be compared, so it counts as different.
@@ -354,7 +354,10 @@ impl TargetObjectReader {
         keys: &[Key],
         listed: &[Page],
     ) -> Result<Option<Page>> {
-        let outages = self.mender.as_ref().and_then(|it| it.outages());
+        let outages = self
+            .reindexer
+            .as_ref()
+            .and_then(|it| it.replica_outage_count());
         if !self.live.client.checks_replicas(&self.name) || outages == Some(0) {
             return Ok(None);
         }

@@ -141,8 +141,8 @@ impl ConflictSink {
             let objects = Arc::new(Masked(page.objects, WithoutKeys(unsent.clone())));
             self.sink.append(&mut sent, &Page { objects, ..page })?;
         }
-        sent.doubt(decisions.doubted.iter().cloned());
-        sent.watch_with(decisions.clone());
+        sent.mark_for_reindex(decisions.doubted.iter().cloned());
+        sent.set_overwrite_guard(decisions.clone());
         batch.decisions = Some(decisions);
         Ok(sent)
     }

@@ -20,7 +20,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::Lane;
 use crate::model::Key;
 use crate::pipe::{Appetite, Applied, Masked, Page, Sink};
-use crate::weaviate::{ReferenceSink, Renaming, is_inactive_tenant};
+use crate::weaviate::{ReferenceRenamer, ReferenceSink, is_inactive_tenant_message};
 
 /// The maximum number of objects of one batch that are overwritten without their references at the same time.
 const MAX_UNLINKED_AT_ONCE: usize = 32;
@@ -33,7 +33,7 @@ pub(in crate::commands) struct OverwriteSink {
     /// Writes objects without their references, after the server has refused them with references.
     without_references: ConflictSink,
     references: ReferenceSink,
-    renaming: Renaming,
+    renaming: ReferenceRenamer,
     hasher: ContentHasher,
     pending_references: PendingReferences,
 }
@@ -43,7 +43,7 @@ impl SinkFactory<'_> {
     pub(in crate::commands::receiver) fn overwrite_sink(&self) -> Result<OverwriteSink> {
         let target = self.target;
         let resolver = self.conflict_resolver_if_merging(PassScope::Existing)?;
-        let renaming = Renaming::new(self.made, target.renames.clone())?;
+        let renaming = ReferenceRenamer::new(self.made, target.renames.clone())?;
         let whole = self.sink_omitting_given_properties(
             &self.references - &target.definition.reference_names()?,
         )?;
@@ -109,7 +109,7 @@ impl OverwriteSink {
             }
             let overwritten = &mut receipt.conflicts.overwritten;
             *overwritten = overwritten.saturating_sub(decided.contains_key(&reject.key).into());
-            if is_inactive_tenant(&reject.reason) {
+            if is_inactive_tenant_message(&reject.reason) {
                 return true;
             }
             receipt.rejected -= 1;
@@ -143,7 +143,9 @@ impl OverwriteSink {
     /// Saves the references of the page's objects in the job's folder, before the objects are overwritten without them.
     fn record_pending_references(&self, page: &Page) -> Result<()> {
         let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));
-        let mut contents = self.hasher.hash_objects(&*self.renaming.of(objects))?;
+        let mut contents = self
+            .hasher
+            .hash_objects(&*self.renaming.apply_to(objects))?;
         contents.retain(|_, it| it.has_references());
         self.pending_references.add(contents)
     }

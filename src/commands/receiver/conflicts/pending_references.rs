@@ -14,7 +14,7 @@ use crate::commands::live::identity::{
     IdentityGuard, IdentityMarks, check_server_address_unchanged,
     identify_collection_activating_tenants,
 };
-use crate::commands::live::indexes::mender_with_recorded_doubts;
+use crate::commands::live::indexes::reindexer_with_recorded_doubts;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
@@ -150,13 +150,13 @@ async fn add_references_if_unchanged(
     ours: BTreeMap<Key, HashedContent>,
 ) -> Result<usize> {
     let client = &live.client;
-    let mender = mender_with_recorded_doubts(client, folder, &live.definition)?;
+    let reindexer = reindexer_with_recorded_doubts(client, folder, &live.definition)?;
     let hasher = ContentHasher::with_separate_reference_lists(&live.definition)?;
     let existing = Arc::new(TargetObjectReader::new(
         live.clone(),
         hasher,
         false,
-        Some(mender),
+        Some(reindexer),
     )?);
     let mut tenants = Vec::from_iter(
         ours.keys()
@@ -174,7 +174,7 @@ async fn add_references_if_unchanged(
     };
     let lookout = Arc::new(ChangedObjectsLookout { existing, ours });
     let sink = ReferenceSink::new(client.clone(), &live.definition, Renames::default(), guard)?;
-    let sink = sink.watching(Box::new(move |_| Ok(lookout.clone())));
+    let sink = sink.with_overwrite_guard(Box::new(move |_| Ok(lookout.clone())));
     let scope = TenantScope::new(&live.policy, folder, client, &live.name);
     let work = Box::pin(write_page_with_retries(&live.policy, &sink, &page));
     Ok(scope.with_tenants_active(&tenants, work).await?.len())

@@ -70,7 +70,7 @@ impl<'a> SearchProgress<'a> {
             self.gaps.merge(step.gaps);
         })?;
         // The repair of an interrupted write changes the index.
-        for key in self.target.indexing.mender.doubted() {
+        for key in self.target.indexing.reindexer.keys_needing_repair() {
             self.finished.0.remove(&key.tenant);
         }
         self.record = Some(record).filter(StageProgress::is_recorded);

@@ -11,7 +11,7 @@ mod repair;
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
-use crate::archive::Training;
+use crate::archive::QuantizerTrainingStates;
 use crate::commands::compare::diff::Comparison;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::indexes::{
@@ -45,7 +45,7 @@ pub(in crate::commands) trait IndexStageJob: Sync {
 
     /// How far the quantizers (vector compression) of the source are trained; `None` if the stage must not train those
     /// of the target.
-    fn source_training_state(&self) -> Result<Option<Training>> {
+    fn source_training_state(&self) -> Result<Option<QuantizerTrainingStates>> {
         Ok(None)
     }
 
@@ -121,7 +121,7 @@ impl Target<'_> {
                 Box::pin(stage.await_geo_cleanup()).await?;
             }
             stage.save_findings()?;
-            self.indexing.mender.forget_outages()?;
+            self.indexing.reindexer.forget_outages()?;
             *self.indexing.recent.lock() = Some(RecentWrites::default());
             Ok(())
         })
@@ -157,7 +157,7 @@ impl Target<'_> {
             same.and(definition)
         };
         let definition = policy.run("check the collection", look).await?;
-        self.indexing.mender.follow(&definition)?;
+        self.indexing.reindexer.update_indexes_from(&definition)?;
         let mut check = IndexCheck::new(self.session, self.client.clone(), definition)?;
         check.no_queue = self.indexing.no_queue.clone();
         check.rewritten = Some(self.rewritten_objects().clone());
@@ -199,7 +199,7 @@ pub(super) struct MakeSearchableStage<'a> {
     /// The record of the number of objects in each inactive tenant, if this run of the stage counts these objects.
     pub counting: Option<CountProgress>,
     /// A cache of how far the quantizers (vector compression) of the source are trained. It is filled on first use.
-    source_training: OnceLock<Option<Training>>,
+    source_training: OnceLock<Option<QuantizerTrainingStates>>,
     /// The number of objects that were missing from an index and have been repaired.
     refilled: u64,
 }
@@ -214,14 +214,14 @@ impl<'a> MakeSearchableStage<'a> {
         is_flushed: bool,
     ) -> Result<()> {
         let target = self.target;
-        let mender = &self.target.indexing.mender;
-        let mut doubted = mender.doubted();
+        let reindexer = &self.target.indexing.reindexer;
+        let mut doubted = reindexer.keys_needing_repair();
         doubted.retain(|key| tenants.contains(&key.tenant));
         if !doubted.is_empty() {
             self.searched.reset_for_tenants(tenants)?;
             self.announce_reindexing_and_activate_tenants(&doubted)
                 .await?;
-            Box::pin(self.check.repair_interrupted_writes(mender, &doubted)).await?;
+            Box::pin(self.check.repair_interrupted_writes(reindexer, &doubted)).await?;
         }
         if SKIPS_INDEX_WAIT.of(&*target.folder.cached_state()?)? == Some(true) {
             self.check.flush_indexes(tenants).await?;
@@ -231,7 +231,7 @@ impl<'a> MakeSearchableStage<'a> {
             }
         }
         Box::pin(self.await_replicas_or_reindex(tenants, is_flushed && doubted.is_empty())).await?;
-        if mender.outages() > Some(0) {
+        if reindexer.replica_outage_count() > Some(0) {
             self.searched.reset_for_tenants(tenants)?;
         }
         if self.recent.is_none() {
@@ -349,7 +349,7 @@ impl<'a> MakeSearchableStage<'a> {
         mut were_flushed: bool,
     ) -> Result<()> {
         let check = &self.check;
-        let mender = &self.target.indexing.mender;
+        let reindexer = &self.target.indexing.reindexer;
         let Some(tenant) = tenants.first() else {
             return Ok(());
         };
@@ -357,7 +357,7 @@ impl<'a> MakeSearchableStage<'a> {
             check
                 .live
                 .policy
-                .run("check the nodes", || mender.check_for_outages(tenant))
+                .run("check the nodes", || reindexer.check_for_outages(tenant))
         };
         let mut outages = look().await?;
         let mut mended = 0;
@@ -443,7 +443,7 @@ impl<'a> MakeSearchableStage<'a> {
         self.result
             .gaps
             .merge(std::mem::take(&mut self.searched.gaps));
-        self.result.unmended = self.target.indexing.mender.unmended();
+        self.result.unmended = self.target.indexing.reindexer.not_reindexed_count();
         self.target.save_search_check_result(&self.result)
     }
 }

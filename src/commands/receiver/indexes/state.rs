@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::indexes::{
-    GraphDoubt, NoQueueAnswerCache, RewrittenObjects, mender_with_recorded_doubts,
+    GraphDoubt, NoQueueAnswerCache, RewrittenObjects, reindexer_with_recorded_doubts,
 };
 use crate::commands::receiver::indexes::early_results::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
@@ -19,7 +19,7 @@ use crate::error::Result;
 use crate::journal::{JobFolder, Note};
 use crate::model::{Definition, Key, Tenant};
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Mender, Uptime};
+use crate::weaviate::{Client, Reindexer, Uptime};
 
 /// The note for a target whose graph indexes have been seen damaged. It outlasts the repair, which removes the evidence.
 const HAS_DAMAGED_GRAPHS: Note<bool> = Note::named("damaged graphs");
@@ -28,7 +28,7 @@ const HAS_DAMAGED_GRAPHS: Note<bool> = Note::named("damaged graphs");
 /// checked them.
 pub(in crate::commands) struct IndexingState {
     /// Records the writes whose outcome is unknown, and has their objects indexed again.
-    pub mender: Arc<Mender>,
+    pub reindexer: Arc<Reindexer>,
     /// The server's uptime before the first write, by which a later restart is detected. Set only if the job has a rate
     /// limit.
     uptime: OnceLock<Option<Uptime>>,
@@ -58,7 +58,7 @@ impl IndexingState {
         definition: &Definition,
     ) -> Result<Self> {
         Ok(IndexingState {
-            mender: mender_with_recorded_doubts(client, folder, definition)?,
+            reindexer: reindexer_with_recorded_doubts(client, folder, definition)?,
             uptime: OnceLock::new(),
             recent: Mutex::default(),
             early: Mutex::default(),
@@ -71,7 +71,7 @@ impl IndexingState {
 impl Target<'_> {
     /// True if the server computes the vectors that a written object lacks. Call this after the sink was opened.
     pub fn has_vectorizer(&self) -> bool {
-        self.indexing.mender.has_vectorizer()
+        self.indexing.reindexer.has_vectorizer()
     }
 
     /// The objects of the target that the job has written again to repair its indexes.
@@ -166,7 +166,7 @@ impl Target<'_> {
     /// detected later.
     pub(in crate::commands::receiver) async fn remember_server_uptime(&self) -> Result<()> {
         if self.is_rate_limited() && self.indexing.uptime.get().is_none() {
-            let uptime = self.client.uptime().await?;
+            let uptime = self.client.cluster_restart_state().await?;
             self.indexing.uptime.get_or_init(|| uptime);
         }
         Ok(())
@@ -179,7 +179,7 @@ impl Target<'_> {
         Ok((RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state))
             && !self.has_run_search_stage()
             || self.session.policy.progress.retries() > 0
-            || self.indexing.mender.outages() > Some(0))
+            || self.indexing.reindexer.replica_outage_count() > Some(0))
     }
 
     /// True if the server may have restarted during the job, and so may have lost writes: the job has been out of touch
@@ -189,7 +189,11 @@ impl Target<'_> {
         Ok(self.has_lost_server_contact()?
             || match self.indexing.uptime.get() {
                 Some(then @ Some(_)) => {
-                    self.session.server_handle(&self.client).uptime().await? != *then
+                    self.session
+                        .server_handle(&self.client)
+                        .cluster_restart_state()
+                        .await?
+                        != *then
                 }
                 _ => self.is_rate_limited(),
             })

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::archive::Training;
+use crate::archive::QuantizerTrainingStates;
 use crate::commands::live::indexes::{
     CompressionTrainer, SourceTraining, TrainingDuringWrites, TrainingSink,
 };
@@ -17,7 +17,7 @@ use crate::error::Result;
 use crate::job::Job;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
-use crate::weaviate::Quantizers;
+use crate::weaviate::TrainableQuantizers;
 
 /// How far the training state of a source's quantizers (vector compression) applies to the target of a restore or a
 /// copy.
@@ -35,11 +35,14 @@ pub(in crate::commands) enum QuantizerLikenessToSource {
 
 impl QuantizerLikenessToSource {
     /// Reduces the training state of the source's quantizers to the part that applies to the target.
-    pub fn applicable_training_state(self, source: Training) -> Training {
+    pub fn applicable_training_state(
+        self,
+        source: QuantizerTrainingStates,
+    ) -> QuantizerTrainingStates {
         match self {
             QuantizerLikenessToSource::Same => source,
-            QuantizerLikenessToSource::Selection => source.of_selection(),
-            QuantizerLikenessToSource::Other => Training::default(),
+            QuantizerLikenessToSource::Selection => source.with_trained_as_unknown(),
+            QuantizerLikenessToSource::Other => QuantizerTrainingStates::default(),
         }
     }
 }
@@ -52,7 +55,7 @@ impl Target<'_> {
         source: &Definition,
         is_selection: bool,
     ) -> Result<QuantizerLikenessToSource> {
-        let both = Quantizers::of(source)?.zip(Quantizers::of(&self.definition)?);
+        let both = TrainableQuantizers::of(source)?.zip(TrainableQuantizers::of(&self.definition)?);
         let is_alike = both.is_some_and(|(theirs, ours)| ours.has_same_kinds(&theirs));
         Ok(match (is_alike, is_selection) {
             (true, false) => QuantizerLikenessToSource::Same,
@@ -64,14 +67,16 @@ impl Target<'_> {
     /// Builds the trainer for the target's quantizers (vector compression). `None` if the target, whose schema on the
     /// server is `made`, has nothing to train.
     pub fn quantizer_trainer(&self, made: &Definition) -> Result<Option<CompressionTrainer>> {
-        Ok(Quantizers::of(made)?.map(|quantizers| CompressionTrainer {
-            session: self.session.clone(),
-            live: self.collection_handle(made),
-            folder: self.folder.clone(),
-            guard: self.guard.clone(),
-            inactive: self.inactive.clone(),
-            quantizers,
-        }))
+        Ok(
+            TrainableQuantizers::of(made)?.map(|quantizers| CompressionTrainer {
+                session: self.session.clone(),
+                live: self.collection_handle(made),
+                folder: self.folder.clone(),
+                guard: self.guard.clone(),
+                inactive: self.inactive.clone(),
+                quantizers,
+            }),
+        )
     }
 
     /// Wraps the sink of the first pass so that it activates tenants as they are needed and, in a collection that the

@@ -19,7 +19,7 @@ use crate::commands::receiver::writing::replicas::OBJECTS_PER_REPLICA_CHECK;
 use crate::error::Result;
 use crate::job::Verdict;
 use crate::model::Tenant;
-use crate::weaviate::{Effect, Quantizers};
+use crate::weaviate::{ObjectChangeKind, TrainableQuantizers};
 
 /// The number of groups in which the active tenants are checked if the stage records its progress.
 const GROUPS_OF_ACTIVE_TENANTS: usize = 16;
@@ -101,7 +101,7 @@ impl MakeSearchableStage<'_> {
         active.retain(|it| !self.searched.was_tenant_finished_earlier(it));
         inactive.retain(|it| !self.searched.was_tenant_finished_earlier(it));
         // One request trains the quantizers of all active tenants.
-        let trains = Quantizers::of(&self.check.live.definition)?.is_some();
+        let trains = TrainableQuantizers::of(&self.check.live.definition)?.is_some();
         let groups = if self.searched.is_recording_enabled() && !trains {
             GROUPS_OF_ACTIVE_TENANTS
         } else {
@@ -213,12 +213,12 @@ impl MakeSearchableStage<'_> {
             if keys.len() == OBJECTS_PER_REPLICA_CHECK {
                 let some = std::mem::take(&mut keys);
                 self.target
-                    .ensure_replicas_agree(some, Effect::Written)
+                    .ensure_replicas_agree(some, ObjectChangeKind::Written)
                     .await?;
             }
         }
         self.target
-            .ensure_replicas_agree(keys, Effect::Written)
+            .ensure_replicas_agree(keys, ObjectChangeKind::Written)
             .await
     }
 

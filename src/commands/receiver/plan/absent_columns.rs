@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::receiver::schema::computed_vectors::vectors_label_for_message;
 use crate::error::Error;
-use crate::format::values::json::some_of;
+use crate::format::values::json::list_first_names_for_message;
 use crate::model::CollectionName;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
@@ -30,7 +30,10 @@ impl AbsentColumns {
     pub fn describe(&self) -> String {
         let mut parts = Vec::from_iter(self.vectors.iter().map(|it| vectors_label_for_message(it)));
         if !self.properties.is_empty() {
-            parts.push(format!("values of {}", some_of(self.properties.iter())));
+            parts.push(format!(
+                "values of {}",
+                list_first_names_for_message(self.properties.iter())
+            ));
         }
         parts.join(" and ")
     }

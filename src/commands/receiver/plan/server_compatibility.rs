@@ -18,7 +18,7 @@ pub(in crate::commands) fn adapt_schema_to_version(
     wanted: &Definition,
     version: &str,
 ) -> Result<Fitted> {
-    Fitted::to(&without_default_vectorizer(wanted)?, version.into())
+    Fitted::for_release(&without_default_vectorizer(wanted)?, version.into())
 }
 
 /// The settings of a schema that the target server does not support, joined with semicolons for a message.

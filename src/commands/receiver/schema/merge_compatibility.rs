@@ -136,7 +136,7 @@ pub(in crate::commands) fn check_schemas_can_merge(
         ));
     }
     let mut differences = definition_holds(wanted, &additions.add_to_schema(found)?)?;
-    differences.retain(|it| !it.is_operational());
+    differences.retain(|it| !it.keeps_meaning_of_objects());
     differences
         .retain(|it| !rules.preserves_target_only_properties() || it.added_property().is_none());
     refuse_schema_differences_unless_forced(session, rules, name, &differences)
@@ -154,7 +154,7 @@ fn refuse_renamed_vector_unless_forced(
     found: &Definition,
 ) -> Result<()> {
     let is_of_vectors =
-        |it: &SettingDifference| it.path.starts_with("/vector") && !it.is_operational();
+        |it: &SettingDifference| it.path.starts_with("/vector") && !it.keeps_meaning_of_objects();
     let Some(patch) = VectorPatch::for_merge(wanted, found) else {
         return Ok(());
     };
@@ -184,7 +184,7 @@ pub(in crate::commands::receiver) fn describe_tolerated_schema_differences(
     found: &Definition,
 ) -> Result<Option<String>> {
     let mut differences = definition_holds(wanted, found)?;
-    differences.retain(SettingDifference::is_operational);
+    differences.retain(SettingDifference::keeps_meaning_of_objects);
     Ok((!differences.is_empty()).then(|| describe_first_five_differences(&differences)))
 }
 
@@ -198,7 +198,7 @@ pub(in crate::commands::receiver) fn refuse_schema_differences_unless_forced(
     differences: &[SettingDifference],
 ) -> Result<()> {
     let mut differences = differences.to_vec();
-    if let Some(dropped) = SettingDifference::take_dropped_tuning(&mut differences) {
+    if let Some(dropped) = SettingDifference::take_dropped_tuning_as_warning(&mut differences) {
         session.warn(&format!("collection `{name}`: {dropped}"));
     }
     if differences.is_empty() {

@@ -19,7 +19,7 @@ use crate::commands::receiver::schema::unnamed_vector::{
 use crate::commands::receiver::schema::validation::property_settings_without_name;
 use crate::commands::receiver::{Caution, incompatible_error};
 use crate::error::Result;
-use crate::format::{Conversion, PropertyChange, PropertyChanges};
+use crate::format::{ObjectConversion, PropertyChange, PropertyChanges};
 use crate::model::{DataType, Definition, PropertyType, closest, stored_name};
 
 impl Reshape {
@@ -30,11 +30,11 @@ impl Reshape {
         source: &Definition,
         target: &Definition,
         coerce_dates: bool,
-    ) -> Result<Option<Arc<Conversion>>> {
+    ) -> Result<Option<Arc<ObjectConversion>>> {
         if self.patch.is_none() && self.schema.is_none() {
             return Ok(None);
         }
-        let conversion = Conversion {
+        let conversion = ObjectConversion {
             properties: derive_property_changes(
                 &source.properties()?,
                 &target.properties()?,
@@ -92,7 +92,7 @@ impl Reshape {
     pub(in crate::commands) fn object_conversion_cautions(
         &self,
         source: &Definition,
-        conversion: Option<&Conversion>,
+        conversion: Option<&ObjectConversion>,
     ) -> Result<Vec<Caution>> {
         let mut converted = Vec::new();
         let mut dropped = Vec::new();

@@ -31,8 +31,8 @@ use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
 use crate::sync::erased;
 use crate::weaviate::{
-    Collection, Incarnation, creatable_as_it_is, declining_quantization, definition_holds,
-    is_name_taken, split_references,
+    Collection, Incarnation, creation_requests_with_final_settings, declining_quantization,
+    definition_holds, is_name_taken, split_references,
 };
 
 /// The result of the stage `Create`, which the journal keeps: the schema of the target collection, and what the
@@ -72,7 +72,7 @@ impl Target<'_> {
                 existing.insert(target.clone());
             }
         }
-        let mut create = creatable_as_it_is(&self.definition)?.create;
+        let mut create = creation_requests_with_final_settings(&self.definition)?.create;
         split_references(&mut create, &existing);
         self.record_name_and_create(&create).await
     }
@@ -229,7 +229,7 @@ impl Target<'_> {
     /// Creates the target collection with its complete schema, and returns the schema that the server shows. If that
     /// schema is refused after the creation, the collection is deleted again.
     async fn create_collection(&self) -> Result<Definition> {
-        let creatable = creatable_as_it_is(&self.definition)?;
+        let creatable = creation_requests_with_final_settings(&self.definition)?;
         for left_out in &creatable.left_out {
             self.session.warn(left_out);
         }
@@ -327,7 +327,7 @@ impl Target<'_> {
         let folder = &self.folder;
         let client = &self.client;
         let state = self.folder.state()?;
-        if self.rules.merge && self.indexing.mender.has_stored() {
+        if self.rules.merge && self.indexing.reindexer.may_have_stored_objects() {
             folder.update_state(|state| MAY_HAVE_STORED_OBJECTS.set(state))?;
         }
         self.delete_own_empty_collection(refused).await?;
@@ -378,7 +378,7 @@ impl Target<'_> {
         Deletion::OwnTarget(&self.session.stop)
             .send(&self.client, &self.name)
             .await?;
-        let unquantized = creatable_as_it_is(&declining)?.create;
+        let unquantized = creation_requests_with_final_settings(&declining)?.create;
         let origin = self.rules.words.origin;
         let hint = format!(
             "the server quantizes vectors by default, and {origin} does not; \
@@ -409,14 +409,18 @@ impl Target<'_> {
         {
             // Named vectors beside an unnamed one are added by the update below, together with the properties' settings
             // for their modules. So the properties are taken from the schema before that update.
-            let first = Definition::parse(creatable_as_it_is(asked)?.create.to_string())?;
+            let first = Definition::parse(
+                creation_requests_with_final_settings(asked)?
+                    .create
+                    .to_string(),
+            )?;
             for property in MissingProperties::between_schemas(&first, &found)?
                 .property_creation_request_bodies()
             {
                 self.client.add_property(&self.name, property).await?;
             }
         }
-        if let Some(update) = creatable_as_it_is(asked)?.then_update {
+        if let Some(update) = creation_requests_with_final_settings(asked)?.then_update {
             self.client.update(&self.name, &update).await?;
         }
         let Collection::Found(made) = self.client.collection(&self.name).await? else {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityMarks, identify_collection};
 use crate::commands::live::indexes::read_recorded_doubts;
-use crate::commands::live::indexes::{IndexCheck, mender_with_recorded_doubts};
+use crate::commands::live::indexes::{IndexCheck, reindexer_with_recorded_doubts};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::receiver::conflicts::pending_references::write_pending_references;
@@ -99,7 +99,7 @@ async fn reindex_interrupted_batches(
         let live = CollectionHandle::new(session, &client, &name, &definition);
         let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);
         let keys = Vec::from_iter(keys.into_iter().filter(|it| active.contains(&it.tenant)));
-        let mender = mender_with_recorded_doubts(&client, folder, &definition)?;
+        let reindexer = reindexer_with_recorded_doubts(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
         // In a merge, the batch may include existing objects that the job has not written.
         let since = if state.spec.identity.merge {
@@ -115,7 +115,7 @@ async fn reindex_interrupted_batches(
             }
             own.record_write_start(&written)?;
         }
-        let count = Box::pin(check.reindex_objects_without_checking(&mender, &written)).await?;
+        let count = Box::pin(check.reindex_objects_without_checking(&reindexer, &written)).await?;
         if count > 0 {
             let objects = counted(count as u64, "object");
             let note = format!("indexed again in `{name}`: {objects} that the job was writing");

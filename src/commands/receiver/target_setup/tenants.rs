@@ -165,7 +165,8 @@ impl Target<'_> {
             // GraphQL first: gRPC may reach another server if no object has shown that it is the same one.
             let none = [Tenant::NONE];
             let counts = self.client.counts_of(&self.name, &none);
-            let (_, counts) = Box::pin(self.client.ask_both(shards, counts)).await?;
+            let (_, counts) =
+                Box::pin(self.client.run_concurrently_if_high_latency(shards, counts)).await?;
             return Ok(none.into_iter().zip(counts).collect());
         }
         let active = active_tenants_among(&self.client.tenants(&self.name).await?);

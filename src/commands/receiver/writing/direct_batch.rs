@@ -14,7 +14,7 @@ use crate::job::{Bounds, Lane};
 use crate::model::{Key, Tenant};
 use crate::pipe::{Masked, Page, PropertiesOf, Reject, Sink};
 use crate::retry::Policy;
-use crate::weaviate::{CollectionSink, Effect, ReferenceSink};
+use crate::weaviate::{CollectionSink, ObjectChangeKind, ReferenceSink};
 
 /// The objects of a batch that were not written completely to the target, each with the reason.
 pub(in crate::commands) struct IncompleteObjects {
@@ -36,9 +36,9 @@ impl Target<'_> {
         page: &Page,
     ) -> Result<IncompleteObjects> {
         let batch = batch_from_page(objects, page)?;
-        let mender = &self.indexing.mender;
+        let reindexer = &self.indexing.reindexer;
         self.record_writes_and_invalidate_checks(&page.keys)?;
-        batch.doubt(mender.intend(&page.keys)?);
+        batch.mark_for_reindex(reindexer.record_unfinished_writes(&page.keys)?);
         let refused = write_batch_with_retries(policy, objects, batch).await?;
         let rejected: BTreeSet<&Key> = refused.iter().map(|it| &it.key).collect();
         let mut unlinked = Vec::new();
@@ -61,10 +61,11 @@ impl Target<'_> {
                 unlinked.extend(write_page_with_retries(policy, sink, &part).await?);
             }
         }
-        mender.finish(&page.keys)?;
+        reindexer.record_finished_writes(&page.keys)?;
         let mut stored = page.keys.clone();
         stored.retain(|key| !rejected.contains(key));
-        self.ensure_replicas_agree(stored, Effect::Written).await?;
+        self.ensure_replicas_agree(stored, ObjectChangeKind::Written)
+            .await?;
         Ok(IncompleteObjects { refused, unlinked })
     }
 }

@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
 use crate::journal::StageProgress;
 use crate::model::{Key, Tenant};
-use crate::weaviate::{Effect, Recognise};
+use crate::weaviate::{ObjectChangeKind, Recognise};
 
 /// The number of written objects whose replicas are checked together, between two checks of the nodes.
 pub(in crate::commands::receiver) const OBJECTS_PER_REPLICA_CHECK: usize = 1_000;
@@ -91,7 +91,7 @@ impl Target<'_> {
             some.retain(|key| window.binary_search(&key.tenant).is_ok());
             self.with_tenants_active(
                 &window,
-                Box::pin(self.ensure_replicas_agree(some, Effect::Written)),
+                Box::pin(self.ensure_replicas_agree(some, ObjectChangeKind::Written)),
             )
             .await?;
         }
@@ -100,7 +100,11 @@ impl Target<'_> {
 
     /// Makes sure that all replicas of the target agree about these objects: each has the same version, or none has the
     /// object. The tenants must be active. Does nothing if the target has no replicas to check.
-    pub async fn ensure_replicas_agree(&self, mut keys: Vec<Key>, effect: Effect) -> Result<()> {
+    pub async fn ensure_replicas_agree(
+        &self,
+        mut keys: Vec<Key>,
+        effect: ObjectChangeKind,
+    ) -> Result<()> {
         if !self.has_replicas() {
             return Ok(());
         }
@@ -108,7 +112,10 @@ impl Target<'_> {
         keys.sort();
         keys.dedup();
         let policy = self.session.context().policy;
-        let spread = || self.client.spread(&self.name, &keys, effect);
+        let spread = || {
+            self.client
+                .propagate_to_all_replicas(&self.name, &keys, effect)
+        };
         let rewritten = policy.run("check the replicas", spread).await?;
         policy.progress.touch();
         if !rewritten.is_empty() {

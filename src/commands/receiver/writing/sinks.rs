@@ -50,15 +50,15 @@ impl SinkFactory<'_> {
         properties: BTreeSet<String>,
     ) -> Result<CollectionSink> {
         let target = self.target;
-        let mender = &target.indexing.mender;
+        let reindexer = &target.indexing.reindexer;
         let sink = CollectionSink::new(
             target.client.clone(),
             self.made.clone(),
             target.guard.clone(),
         )?;
-        mender.follow(self.made)?;
+        reindexer.update_indexes_from(self.made)?;
         let may_delete = !target.rules.merge && target.is_created_but_unreleased()?;
-        let sink = sink.mending_with(mender.clone(), may_delete);
+        let sink = sink.with_reindexer(reindexer.clone(), may_delete);
         Ok(sink.requiring(self.requirements.clone().without(properties)))
     }
 
@@ -71,7 +71,7 @@ impl SinkFactory<'_> {
     /// Builds a sink that replaces the references of objects in the target with those of the source.
     pub fn reference_sink(&self) -> Result<ReferenceSink> {
         let target = self.target;
-        let mender = &target.indexing.mender;
+        let reindexer = &target.indexing.reindexer;
         let client = target.client.clone();
         let renames = target.renames.clone();
         let mut sink = ReferenceSink::new(client, self.made, renames, target.guard.clone())?;
@@ -81,8 +81,8 @@ impl SinkFactory<'_> {
                 Box::pin(async move { recorder.record_updates(keys).await })
             }));
         }
-        mender.follow(self.made)?;
-        Ok(sink.mending_with(mender.clone()))
+        reindexer.update_indexes_from(self.made)?;
+        Ok(sink.with_reindexer(reindexer.clone()))
     }
 
     /// `None` if the job keeps no objects.
@@ -110,8 +110,13 @@ impl SinkFactory<'_> {
         ours.others = target
             .rules
             .preserved_target_only_properties(&target.definition, made)?;
-        let mender = Some(target.indexing.mender.clone());
-        TargetObjectReader::new(target.collection_handle(made), ours, with_vectors, mender)
+        let reindexer = Some(target.indexing.reindexer.clone());
+        TargetObjectReader::new(
+            target.collection_handle(made),
+            ours,
+            with_vectors,
+            reindexer,
+        )
     }
 
     /// Builds the resolver that decides about the existing objects in one pass of a merge. `None` if the job is no

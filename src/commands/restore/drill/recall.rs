@@ -20,7 +20,7 @@ use crate::commands::restore::facts::MemberFacts;
 use crate::error::Result;
 use crate::model::{Key, ObjectId};
 use crate::pipe::Page;
-use crate::weaviate::{self, Embedding, Indexes, Points, Query};
+use crate::weaviate::{self, Embedding, IndexQuery, ObjectEmbeddings, VectorAndGeoIndexes};
 
 /// The recall of one vector index.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,7 +79,7 @@ pub(super) async fn measure_recall(
 ) -> Result<Vec<Recall>> {
     let source = member.open_archive_source(facts).await?;
     let mut indexes = BTreeMap::new();
-    for index in Indexes::of(&facts.result_of_create_stage()?.definition)?.vectors {
+    for index in VectorAndGeoIndexes::of(&facts.result_of_create_stage()?.definition)?.vectors {
         let vector = index.name;
         let distance_name = index.distance;
         let Some(distance) = Distance::from_name(&distance_name) else {
@@ -188,7 +188,7 @@ async fn send_searches(
         for (key, mut query) in std::mem::take(&mut index.sample).into_vectors() {
             session.stop.check()?;
             index.distance.normalise_query(&mut query);
-            let request = Query {
+            let request = IndexQuery {
                 collection: &collection,
                 tenant: &key.tenant,
                 index: &weaviate::Index::Vector(vector.clone()),
@@ -200,7 +200,7 @@ async fn send_searches(
             let found = match earlier.remove(&(vector.clone(), key.clone())) {
                 Some(found) => found,
                 None => {
-                    let search = policy.run("search", || target.client.hits(request));
+                    let search = policy.run("search", || target.client.search_index(request));
                     let tenant = std::slice::from_ref(&key.tenant);
                     let hits = target.with_tenants_active(tenant, search).await?;
                     let found = Vec::from_iter(hits.iter().map(|hit| hit.id));
@@ -275,7 +275,7 @@ fn for_each_vector(
     indexes: &mut IndexesByName,
     take: fn(&mut RecallSample, &Key, &mut Embedding),
 ) -> Result<()> {
-    for Points { key, values, .. } in Points::of(&*page.objects, &[])? {
+    for ObjectEmbeddings { key, values, .. } in ObjectEmbeddings::of(&*page.objects, &[])? {
         for (of, mut vector) in values {
             if let weaviate::Index::Vector(name) = of
                 && let Some(index) = indexes.get_mut(&name)

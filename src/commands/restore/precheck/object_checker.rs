@@ -8,7 +8,7 @@ use crate::commands::restore::precheck::affected_objects::AffectedObjects;
 use crate::commands::restore::precheck::contents::{CheckCriteria, Contents};
 use crate::commands::restore::precheck::values::json_fits_property;
 use crate::error::Result;
-use crate::format::{Declared, undeclared_members};
+use crate::format::{DeclaredPropertiesAndVectors, undeclared_member_paths};
 use crate::model::{Key, ObjectId, PropertyType, Times};
 use crate::pipe::{Vector, Visit};
 
@@ -17,9 +17,9 @@ pub(super) struct ObjectChecker {
     pub found: Contents,
     key: Key,
     /// The properties and vectors that the schema of the target declares.
-    declared: Declared,
+    declared: DeclaredPropertiesAndVectors,
     /// The properties and vectors that [`CheckCriteria::accepted`] declares.
-    accepted: Option<Declared>,
+    accepted: Option<DeclaredPropertiesAndVectors>,
     with_types: bool,
     is_foreign: bool,
     /// True if the current object has a value that cannot get its new type.
@@ -28,7 +28,7 @@ pub(super) struct ObjectChecker {
 
 impl ObjectChecker {
     pub fn new(measure: &CheckCriteria<'_>, is_foreign: bool) -> Result<Self> {
-        let mut declared = Declared::of(measure.definition)?;
+        let mut declared = DeclaredPropertiesAndVectors::of(measure.definition)?;
         if let Some(there) = measure.there {
             // If both schemas define a property, the values must match the one of the existing collection.
             declared = declared.with_properties_of(there)?;
@@ -37,7 +37,10 @@ impl ObjectChecker {
             found: Contents::default(),
             key: Key::of(ObjectId::NIL),
             declared,
-            accepted: measure.accepted.map(Declared::of).transpose()?,
+            accepted: measure
+                .accepted
+                .map(DeclaredPropertiesAndVectors::of)
+                .transpose()?,
             with_types: measure.with_types,
             is_foreign,
             has_misfit: false,
@@ -100,7 +103,7 @@ impl Visit for ObjectChecker {
             self.record_undeclared_member(name.to_owned());
             return Ok(());
         };
-        let strangers = undeclared_members(property, json);
+        let strangers = undeclared_member_paths(property, json);
         if !strangers.is_empty() {
             strangers
                 .into_iter()

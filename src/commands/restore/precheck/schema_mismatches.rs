@@ -5,8 +5,8 @@ use crate::commands::receiver::incompatible_error;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{AdvisedOption, Result};
-use crate::format::Declared;
-use crate::format::values::json::some_of;
+use crate::format::DeclaredPropertiesAndVectors;
+use crate::format::values::json::list_first_names_for_message;
 use crate::model::{Definition, PropertyType};
 use crate::pipe::HINT_FOR_TYPES;
 
@@ -80,7 +80,7 @@ fn describe_mismatches(
     if are_many {
         misfits.push(format!(
             "objects have properties that the schema lacks: {}",
-            some_of(strange.keys())
+            list_first_names_for_message(strange.keys())
         ));
     } else {
         for (name, some) in strange {
@@ -106,7 +106,7 @@ fn describe_mismatches(
     }
     // A vector that the archived schema lacks, too, was not lost by a change of the schema. It is left out and not
     // refused.
-    let archived = Declared::of(archive.last_definition())?;
+    let archived = DeclaredPropertiesAndVectors::of(archive.last_definition())?;
     let is_unedited = archive.trailer().is_some_and(|it| !it.is_edited());
     let is_refused = |name: &str| is_reshaped && (!is_unedited || archived.has_vector(name));
     for (name, some) in contents

@@ -127,7 +127,7 @@ impl Precheck<'_> {
         if let Some(conversion) = self.archive.conversion() {
             for of_tenant in lengths.values_mut() {
                 let archived = |(name, length): (&String, &usize)| {
-                    (conversion.vector_in_source(name).to_owned(), *length)
+                    (conversion.vector_name_in_source(name).to_owned(), *length)
                 };
                 *of_tenant = of_tenant.iter().map(archived).collect();
             }

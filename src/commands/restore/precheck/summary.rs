@@ -39,7 +39,9 @@ pub(super) fn trailer_summary_if_all_declared(
     archive: &Archive,
     measure: &CheckCriteria<'_>,
 ) -> Result<Option<Contents>> {
-    let is_declared = archive.trailer().is_some_and(Trailer::has_only_declared);
+    let is_declared = archive
+        .trailer()
+        .is_some_and(Trailer::has_only_declared_properties);
     let summary = summary_from_trailer(archive, measure)?;
     Ok(if is_declared { summary } else { None })
 }

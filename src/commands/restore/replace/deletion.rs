@@ -23,7 +23,7 @@ use crate::event::Event;
 use crate::job::Bounds;
 use crate::model::{Definition, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Budget, Page};
-use crate::weaviate::{CollectionEraser, Effect};
+use crate::weaviate::{CollectionEraser, ObjectChangeKind};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// The maximum number of keys of objects to delete that are held in memory.
@@ -197,7 +197,7 @@ impl Deletion<'_> {
             drop(permit);
             self.done.gone += gone.len() as u64;
             self.target
-                .ensure_replicas_agree(gone, Effect::Deleted)
+                .ensure_replicas_agree(gone, ObjectChangeKind::Deleted)
                 .await?;
             counter.add_done(before - open.len());
         }
@@ -215,7 +215,9 @@ impl Deletion<'_> {
                 target.name.clone(),
                 target.guard.clone(),
             );
-            let eraser = eraser.thorough().sparing_updated_since(Some(last_update));
+            let eraser = eraser
+                .with_single_delete_fallback()
+                .sparing_updated_since(Some(last_update));
             let spared = write_page_with_retries(&self.live.policy, &eraser, page).await?;
             self.done.changed += spared.len() as u64;
             keys.retain(|key| spared.iter().all(|it| it.key != *key));

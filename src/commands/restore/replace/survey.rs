@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use crate::archive::{Assurance, Selection};
+use crate::archive::{ReplicaReadGuarantee, Selection};
 use crate::commands::compare::diff::{self, SurveyFiles};
 use crate::commands::driver::NewJob;
 use crate::commands::earlier::Earlier;
@@ -351,8 +351,8 @@ impl ArchivePlan {
         }
         if self
             .archive
-            .assurance()
-            .is_some_and(|it| it != Assurance::Proven)
+            .replica_assurance()
+            .is_some_and(|it| it != ReplicaReadGuarantee::Proven)
         {
             let text = "it is not proven that the backup read every replica; an object that it missed is deleted";
             add("unproven archive", text.to_owned());

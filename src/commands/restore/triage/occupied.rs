@@ -7,7 +7,7 @@ use super::{Triage, name_flag, restore_command, verified_merge_command, with_lin
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replacement_checks::would_accept_replace;
 use crate::error::{Error, Kind, Result};
-use crate::format::values::json::some_of;
+use crate::format::values::json::list_first_names_for_message;
 use crate::printed::{Flag, PrintedCommand};
 
 /// Why a collection does not count as empty, from the most certain reason to the least.
@@ -54,7 +54,7 @@ pub(super) fn refusal(
         .iter()
         .map(|it| it.target.name.to_string())
         .collect();
-    let names = some_of(names.iter());
+    let names = list_first_names_for_message(names.iter());
     let message = match (occupied, occupancy) {
         ([_], Occupancy::Objects) => format!("collection {names} already exists and holds objects"),
         ([_], Occupancy::InactiveTenants) => format!(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::cli::flags::compare::MOST_SHOWN;
+use crate::cli::flags::compare::MAX_SHOWN_DIFFERENCES;
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::flags::values;
 
@@ -30,7 +30,7 @@ pub struct DiffArgs {
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
     /// Maximum number of differences to print; all are counted
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=MOST_SHOWN))]
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=MAX_SHOWN_DIFFERENCES))]
     pub limit: u32,
     /// Leave inactive tenants out of the comparison; the exit code is then 3 at best
     #[arg(long)]

@@ -80,7 +80,7 @@ async fn told(client: &Client) -> Vec<u64> {
         (Some(ids[39]), ObjectId::MAX),
         (Some(ids[0]), ObjectId::MAX),
     ] {
-        let count = client.count_ids(&article, &Tenant::NONE, after, until);
+        let count = client.count_in_id_range(&article, &Tenant::NONE, after, until);
         told.push(count.await.unwrap());
     }
     told.extend(client.counts_of(&kind, &tenants()).await.unwrap());

@@ -26,10 +26,10 @@ use crate::printed::{PrintedCommand, Verb};
 use crate::sync::erased;
 use crate::weaviate::api::calls::{Collection, TenantStatus};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::index::state::ShardIndexes;
-use crate::weaviate::wire::protobuf::{Fields, Wire};
+use crate::weaviate::wire::protobuf::{ProtobufFields, WireValue};
 pub(in crate::weaviate) use signs::UnloadedPart;
 
 /// The time after which a count is slow. A count that takes longer may be waiting for a shard that does not load.
@@ -42,7 +42,7 @@ const PARALLEL_REQUESTS: usize = 8;
 
 /// The flags that a hint recommends for leaving out inactive tenants.
 const SKIP_INACTIVE_ADVICE: &str = "with --skip-inactive and without --activate-tenants, and with --restart if a job is unfinished";
-const FIRST_STEPS_HINT: &str = "let the server finish starting; if that does not help, a shard is \
+const UNLOADED_COLLECTION_HINT: &str = "let the server finish starting; if that does not help, a shard is \
                            damaged: copy the server's data folder, which may have writes that no \
                            archive holds";
 
@@ -88,7 +88,7 @@ enum UnloadedEvidence {
 
 impl Client {
     /// The first steps for the user of a collection that is not loaded. Nothing may be deleted before them.
-    pub(crate) const FIRST_STEPS_IF_UNLOADED: &str = FIRST_STEPS_HINT;
+    pub(crate) const FIRST_STEPS_IF_UNLOADED: &str = UNLOADED_COLLECTION_HINT;
 
     /// From now on, a collection that is not loaded gives a permanent error.
     pub(crate) fn stop_waiting_for_shards(&self) {
@@ -96,7 +96,7 @@ impl Client {
     }
 
     /// Those of these collections of which a shard may not be loaded. Takes one request for all.
-    pub(crate) async fn perhaps_unloaded(
+    pub(crate) async fn possibly_unloaded_collections(
         &self,
         all: Vec<CollectionName>,
     ) -> Result<Vec<CollectionName>> {
@@ -125,7 +125,7 @@ impl Client {
     ) -> BoxFuture<'a, Result<()>> {
         erased(async move {
             let evidence = self.find_unloaded_evidence(name, chosen).await?;
-            self.fail_unless_collection_deleted(name, evidence).await
+            self.fail_as_unloaded_unless_deleted(name, evidence).await
         })
     }
 
@@ -138,7 +138,7 @@ impl Client {
             let asked = self.age();
             if self.lacks_index(name).await? == Some(true) {
                 return self
-                    .fail_unless_collection_deleted(name, Some(UnloadedEvidence::NoIndex))
+                    .fail_as_unloaded_unless_deleted(name, Some(UnloadedEvidence::NoIndex))
                     .await;
             }
             self.loading.last_seen.lock().insert(name.clone(), asked);
@@ -147,10 +147,13 @@ impl Client {
     }
 
     /// Fails if these words of a node say that it has no index of a collection which is listed.
-    pub(in crate::weaviate) async fn refuse_missing_index(&self, said: &str) -> Result<()> {
+    pub(in crate::weaviate) async fn fail_on_missing_index_message(
+        &self,
+        said: &str,
+    ) -> Result<()> {
         match signs::collection_without_index(said).map(CollectionName::parse) {
             Some(Ok(name)) => {
-                self.fail_unless_collection_deleted(&name, Some(UnloadedEvidence::NoIndex))
+                self.fail_as_unloaded_unless_deleted(&name, Some(UnloadedEvidence::NoIndex))
                     .await
             }
             _ => Ok(()),
@@ -181,7 +184,7 @@ impl Client {
                 self.expect_index(&name).await?;
             }
         }
-        self.fail_unless_collection_deleted(&name, evidence)
+        self.fail_as_unloaded_unless_deleted(&name, evidence)
             .await
             .map(|()| reply)
     }
@@ -193,7 +196,7 @@ impl Client {
         message: &[u8],
         error: Error,
     ) -> Error {
-        let Some(Ok((1, Wire::Bytes(name)))) = Fields::of(message).next() else {
+        let Some(Ok((1, WireValue::Bytes(name)))) = ProtobufFields::of(message).next() else {
             return error;
         };
         match CollectionName::parse(&String::from_utf8_lossy(name)) {
@@ -212,7 +215,7 @@ impl Client {
             return error;
         }
         let evidence = UnloadedEvidence::from_message(error.message());
-        let explained = self.fail_unless_collection_deleted(name, evidence).await;
+        let explained = self.fail_as_unloaded_unless_deleted(name, evidence).await;
         explained.err().unwrap_or(error)
     }
 
@@ -277,13 +280,13 @@ impl Client {
             None => !lazy.is_empty() || loaded.is_empty(),
         });
         suspects.truncate(MAX_TENANTS_TO_LOAD);
-        if let Some(evidence) = self.load(name, &suspects).await? {
+        if let Some(evidence) = self.probe_tenant_loading(name, &suspects).await? {
             return Ok(Some(evidence));
         }
         if definition.replicas()? < 2 || lazy.is_empty() {
             return Ok(None);
         }
-        self.load_replicas(name, &suspects).await
+        self.probe_replica_loading(name, &suspects).await
     }
 
     async fn active_tenants(
@@ -300,7 +303,7 @@ impl Client {
     }
 
     /// Makes the server load one replica of each of these tenants.
-    async fn load(
+    async fn probe_tenant_loading(
         &self,
         name: &CollectionName,
         tenants: &[Tenant],
@@ -334,7 +337,7 @@ impl Client {
     }
 
     /// Makes the server load every replica. No reply says why another node fails to, so only its silence tells.
-    async fn load_replicas(
+    async fn probe_replica_loading(
         &self,
         name: &CollectionName,
         tenants: &[Tenant],
@@ -348,7 +351,12 @@ impl Client {
                     tenant.unwrap_or_default()
                 );
                 let body = Some(json!({"query": query}).to_string().into());
-                let count = self.exchange(&Method::POST, "graphql", body, Patience::Read);
+                let count = self.send_with_rate_limit_retries(
+                    &Method::POST,
+                    "graphql",
+                    body,
+                    TimeoutKind::Read,
+                );
                 async {
                     tokio::time::timeout(SLOW_COUNT_THRESHOLD, count)
                         .await
@@ -399,7 +407,7 @@ impl Client {
     }
 
     /// Fails with the error for this evidence, unless the collection was deleted.
-    fn fail_unless_collection_deleted<'a>(
+    fn fail_as_unloaded_unless_deleted<'a>(
         &'a self,
         name: &'a CollectionName,
         evidence: Option<UnloadedEvidence>,
@@ -479,13 +487,13 @@ impl Client {
         );
         match self.deactivation_command(unloaded) {
             Some(command) => format!(
-                "{FIRST_STEPS_HINT}; after {command}, backups and copies take the other tenants {SKIP_INACTIVE_ADVICE}; {way_back}"
+                "{UNLOADED_COLLECTION_HINT}; after {command}, backups and copies take the other tenants {SKIP_INACTIVE_ADVICE}; {way_back}"
             ),
             None if has_tenants => format!(
-                "{FIRST_STEPS_HINT}; if the server's log names tenants, deactivate these and restart \
+                "{UNLOADED_COLLECTION_HINT}; if the server's log names tenants, deactivate these and restart \
                  it, so that backups and copies take the others {SKIP_INACTIVE_ADVICE}; {way_back}"
             ),
-            None => format!("{FIRST_STEPS_HINT}; then {way_back}"),
+            None => format!("{UNLOADED_COLLECTION_HINT}; then {way_back}"),
         }
     }
 

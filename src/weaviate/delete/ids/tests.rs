@@ -27,7 +27,7 @@ fn listed(numbers: std::ops::RangeInclusive<u128>, is_last: bool) -> ListedKeys 
 fn pages(mut listed: ListedKeys, lane: &Lane, objects: usize) -> (Vec<usize>, Cursor, bool) {
     let mut counts = Vec::new();
     loop {
-        let (page, rest) = listed.take(lane, objects);
+        let (page, rest) = listed.split_off_page(lane, objects);
         counts.push(page.keys.len());
         match rest {
             Some(rest) => listed = rest,

@@ -7,22 +7,22 @@ use reqwest::{Method, StatusCode};
 
 use crate::error::{Error, Result};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 
 /// The path of the single object that a request writes to, if it does.
-pub(super) fn written_object_path(path: &str, patience: Patience) -> Option<String> {
+pub(super) fn written_object_path(path: &str, patience: TimeoutKind) -> Option<String> {
     let (route, query) = path.split_at(path.find('?').unwrap_or(path.len()));
     let mut parts = route.strip_prefix("objects/")?.split('/');
     let collection = parts.next()?;
     let id = parts.next()?;
-    (patience == Patience::Write).then(|| format!("objects/{collection}/{id}{query}"))
+    (patience == TimeoutKind::Write).then(|| format!("objects/{collection}/{id}{query}"))
 }
 
 impl Client {
     /// Fails with a transient error if the object exists, so that the caller looks at it before it writes again.
     pub(super) async fn expect_absent(&self, object: &str) -> Result<()> {
         let reply = self
-            .send_renewing_key(Method::HEAD, object, None, Patience::Read)
+            .send_renewing_key(Method::HEAD, object, None, TimeoutKind::Read)
             .await?;
         if reply.status != StatusCode::NO_CONTENT {
             return Ok(());
@@ -43,14 +43,14 @@ mod tests {
     #[test]
     fn only_a_write_to_one_object_has_an_object_to_read() {
         for (path, patience, object) in [
-            ("objects/A/1", Patience::Write, Some("objects/A/1")),
+            ("objects/A/1", TimeoutKind::Write, Some("objects/A/1")),
             (
                 "objects/A/1/references/next?tenant=t",
-                Patience::Write,
+                TimeoutKind::Write,
                 Some("objects/A/1?tenant=t"),
             ),
-            ("objects/A/1", Patience::Read, None),
-            ("batch/objects", Patience::Write, None),
+            ("objects/A/1", TimeoutKind::Read, None),
+            ("batch/objects", TimeoutKind::Write, None),
         ] {
             assert_eq!(written_object_path(path, patience).as_deref(), object);
         }

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use super::Client;
 use crate::error::{Error, Reaction};
 use crate::retry::{Policy, Tries};
-use crate::weaviate::http::connection::Patience;
-use crate::weaviate::http::throttle::Limit;
+use crate::weaviate::http::connection::TimeoutKind;
+use crate::weaviate::http::throttle::RateLimitSignal;
 
 /// The maximum number of repetitions of one request. Some requests only save time, and must not hold up a job for as
 /// long as it would retry.
@@ -20,22 +20,25 @@ const WRITE_RETRY_TIME: Duration = Duration::from_secs(10);
 const SUSPECTED_LIMIT_RETRY_TIME: Duration = Duration::from_secs(2);
 
 /// The repetitions of one request.
-pub(in crate::weaviate) struct Repeats<'a> {
+pub(in crate::weaviate) struct RateLimitRetries<'a> {
     tries: Option<Tries<'a>>,
-    patience: Patience,
+    patience: TimeoutKind,
     count: u32,
     began: Instant,
 }
 
 impl Client {
     /// From now on, a request that a limit refuses is repeated with the delays of this policy.
-    pub(crate) fn repeat_limited_requests(&self, policy: Policy) {
+    pub(crate) fn set_rate_limit_retry_policy(&self, policy: Policy) {
         self.policy.get_or_init(|| policy);
     }
 
     /// Starts counting the repetitions of one request. Call it at the first refusal of a request.
-    pub(in crate::weaviate) fn repeats(&self, patience: Patience) -> Repeats<'_> {
-        Repeats {
+    pub(in crate::weaviate) fn start_rate_limit_retries(
+        &self,
+        patience: TimeoutKind,
+    ) -> RateLimitRetries<'_> {
+        RateLimitRetries {
             tries: self.policy.get().map(|it| it.tries("send a request")),
             patience,
             count: 0,
@@ -44,9 +47,9 @@ impl Client {
     }
 }
 
-impl Repeats<'_> {
+impl RateLimitRetries<'_> {
     /// Waits for the next attempt; false if there is none.
-    pub async fn wait(&mut self, limit: Limit, refusal: Error) -> bool {
+    pub async fn wait_if_retry_allowed(&mut self, limit: RateLimitSignal, refusal: Error) -> bool {
         let asked = match refusal.reaction() {
             Reaction::Transient { after } => after.unwrap_or_default(),
             _ => return false,
@@ -62,13 +65,13 @@ impl Repeats<'_> {
 }
 
 /// How long a request is repeated.
-fn longest_retry_time(limit: Limit, patience: Patience) -> Duration {
+fn longest_retry_time(limit: RateLimitSignal, patience: TimeoutKind) -> Duration {
     match (limit, patience) {
-        (Limit::Stated, Patience::Write) => WRITE_RETRY_TIME,
-        (Limit::Stated, _) => Duration::MAX,
+        (RateLimitSignal::Stated, TimeoutKind::Write) => WRITE_RETRY_TIME,
+        (RateLimitSignal::Stated, _) => Duration::MAX,
         // It may have had an effect.
-        (Limit::Suspected, Patience::Write) => Duration::ZERO,
-        (Limit::Suspected, _) => SUSPECTED_LIMIT_RETRY_TIME,
+        (RateLimitSignal::Suspected, TimeoutKind::Write) => Duration::ZERO,
+        (RateLimitSignal::Suspected, _) => SUSPECTED_LIMIT_RETRY_TIME,
     }
 }
 
@@ -80,22 +83,25 @@ mod tests {
     #[tokio::test]
     async fn a_write_is_repeated_only_soon_and_only_if_it_had_no_effect() {
         let client = Client::new(&Connection::to("http://localhost:1"), Role::Target).unwrap();
-        client.repeat_limited_requests(Policy {
+        client.set_rate_limit_retry_policy(Policy {
             first_delay: Duration::ZERO,
             patience: Some(Duration::from_millis(200)),
             ..Policy::default()
         });
         let minute = Some(Duration::from_secs(60));
         for (limit, patience, after, is_repeated) in [
-            (Limit::Stated, Patience::Write, None, true),
-            (Limit::Stated, Patience::Write, minute, false),
-            (Limit::Suspected, Patience::Write, None, false),
-            (Limit::Stated, Patience::Read, minute, true),
-            (Limit::Suspected, Patience::Read, None, true),
-            (Limit::Suspected, Patience::Read, minute, false),
+            (RateLimitSignal::Stated, TimeoutKind::Write, None, true),
+            (RateLimitSignal::Stated, TimeoutKind::Write, minute, false),
+            (RateLimitSignal::Suspected, TimeoutKind::Write, None, false),
+            (RateLimitSignal::Stated, TimeoutKind::Read, minute, true),
+            (RateLimitSignal::Suspected, TimeoutKind::Read, None, true),
+            (RateLimitSignal::Suspected, TimeoutKind::Read, minute, false),
         ] {
             let refusal = Error::transient("busy").with_reaction(Reaction::Transient { after });
-            let found = client.repeats(patience).wait(limit, refusal).await;
+            let found = client
+                .start_rate_limit_retries(patience)
+                .wait_if_retry_allowed(limit, refusal)
+                .await;
             assert_eq!(found, is_repeated, "{limit:?}, {after:?}");
         }
     }

@@ -16,7 +16,7 @@ use super::{Client, absence};
 use crate::error::{Error, Reaction, Result};
 use crate::retry::Route;
 use crate::sync::erased;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::{Reply, SMALL_REPLY_BYTES, parse_http_date, parse_retry_after};
 use crate::weaviate::http::transfer::Transfer;
 
@@ -47,12 +47,12 @@ fn max_reply_bytes(path: &str) -> usize {
 
 impl Client {
     pub(in crate::weaviate) async fn get(&self, path: &str) -> Result<Reply> {
-        self.send(Method::GET, path, None, Patience::Read).await
+        self.send(Method::GET, path, None, TimeoutKind::Read).await
     }
 
     /// Like [`Client::get`], but returns the reply with any status.
     pub(in crate::weaviate) async fn get_unchecked(&self, path: &str) -> Result<Reply> {
-        self.exchange(&Method::GET, path, None, Patience::Read)
+        self.send_with_rate_limit_retries(&Method::GET, path, None, TimeoutKind::Read)
             .await
     }
 
@@ -63,7 +63,7 @@ impl Client {
         method: Method,
         path: &str,
         body: Option<Bytes>,
-        patience: Patience,
+        patience: TimeoutKind,
     ) -> Result<Reply> {
         erased(async move {
             let is_of_schema = path.starts_with("schema") || path.starts_with("aliases");
@@ -71,8 +71,8 @@ impl Client {
             if is_of_schema && !self.is_known_ready.load(Ordering::Relaxed) {
                 self.expect_ready().await?;
             }
-            if patience == Patience::Write {
-                self.may_write(method == Method::PUT && path.starts_with("schema/"))?;
+            if patience == TimeoutKind::Write {
+                self.run_pre_write_check(method == Method::PUT && path.starts_with("schema/"))?;
                 self.shared
                     .schema_changes
                     .fetch_add(is_of_schema.into(), Ordering::Relaxed);
@@ -102,7 +102,7 @@ impl Client {
             let answer = match answer {
                 Ok(reply) if reply.status.is_success() => return Ok(reply),
                 Ok(reply) => Ok(reply),
-                Err(error) => Err(self.recheck_error(error).await),
+                Err(error) => Err(self.reclassify_error_by_server_state(error).await),
             };
             erased(self.explain_reply_if_unloaded(path, answer)).await
         })
@@ -114,40 +114,49 @@ impl Client {
         method: Method,
         path: &str,
         body: Option<Bytes>,
-        patience: Patience,
+        patience: TimeoutKind,
     ) -> Result<Reply> {
         let key = self.key();
-        let reply = self.exchange(&method, path, body.clone(), patience).await?;
+        let reply = self
+            .send_with_rate_limit_retries(&method, path, body.clone(), patience)
+            .await?;
         if reply.status == StatusCode::UNAUTHORIZED
             && Box::pin(self.key.renew(key.as_deref())).await
         {
-            return self.check_status(self.exchange(&method, path, body, patience).await?);
+            return self.check_status(
+                self.send_with_rate_limit_retries(&method, path, body, patience)
+                    .await?,
+            );
         }
         self.check_status(reply)
     }
 
     /// Sends a request at the pace that the server allows, and returns its reply with any status.
-    pub(in crate::weaviate) async fn exchange(
+    pub(in crate::weaviate) async fn send_with_rate_limit_retries(
         &self,
         method: &Method,
         path: &str,
         body: Option<Bytes>,
-        patience: Patience,
+        patience: TimeoutKind,
     ) -> Result<Reply> {
         // On the heap, because every call of the server has this future within its own.
         erased(async move {
             let mut repeats = None;
             loop {
                 let pass = self.shared.throttle.enter().await;
-                let reply = self.exchange_once(method, path, body.clone(), patience);
+                let reply = self.send_request_once(method, path, body.clone(), patience);
                 let reply = reply.await?;
-                let limit = reply.limit();
-                pass.end(limit);
+                let limit = reply.rate_limit_signal();
+                pass.release_and_adjust_throttle(limit);
                 let Some(limit) = limit else {
                     return Ok(reply);
                 };
-                let repeats = repeats.get_or_insert_with(|| self.repeats(patience));
-                if !repeats.wait(limit, self.unavailable(&reply)).await {
+                let repeats =
+                    repeats.get_or_insert_with(|| self.start_rate_limit_retries(patience));
+                if !repeats
+                    .wait_if_retry_allowed(limit, self.unavailable_error(&reply))
+                    .await
+                {
                     return Ok(reply);
                 }
             }
@@ -155,14 +164,14 @@ impl Client {
         .await
     }
 
-    async fn exchange_once(
+    async fn send_request_once(
         &self,
         method: &Method,
         path: &str,
         body: Option<Bytes>,
-        patience: Patience,
+        patience: TimeoutKind,
     ) -> Result<Reply> {
-        let silence = if patience == Patience::Write {
+        let silence = if patience == TimeoutKind::Write {
             self.connection.write_timeout
         } else {
             self.connection.read_timeout
@@ -175,7 +184,7 @@ impl Client {
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
-        let longest = if patience == Patience::Probe {
+        let longest = if patience == TimeoutKind::Probe {
             MAX_SAMPLE_BYTES
         } else {
             max_reply_bytes(path)
@@ -187,10 +196,12 @@ impl Client {
         let response = response.map_err(|why| self.lost_reply_error(why))?;
         self.is_near
             .fetch_or(began.elapsed() < LONG_ROUND_TRIP, Ordering::Relaxed);
-        self.check_gateway(self.read(transfer, response, longest).await?)
+        self.fail_if_gateway_refuses_certificate(
+            self.read_reply_up_to(transfer, response, longest).await?,
+        )
     }
 
-    async fn read(
+    async fn read_reply_up_to(
         &self,
         mut transfer: Transfer,
         mut response: http::Response<reqwest::Body>,
@@ -223,7 +234,7 @@ impl Client {
             if body.len() + chunk.len() > longest {
                 let mebibytes = longest >> 20;
                 return Err(self
-                    .refused(format!(
+                    .refusal_error(format!(
                         "the reply of {} is larger than {mebibytes} MiB",
                         self.address()
                     ))
@@ -254,7 +265,7 @@ impl Client {
 
     /// Makes the refusal of a key transient while a new key may arrive. It stays final if it concerns only some requests.
     pub(in crate::weaviate) async fn transient_if_key_renewable(&self, refusal: Error) -> Error {
-        if !self.key.may_be_renewed() {
+        if !self.key.note_refusal_and_check_renewable() {
             return refusal;
         }
         let meta = self.get_unchecked("meta").await;

@@ -15,18 +15,18 @@ const MAX_PARALLEL_CHECKS: usize = 4;
 
 impl Client {
     /// True if every answer so far has shown a long round trip.
-    pub(crate) fn is_far(&self) -> bool {
+    pub(crate) fn has_high_latency(&self) -> bool {
         self.has_answered.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
     }
 
     /// Runs two independent requests. A far server gets both at once; a near one gets the second only if the first
     /// succeeds.
-    pub(crate) async fn ask_both<A, B>(
+    pub(crate) async fn run_concurrently_if_high_latency<A, B>(
         &self,
         first: impl Future<Output = Result<A>>,
         second: impl Future<Output = Result<B>>,
     ) -> Result<(A, B)> {
-        if !self.is_far() {
+        if !self.has_high_latency() {
             return Ok((first.await?, second.await?));
         }
         let (first, second) = tokio::join!(first, second);
@@ -41,7 +41,7 @@ impl Client {
         work: impl Future<Output = Result<A>>,
         question: impl Future<Output = Result<B>>,
     ) -> Result<(A, Option<B>)> {
-        if !self.is_far() {
+        if !self.has_high_latency() {
             return Ok((work.await?, None));
         }
         let changes = || self.shared.schema_changes.load(Ordering::Relaxed);
@@ -56,7 +56,7 @@ impl Client {
     /// Opens connections in the background for the checks at the end. Those of the start are closed by now.
     pub(in crate::weaviate) fn reopen_connections_for_checks(self: &Arc<Self>) {
         let mut opened = self.connections_opened.lock();
-        if !self.is_far() || opened.elapsed() < IDLE_CONNECTION_TIMEOUT / 2 {
+        if !self.has_high_latency() || opened.elapsed() < IDLE_CONNECTION_TIMEOUT / 2 {
             return;
         }
         *opened = Instant::now();

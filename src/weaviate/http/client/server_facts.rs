@@ -9,19 +9,19 @@ use bytes::Bytes;
 use crate::sync::Mutex;
 use crate::weaviate::grpc::Method;
 use crate::weaviate::http::abandoned::AbandonedRequests;
-use crate::weaviate::http::activation_pace::ActivationPace;
+use crate::weaviate::http::activation_pace::TenantActivationThrottle;
 use crate::weaviate::http::throttle::Throttle;
 
 /// What the clients of one command share about their server.
 #[derive(Default)]
-pub(crate) struct SharedFacts {
+pub(crate) struct SharedServerState {
     /// When the first client of the command was created.
     pub(in crate::weaviate) began: OnceLock<Instant>,
     pub(in crate::weaviate) may_be_cluster: OnceLock<bool>,
     /// The number of the clients' requests to change definitions, tenants, shards or aliases.
     pub(in crate::weaviate) schema_changes: AtomicU64,
     pub(in crate::weaviate) throttle: Arc<Throttle>,
-    pub(in crate::weaviate) activations: ActivationPace,
+    pub(in crate::weaviate) activations: TenantActivationThrottle,
     pub(in crate::weaviate) abandoned: Arc<AbandonedRequests>,
     pub(in crate::weaviate) routes: AnsweredRoutes,
     pub(in crate::weaviate) readiness: Readiness,
@@ -68,7 +68,7 @@ pub(in crate::weaviate) struct CachedAnswers {
 
 /// Which methods of counting objects have proved unavailable, and whether objects had to be listed instead.
 #[derive(Default)]
-pub(in crate::weaviate) struct CountMethods {
+pub(in crate::weaviate) struct CountMethodAvailability {
     pub has_no_aggregate: AtomicBool,
     pub has_no_graphql: AtomicBool,
     pub listing_fallback_state: AtomicU8,
@@ -82,9 +82,9 @@ pub(in crate::weaviate) const COUNT_BY_LISTING_USED: u8 = 1;
 /// It was reported that objects had to be listed in order to count them.
 pub(in crate::weaviate) const COUNT_BY_LISTING_REPORTED: u8 = 2;
 
-impl CountMethods {
+impl CountMethodAvailability {
     /// Changes the state of counting by listing to `to` if it is `from`. True if it has changed.
-    pub fn step(&self, from: u8, to: u8) -> bool {
+    pub fn advance_listing_fallback_state(&self, from: u8, to: u8) -> bool {
         let order = Ordering::Relaxed;
         let stepped = self
             .listing_fallback_state
@@ -131,7 +131,7 @@ impl NextGrpcAttempt {
 
     /// Schedules the next attempt after one that has failed. An attempt at a silent port takes long, and is followed by
     /// a much longer pause.
-    pub fn after(self, took: Duration) -> Self {
+    pub fn rescheduled_after_failure(self, took: Duration) -> Self {
         NextGrpcAttempt {
             due: self.moved.saturating_add(self.moved.clamp(
                 Self::MIN_BYTES_BETWEEN_ATTEMPTS,
@@ -143,7 +143,7 @@ impl NextGrpcAttempt {
     }
 
     /// Counts bytes that went over REST. True if gRPC should now be tried again.
-    pub fn is_due_after(&mut self, bytes: usize) -> bool {
+    pub fn add_bytes_and_check_due(&mut self, bytes: usize) -> bool {
         self.moved = self.moved.saturating_add(bytes);
         self.moved >= self.due && Instant::now() >= self.not_before
     }

@@ -18,7 +18,7 @@ fn judged(status: u16, body: &str) -> Error {
         retry_after: Some(Duration::from_secs(7)),
     };
     match client.check_status(reply) {
-        Ok(reply) => client.unexpected("list objects", &reply),
+        Ok(reply) => client.unexpected_reply_error("list objects", &reply),
         Err(error) => error,
     }
 }
@@ -123,9 +123,9 @@ fn a_shortened_delay_is_reported() {
         server_time: None,
         retry_after: Some(Duration::from_secs(seconds)),
     };
-    assert_eq!(reply(300).unavailable(), "is not available");
+    assert_eq!(reply(300).unavailable_message(), "is not available");
     assert_eq!(
-        reply(3_600).unavailable(),
+        reply(3_600).unavailable_message(),
         "is not available (it asks to wait 1h; retrying after 5m)"
     );
 }

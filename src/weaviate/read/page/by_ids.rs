@@ -7,11 +7,13 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use crate::error::Result;
 use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::grpc::{Grpc, Method};
+use crate::weaviate::grpc::{GrpcClient, Method};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::list_page::ListedPage;
+use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
-use crate::weaviate::read::search_page::{Parts, SearchPage, add_id_filter, with_id_filter};
+use crate::weaviate::read::search_page::{
+    RequestedParts, SearchPage, add_id_filter, with_id_filter,
+};
 
 /// The number of objects that are requested one by one at the same time.
 const PARALLEL_OBJECT_READS: usize = 8;
@@ -32,19 +34,19 @@ impl Client {
             limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
         };
         let is_replicated = self.checks_replicas(collection);
-        let mut page = match (plan, self.grpc_for(collection)) {
+        let mut page = match (plan, self.confirmed_grpc_for(collection)) {
             (ReadPlan::Grpc, Some(grpc))
                 if !is_replicated || self.may_list_above_level_one(collection) =>
             {
                 let mut lists = Vec::new();
                 if is_replicated {
                     lists.push(
-                        self.stamps_of_keys(self.highest_level(), &request, keys)
+                        self.update_times_of_keys(self.highest_consistency_level(), &request, keys)
                             .await?,
                     );
                 }
                 let found = self
-                    .search_by_keys(grpc, &request, keys, Parts::All)
+                    .search_by_keys(grpc, &request, keys, RequestedParts::All)
                     .await?;
                 let mut page = self
                     .reread_inexact(ReadPage::from_grpc_page(found), &request)
@@ -57,7 +59,7 @@ impl Client {
                 if self.replication(collection).is_none() && keys.len() > PARALLEL_OBJECT_READS =>
             {
                 ReadPage::from_grpc_page(
-                    self.search_by_keys(grpc, &request, keys, Parts::Keys)
+                    self.search_by_keys(grpc, &request, keys, RequestedParts::Keys)
                         .await?,
                 )
             }
@@ -69,11 +71,11 @@ impl Client {
         let others = keys.iter().filter(|key| !found.contains(key));
         let others: Vec<Key> = others.cloned().collect();
         let others = stream::iter(others).map(async |key| {
-            let body = self.object(collection, &key).await?;
-            let alone = body.map(|body| ListedPage::parse_single_object(body, tenant));
+            let body = self.fetch_object_with_vectors(collection, &key).await?;
+            let alone = body.map(|body| RestPage::parse_single_object(body, tenant));
             Ok::<_, crate::error::Error>((key, alone.transpose()?))
         });
-        let others: Vec<(Key, Option<ListedPage>)> = others
+        let others: Vec<(Key, Option<RestPage>)> = others
             .buffer_unordered(PARALLEL_OBJECT_READS)
             .try_collect()
             .await?;
@@ -88,7 +90,7 @@ impl Client {
     /// The keys that one filter finds for all spellings of these ids, which must be of this active tenant.
     pub(in crate::weaviate) async fn find_ids_in_any_spelling(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         collection: &CollectionName,
         tenant: &Tenant,
         keys: &[Key],
@@ -99,7 +101,7 @@ impl Client {
             after: None,
             limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
         };
-        let mut search = request.search(Parts::Keys).to_vec();
+        let mut search = request.encode_grpc_search(RequestedParts::Keys).to_vec();
         add_id_filter(&mut search, keys.iter().flat_map(|key| key.id.spellings()));
         let reply = self.call(grpc, Method::Search, search.into()).await?;
         Ok(SearchPage::parse(reply, tenant)?.keys().cloned().collect())
@@ -107,12 +109,12 @@ impl Client {
 
     async fn search_by_keys(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         request: &PageRequest<'_>,
         keys: &[Key],
-        parts: Parts,
+        parts: RequestedParts,
     ) -> Result<SearchPage> {
-        let search = request.search(parts);
+        let search = request.encode_grpc_search(parts);
         let reply = self.call(grpc, Method::Search, with_id_filter(&search, keys));
         SearchPage::parse(reply.await?, request.tenant)
     }

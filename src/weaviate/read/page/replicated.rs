@@ -9,10 +9,10 @@ use crate::error::Result;
 use crate::model::{Key, ObjectId};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::list_page::ListedPage;
+use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
 use crate::weaviate::read::read_ahead::ReadAhead;
-use crate::weaviate::replicas::stamps::Stamps;
+use crate::weaviate::replicas::stamps::UpdateTimesById;
 use crate::weaviate::replicas::state::{ReplicatedCollection, ids_within};
 use crate::weaviate::replicas::unlisted::prefix_aligned_end;
 
@@ -54,27 +54,27 @@ impl Client {
         };
         let first = ObjectId::from_u128(first);
         let settings = collection.settings();
-        let lists = self.stamps_of_replicas(collection, request).await?;
+        let lists = self.list_replica_update_times(collection, request).await?;
         let mut page = self
             .read_page(plan, request, &mut ReadAhead::default())
             .await?;
         let mut ids: BTreeSet<ObjectId> = page.keys().map(|key| key.id).collect();
-        ids.extend(lists.iter().flat_map(Stamps::keys));
+        ids.extend(lists.iter().flat_map(UpdateTimesById::keys));
         let longest = lists
             .iter()
-            .map(Stamps::len)
+            .map(UpdateTimesById::len)
             .fold(page.returned, usize::max);
 
         let mut last = self
             .last_comparable_id(&lists, &page, request)
             .or(ids.last().copied());
-        let mut has_all_ids = self.lists_each_node() && self.degraded().is_none();
-        if !has_all_ids && collection.is_blocked() {
+        let mut has_all_ids = self.has_node_urls() && self.degraded().is_none();
+        if !has_all_ids && collection.are_writes_blocked() {
             let end = end_of_unlisted_search(&ids, last, longest, request.limit);
             let range = first..=end.max(first);
             let listed = ids.range(range.clone()).copied().collect();
             if let Some(unlisted) = self
-                .unlisted(collection, request.tenant, &range, listed)
+                .find_unlisted_ids(collection, request.tenant, &range, listed)
                 .await?
             {
                 ids.extend(unlisted);
@@ -91,7 +91,7 @@ impl Client {
         let was_stale = self.keep_where_replicas_agree(&mut page, &lists);
         page.objects
             .retain(|(key, _)| ids.contains(&key.id) && disputed.binary_search(&key.id).is_err());
-        let mut listed = Stamps::new();
+        let mut listed = UpdateTimesById::new();
         if lists.is_empty()
             && settings.deletes_on_conflict
             && self
@@ -112,7 +112,7 @@ impl Client {
         page.keys().for_each(|key| _ = ids.remove(&key.id));
         let asked = ids.len();
         let read = self
-            .add_by_id(collection, &mut page, request, ids, plan)
+            .fetch_and_add_by_id(collection, &mut page, request, ids, plan)
             .await?;
         let was_missed = |(id, updated): (&ObjectId, &Option<i64>)| {
             listed.get(id) != Some(updated)
@@ -121,7 +121,7 @@ impl Client {
         {
             let mut evidence = collection.evidence.lock();
             evidence.needs_count |= !has_all_ids;
-            if self.lists_each_node() && self.counts_majority() {
+            if self.has_node_urls() && self.counts_by_replica_majority() {
                 *evidence.deleted.get_or_insert(0) += (asked - read.len()) as u64;
             }
             let has_missed = read.iter().any(was_missed);
@@ -148,13 +148,13 @@ impl Client {
     /// The id at which the first of the `page` and the replicas' `lists` ends. The others cannot be compared beyond it.
     fn last_comparable_id(
         &self,
-        lists: &[Stamps],
+        lists: &[UpdateTimesById],
         page: &ReadPage,
         request: &PageRequest<'_>,
     ) -> Option<ObjectId> {
         // A short listing at a level may only lack expired objects, but one of a node may have more.
         let limits =
-            |list: &&Stamps| self.lists_each_node() || list.len() >= request.limit as usize;
+            |list: &&UpdateTimesById| self.has_node_urls() || list.len() >= request.limit as usize;
         let ends = lists
             .iter()
             .filter(limits)
@@ -165,20 +165,22 @@ impl Client {
 
     /// Lists the ids and update times that the replicas have for a page: one list for each node, or one for all at the
     /// highest level, or none if the server must not or cannot be asked.
-    async fn stamps_of_replicas(
+    async fn list_replica_update_times(
         &self,
         collection: &ReplicatedCollection,
         request: &PageRequest<'_>,
-    ) -> Result<Vec<Stamps>> {
-        if self.lists_each_node() {
-            return self.stamps_of_nodes(request).await;
+    ) -> Result<Vec<UpdateTimesById>> {
+        if self.has_node_urls() {
+            return self.update_times_per_node(request).await;
         }
         self.look_for_maintenance(&collection.name, request.tenant)
             .await?;
-        let stamps = self.stamps_at(self.highest_level(), request, &[]).await?;
+        let stamps = self
+            .update_times_at_level(self.highest_consistency_level(), request, &[])
+            .await?;
         let inconsistent = stamps
             .iter()
-            .flat_map(Stamps::values)
+            .flat_map(UpdateTimesById::values)
             .filter(|it| it.is_none());
         if inconsistent.count() > MAX_EXPECTED_INCONSISTENT {
             self.check_all_up(collection, request.tenant).await?;
@@ -187,11 +189,15 @@ impl Client {
     }
 
     /// Removes the objects that a list lacks or has in another version. True if one of them is older than this run.
-    pub(super) fn keep_where_replicas_agree(&self, page: &mut ReadPage, lists: &[Stamps]) -> bool {
+    pub(super) fn keep_where_replicas_agree(
+        &self,
+        page: &mut ReadPage,
+        lists: &[UpdateTimesById],
+    ) -> bool {
         let mut was_stale = false;
         for (key, place) in std::mem::take(&mut page.objects) {
             let updated = page.update_time_at(&place);
-            let stamp = |list: &Stamps| list.get(&key.id).copied().flatten();
+            let stamp = |list: &UpdateTimesById| list.get(&key.id).copied().flatten();
             if lists
                 .iter()
                 .all(|list| updated.is_some() && stamp(list) == updated)
@@ -209,31 +215,31 @@ impl Client {
     }
 
     /// Adds the true version of these objects. Returns their update times.
-    async fn add_by_id(
+    async fn fetch_and_add_by_id(
         &self,
         collection: &ReplicatedCollection,
         page: &mut ReadPage,
         request: &PageRequest<'_>,
         ids: BTreeSet<ObjectId>,
         plan: ReadPlan,
-    ) -> Result<Stamps> {
+    ) -> Result<UpdateTimesById> {
         let read = |id| async move {
             let tenant = request.tenant.clone();
             let key = Key { tenant, id };
             let wanted = ObjectRequest {
                 with_vectors: plan.has_vectors(),
-                ..ObjectRequest::whole(request.collection, &key)
+                ..ObjectRequest::including_vectors(request.collection, &key)
             };
             let body = self
-                .read_true_version(collection, wanted, self.highest_level())
+                .read_true_version(collection, wanted, self.highest_consistency_level())
                 .await?;
-            let alone = body.map(|body| ListedPage::parse_single_object(body, request.tenant));
+            let alone = body.map(|body| RestPage::parse_single_object(body, request.tenant));
             Ok::<_, crate::error::Error>(alone.transpose()?.map(|alone| (key, alone)))
         };
         let mut objects = stream::iter(ids)
             .map(read)
             .buffer_unordered(PARALLEL_OBJECT_READS);
-        let mut stamps = Stamps::new();
+        let mut stamps = UpdateTimesById::new();
         while let Some(object) = objects.try_next().await? {
             if let Some((key, alone)) = object {
                 stamps.insert(key.id, Some(alone.times(0).updated));

@@ -87,7 +87,7 @@ impl Scene {
             reqwest::Method::POST,
             "schema",
             Some(create),
-            crate::weaviate::http::connection::Patience::Write,
+            crate::weaviate::http::connection::TimeoutKind::Write,
         );
         assert!(created.await.expect("a reply").status.is_success());
         let name = CollectionName::parse("Kind").expect("a name");
@@ -107,7 +107,7 @@ impl Scene {
             .iter_mut()
             .for_each(|object| object["class"] = json!("Kind"));
         let body = json!({"objects": objects}).to_string();
-        let reply = self.client.store(body.into()).await.expect("a reply");
+        let reply = self.client.post_batch(body.into()).await.expect("a reply");
         assert!(
             !String::from_utf8_lossy(&reply).contains("FAILED"),
             "{reply:?}"
@@ -209,7 +209,7 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
         let scene = Scene::of(json!([{"name": "n", "dataType": ["int"]}])).await;
         scene.write(&versions(1, &[1, 3, 5, 7, 9])).await;
         let request = scene.request();
-        let grpc = scene.client.grpc().expect("gRPC");
+        let grpc = scene.client.grpc_if_confirmed().expect("gRPC");
         let before_listed = scene
             .client
             .list_page(&request, false)
@@ -217,7 +217,7 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
             .expect("a page");
         let before_found = scene
             .client
-            .find(grpc, &request, Parts::Vectors)
+            .search_page_over_grpc(grpc, &request, RequestedParts::Vectors)
             .await
             .expect("a page");
         // One object is changed, one is deleted, and two are added: one in the middle and one at the end.
@@ -230,18 +230,21 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
             .await
             .expect("a deletion");
         let page = if is_listed_first {
-            let found = scene.client.find(grpc, &request, Parts::Vectors).await;
-            ReadPage::joined(before_listed, found.expect("a page"))
+            let found = scene
+                .client
+                .search_page_over_grpc(grpc, &request, RequestedParts::Vectors)
+                .await;
+            ReadPage::join_rest_and_grpc(before_listed, found.expect("a page"))
         } else {
             let listed = scene.client.list_page(&request, false).await;
-            ReadPage::joined(listed.expect("a page"), before_found)
+            ReadPage::join_rest_and_grpc(listed.expect("a page"), before_found)
         };
         let mended = scene
             .client
             .reread_inexact(page, &request)
             .await
             .expect("a page");
-        assert_eq!(mended.returned(), if is_listed_first { 5 } else { 6 });
+        assert_eq!(mended.returned_count(), if is_listed_first { 5 } else { 6 });
         let now = scene.read(ReadPlan::Rest).await;
         for object in &shown(&mended).0 {
             assert!(now.0.contains(object), "{object:?}");

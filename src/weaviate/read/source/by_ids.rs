@@ -10,7 +10,7 @@ use crate::model::{IdSet, Key, Tenant};
 use crate::pipe::{Budget, Mask, Masked, Page, Reject};
 use crate::sync::erased;
 use crate::weaviate::read::page::ReadPlan;
-use crate::weaviate::read::source::{CollectionSource, collect};
+use crate::weaviate::read::source::{CollectionSource, combine_pages};
 
 /// The maximum number of ids in one request.
 const MAX_IDS_PER_REQUEST: usize = 1_000;
@@ -27,7 +27,7 @@ impl CollectionSource {
     /// The selected objects with these keys, which must be sorted and of active tenants. Missing objects are left out.
     pub async fn these(&self, keys: &[Key]) -> Result<Page> {
         let page = self.by_keys(&self.stored_keys(keys)).await?;
-        Ok(self.shown(self.selection.of(page)?))
+        Ok(self.to_output_page(self.selection.of(page)?))
     }
 
     /// Leaves out those `keys` for which the server's filter has answered that it finds no object, in any common
@@ -36,7 +36,7 @@ impl CollectionSource {
         let mut unanswered = keys.to_vec();
         let mut found = Vec::new();
         let mut at_once = MAX_IDS_PER_REQUEST;
-        while let Some(grpc) = self.client.grpc_for(&self.name)
+        while let Some(grpc) = self.client.confirmed_grpc_for(&self.name)
             && let Some(Key { tenant, .. }) = unanswered.first()
         {
             let count = unanswered.len().min(at_once);
@@ -114,14 +114,14 @@ impl CollectionSource {
     ) -> Option<Page> {
         let ids = ids.between(from.map(|key| key.id), until.map(|key| key.id));
         let key = Key::of(*ids.first()?);
-        let mut page = collect(Vec::new(), Some(key.clone()), 0, ids.len() == 1);
+        let mut page = combine_pages(Vec::new(), Some(key.clone()), 0, ids.len() == 1);
         let reason = reason.to_owned();
         page.unreadable.push(Reject { key, reason });
         Some(page)
     }
 
     /// The number of objects to ask for together, so that they fit into memory and into one reply.
-    pub(crate) fn ids_at_once(&self) -> usize {
+    pub(crate) fn ids_per_request(&self) -> usize {
         let fitting = OBJECT_BYTES_PER_REQUEST / self.client.typical_object_bytes().max(1);
         fitting
             .min(self.most_ids.load(Ordering::Relaxed) as usize)
@@ -133,7 +133,7 @@ impl CollectionSource {
             let mut pages = Vec::new();
             for mut rest in keys.chunk_by(|one, two| one.tenant == two.tenant) {
                 while let Some(Key { tenant, .. }) = rest.first() {
-                    let some = &rest[..rest.len().min(self.ids_at_once())];
+                    let some = &rest[..rest.len().min(self.ids_per_request())];
                     let read =
                         |plan| Box::pin(self.client.read_by_keys(plan, &self.name, tenant, some));
                     let page = match read(self.plan).await {
@@ -156,7 +156,7 @@ impl CollectionSource {
                 }
             }
             let bytes = pages.iter().map(|page| page.bytes()).sum();
-            let page = collect(pages, keys.last().cloned(), bytes, false);
+            let page = combine_pages(pages, keys.last().cloned(), bytes, false);
             Ok(if self.plan.has_vectors() {
                 page
             } else {

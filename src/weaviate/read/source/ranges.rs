@@ -26,7 +26,7 @@ struct SampledRange {
 }
 
 impl SampledRange {
-    /// The piece that starts with these listed `ids` and ends at `until`. `None` if the ids after the start of the
+    /// The range that starts with these listed `ids` and ends at `until`. `None` if the ids after the start of the
     /// range lie beyond it. `is_full` if more may follow them.
     fn of(ids: &[u128], is_full: bool, until: u128) -> Option<Self> {
         let within = &ids[..ids.partition_point(|id| *id <= until)];
@@ -43,19 +43,19 @@ impl SampledRange {
         })
     }
 
-    fn last(&self) -> (u128, f64) {
+    fn last_id_and_count(&self) -> (u128, f64) {
         self.known.last().copied().unwrap_or_default()
     }
 
     /// The estimated number of objects that were not listed.
     fn estimated_unlisted_objects(&self) -> f64 {
-        let width = (self.until - self.last().0) as f64;
+        let width = (self.until - self.last_id_and_count().0) as f64;
         self.spacing.map_or(0.0, |spacing| width / spacing.max(1.0))
     }
 
     /// Where to list next, in a tenant with this number of objects.
     fn next_listing_point(&self, count: f64) -> u128 {
-        let last = self.last().0;
+        let last = self.last_id_and_count().0;
         if self.estimated_unlisted_objects() <= f64::from(IDS_PER_SAMPLE) {
             return last;
         }
@@ -64,11 +64,11 @@ impl SampledRange {
     }
 }
 
-/// The piece to halve next; `None` if the estimates are good enough for shares of this size.
+/// The index of the range to halve next; `None` if the estimates are good enough for shares of this size.
 fn next_range_to_halve(pieces: &[SampledRange], count: f64, share: f64) -> Option<usize> {
     let total: f64 = pieces
         .iter()
-        .map(|it| it.last().1 + it.estimated_unlisted_objects())
+        .map(|it| it.last_id_and_count().1 + it.estimated_unlisted_objects())
         .sum();
     let variance: f64 = pieces
         .iter()
@@ -90,7 +90,7 @@ fn quantiles(pieces: &[SampledRange], fractions: &[f64]) -> Vec<u128> {
     let mut total = 0.0;
     for piece in pieces {
         points.extend(piece.known.iter().map(|(id, count)| (*id, total + count)));
-        total += piece.last().1 + piece.estimated_unlisted_objects();
+        total += piece.last_id_and_count().1 + piece.estimated_unlisted_objects();
         points.extend(piece.spacing.map(|_| (piece.until, total)));
     }
     let quantile = |fraction: &f64| {
@@ -161,7 +161,7 @@ impl CollectionSource {
     ) -> Result<Vec<SampledRange>> {
         let sample = async |after: Option<u128>, until: u128| {
             let list = || {
-                self.list(
+                self.list_from_any_replica(
                     tenant,
                     after.map(ObjectId::from_u128),
                     IDS_PER_SAMPLE,
@@ -182,7 +182,7 @@ impl CollectionSource {
             let asked = IDS_PER_SAMPLE.min(self.cap.load(std::sync::atomic::Ordering::Relaxed));
             Ok::<_, crate::error::Error>(SampledRange::of(
                 &ids,
-                page.returned() >= asked as usize,
+                page.returned_count() >= asked as usize,
                 until,
             ))
         };

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant};
-use crate::weaviate::api::tenants::for_each_tenant;
+use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
 use crate::weaviate::read::page::ReadPage;
 use crate::weaviate::read::read_ahead::ReadAhead;
 use crate::weaviate::read::source::{CollectionSource, ListingPurpose};
@@ -64,7 +64,7 @@ impl CollectionSource {
         }
         let reads =
             (small.into_iter()).map(|(it, limit)| self.read_small_tenant(it, limit, counts));
-        let replies = for_each_tenant(reads).await;
+        let replies = run_tenant_requests_concurrently(reads).await;
         PrefetchedReplies(replies.into_iter().flatten().collect())
     }
 
@@ -78,8 +78,8 @@ impl CollectionSource {
     ) -> Vec<PrefetchedReply> {
         let first = self.prefetch_tenant(tenant, None, limit).await;
         let is_open = |page: &&ReadPage| {
-            page.returned() < limit as usize
-                && !self.is_whole_tenant(tenant, limit, page.returned(), counts)
+            page.returned_count() < limit as usize
+                && !self.is_whole_tenant(tenant, limit, page.returned_count(), counts)
         };
         let open = first.page.as_ref().ok().filter(is_open);
         let Some(last) = open.and_then(ReadPage::last_returned).map(|it| it.id) else {
@@ -97,7 +97,9 @@ impl CollectionSource {
         let read_ahead = &mut ReadAhead::default();
         let purpose = ListingPurpose::Page(read_ahead);
         PrefetchedReply {
-            page: self.list_for(tenant, after, limit, purpose).await,
+            page: self
+                .list_with_fallbacks(tenant, after, limit, purpose)
+                .await,
             tenant: tenant.clone(),
             after,
             limit,

@@ -8,7 +8,7 @@ use crate::job::{Cursor, Lane};
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::Page;
 use crate::weaviate::read::page::ReadPlan;
-use crate::weaviate::read::source::{CollectionSource, range};
+use crate::weaviate::read::source::{CollectionSource, remaining_key_range};
 
 /// A lane is split only if at least this number of pages is left.
 const PAGES_WORTH_A_SPLIT: u128 = 4;
@@ -30,7 +30,7 @@ impl CollectionSource {
         let (Some(first), Some(last)) = (read().min(), read().max()) else {
             return Ok(None);
         };
-        let (_, until) = range(lane, &page.end)?;
+        let (_, until) = remaining_key_range(lane, &page.end)?;
         let rest = self
             .tenants_from(Some(last), until)
             .get(1..)
@@ -53,7 +53,7 @@ impl CollectionSource {
             ObjectId::NIL
         };
         let page_span = last.id.to_u128() - first.to_u128();
-        let split_point = if self.client.is_far()
+        let split_point = if self.client.has_high_latency()
             && self.tenants.len() == 1
             && is_spread_evenly(page_span, same_tenant, self.total)
         {
@@ -75,7 +75,7 @@ impl CollectionSource {
     /// The first object after `id`, if any.
     async fn first_id_after(&self, tenant: &Tenant, id: ObjectId) -> Result<Option<ObjectId>> {
         let page = self
-            .list(tenant, Some(id), 1, ReadPlan::KeysOverRest)
+            .list_from_any_replica(tenant, Some(id), 1, ReadPlan::KeysOverRest)
             .await?;
         Ok(page.keys().next().map(|key| key.id))
     }

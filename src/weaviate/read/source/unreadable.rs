@@ -6,7 +6,7 @@ use crate::error::{Reaction, Result};
 use crate::job::{Cursor, Lane};
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Nothing, Page, Reject};
-use crate::weaviate::read::source::{CollectionSource, collect, range};
+use crate::weaviate::read::source::{CollectionSource, combine_pages, remaining_key_range};
 
 /// The result of reading a single object.
 enum SingleReadOutcome {
@@ -19,13 +19,13 @@ enum SingleReadOutcome {
 impl CollectionSource {
     /// A page that reports the unreadable object after `cursor` and continues after it; `None` if it can be read in
     /// the meantime.
-    pub(super) async fn unreadable_after(
+    pub(super) async fn skip_next_unreadable_object(
         &self,
         lane: &Lane,
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let (from, until) = range(lane, cursor)?;
+        let (from, until) = remaining_key_range(lane, cursor)?;
         for tenant in self.tenants_from(from, until) {
             let after = from.filter(|key| key.tenant == *tenant).map(|key| key.id);
             match self.try_read_next(tenant, after).await? {
@@ -35,8 +35,9 @@ impl CollectionSource {
                 SingleReadOutcome::Unreadable => {}
             }
             // The object is the cause only if other pages can be read. The page after the largest id is empty.
-            self.list(tenant, Some(ObjectId::MAX), 1, self.plan).await?;
-            let Some(id) = self.first_id(tenant, after).await? else {
+            self.list_from_any_replica(tenant, Some(ObjectId::MAX), 1, self.plan)
+                .await?;
+            let Some(id) = self.find_next_id_by_counting(tenant, after).await? else {
                 continue;
             };
             let key = Key {
@@ -45,7 +46,7 @@ impl CollectionSource {
             };
             if until.is_some_and(|until| key > *until) {
                 // The object belongs to the next lane, and this lane has no objects before it.
-                return Ok(Some(collect(Vec::new(), until.cloned(), 0, true)));
+                return Ok(Some(combine_pages(Vec::new(), until.cloned(), 0, true)));
             }
             return Ok(Some(Page {
                 keys: Vec::new(),
@@ -69,7 +70,10 @@ impl CollectionSource {
         tenant: &Tenant,
         after: Option<ObjectId>,
     ) -> Result<SingleReadOutcome> {
-        match self.list(tenant, after, 1, self.plan).await {
+        match self
+            .list_from_any_replica(tenant, after, 1, self.plan)
+            .await
+        {
             Ok(page) if page.len() == 0 => Ok(SingleReadOutcome::None),
             Ok(_) => Ok(SingleReadOutcome::Readable),
             Err(error) if error.reaction() == Reaction::Suspect => {
@@ -82,11 +86,15 @@ impl CollectionSource {
     /// The id of the first object after `after`, without reading it: the smallest upper limit for which the count is
     /// one. It needs about 128 calls. A binary search with reads would not work, because with two unreadable objects
     /// it may find the second one.
-    async fn first_id(&self, tenant: &Tenant, after: Option<ObjectId>) -> Result<Option<ObjectId>> {
+    async fn find_next_id_by_counting(
+        &self,
+        tenant: &Tenant,
+        after: Option<ObjectId>,
+    ) -> Result<Option<ObjectId>> {
         let exists = async |until: u128| {
             let until = ObjectId::from_u128(until);
             self.client
-                .count_ids(&self.name, tenant, after, until)
+                .count_in_id_range(&self.name, tenant, after, until)
                 .await
                 .map(|count| count > 0)
         };

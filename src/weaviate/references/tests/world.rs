@@ -242,7 +242,11 @@ impl World {
             tenant: Tenant::named(tenant),
             id: id(number),
         };
-        let object = self.client.object(&name(class), &key).await.unwrap();
+        let object = self
+            .client
+            .fetch_object_with_vectors(&name(class), &key)
+            .await
+            .unwrap();
         let object: Value = serde_json::from_slice(&object.unwrap()).unwrap();
         let list = object["properties"].get(property)?.as_array().unwrap();
         let target = |reference: &Value| {

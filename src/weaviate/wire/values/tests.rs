@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::weaviate::wire::protobuf::AddFields;
+use crate::weaviate::wire::protobuf::WriteProtobufFields;
 use crate::weaviate::wire::values::*;
 
 /// A value as the server sends it, with the types of a schema.

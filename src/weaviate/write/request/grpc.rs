@@ -12,9 +12,9 @@ use serde_json::value::RawValue;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Key, plain_json_string};
 use crate::pipe::{Vector, decode_vector};
-use crate::weaviate::wire::members::members;
-use crate::weaviate::wire::protobuf::AddFields;
-use crate::weaviate::write::request::WriteObject;
+use crate::weaviate::wire::members::for_each_json_member;
+use crate::weaviate::wire::protobuf::WriteProtobufFields;
+use crate::weaviate::write::request::EncodeObject;
 
 /// The field numbers of BatchObject.Properties and of ObjectPropertiesValue, which have the same content.
 #[derive(Clone, Copy)]
@@ -49,19 +49,19 @@ const NESTED_CONTAINERS: ContainerFieldNumbers = ContainerFieldNumbers {
 };
 
 /// The object that is being encoded.
-pub(in crate::weaviate) struct GrpcObject {
+pub(in crate::weaviate) struct GrpcObjectEncoder {
     head: Vec<u8>,
-    properties: Properties,
+    properties: EncodedProperties,
     vectors: Vec<u8>,
     floats: Vec<u8>,
     decoded: Vec<u8>,
 }
 
-impl Default for GrpcObject {
+impl Default for GrpcObjectEncoder {
     fn default() -> Self {
-        GrpcObject {
+        GrpcObjectEncoder {
             head: Vec::new(),
-            properties: Properties::new(TOP_LEVEL_CONTAINERS),
+            properties: EncodedProperties::new(TOP_LEVEL_CONTAINERS),
             vectors: Vec::new(),
             floats: Vec::new(),
             decoded: Vec::new(),
@@ -69,7 +69,7 @@ impl Default for GrpcObject {
     }
 }
 
-impl WriteObject for GrpcObject {
+impl EncodeObject for GrpcObjectEncoder {
     fn begin(&mut self, collection: &CollectionName, key: &Key) -> Result<()> {
         self.head.clear();
         self.properties.clear();
@@ -144,7 +144,7 @@ fn add_multi_vector(floats: &mut Vec<u8>, dimensions: usize, rows: &[u8]) -> Res
 }
 
 /// The properties of an object or a nested object, sorted into their containers.
-struct Properties {
+struct EncodedProperties {
     containers: ContainerFieldNumbers,
     /// The fields of a Struct.
     plain: Vec<u8>,
@@ -152,9 +152,9 @@ struct Properties {
     others: Vec<u8>,
 }
 
-impl Properties {
+impl EncodedProperties {
     fn new(containers: ContainerFieldNumbers) -> Self {
-        Properties {
+        EncodedProperties {
             containers,
             plain: Vec::new(),
             others: Vec::new(),
@@ -277,10 +277,10 @@ impl ListKind {
 }
 
 /// Encodes a nested object.
-fn encode_nested_object(name: &str, json: &str) -> Result<Properties> {
-    let mut properties = Properties::new(NESTED_CONTAINERS);
+fn encode_nested_object(name: &str, json: &str) -> Result<EncodedProperties> {
+    let mut properties = EncodedProperties::new(NESTED_CONTAINERS);
     let add = |member: &str, value: &str| properties.add(member, value);
-    members(json, add, |cause| unwritable_property_error(name, cause))?;
+    for_each_json_member(json, add, |cause| unwritable_property_error(name, cause))?;
     Ok(properties)
 }
 

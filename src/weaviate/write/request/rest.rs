@@ -3,11 +3,11 @@
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Key};
 use crate::pipe::Vector;
-use crate::weaviate::write::request::WriteObject;
+use crate::weaviate::write::request::EncodeObject;
 
 /// The object that is being encoded.
 #[derive(Default)]
-pub(in crate::weaviate) struct RestObject {
+pub(in crate::weaviate) struct RestObjectEncoder {
     /// The object up to its properties, without their closing brace.
     text: Vec<u8>,
     has_members: bool,
@@ -15,7 +15,7 @@ pub(in crate::weaviate) struct RestObject {
     named: Vec<u8>,
 }
 
-impl WriteObject for RestObject {
+impl EncodeObject for RestObjectEncoder {
     fn begin(&mut self, collection: &CollectionName, key: &Key) -> Result<()> {
         self.text.clear();
         self.has_members = false;
@@ -79,7 +79,7 @@ impl WriteObject for RestObject {
     }
 }
 
-/// True if the text has escapes between `\ud800` and `\udfff`, in pairs or not.
+/// True if the text may have escapes of surrogates (`\ud800` to `\udfff`), in pairs or not. Any `\ud` counts.
 fn has_surrogates(json: &str) -> bool {
     json.contains("\\ud") || json.contains("\\uD")
 }

@@ -10,24 +10,24 @@ use crate::model::Key;
 use crate::pipe::{Applied, Mask, Reject, Suspicion, TimeOuts, Walk};
 use crate::sync::Mutex;
 use crate::weaviate::write::lookout::Lookout;
-use crate::weaviate::write::outcomes::Outcome;
-use crate::weaviate::write::request::Request;
+use crate::weaviate::write::outcomes::ObjectWriteOutcome;
+use crate::weaviate::write::request::EncodedBatchRequest;
 
 /// How many displacements of one size may be in vain in a row. A displacement changes or deletes stored objects, so
 /// that the next write indexes them again.
-pub(super) const MAX_FAILED_DISPLACEMENTS: u8 = 2;
+pub(super) const MAX_FAILED_REINDEX_ATTEMPTS: u8 = 2;
 
 /// A batch of objects to write: its request, and the result of each object.
 pub struct Batch {
     pub(super) lane: LaneId,
     pub(super) seq: u64,
-    pub(super) request: Request,
+    pub(super) request: EncodedBatchRequest,
     /// The pages with the objects of the request, for encoding them in the other format or with nudges.
     pub(super) pages: Vec<Arc<dyn Walk>>,
     /// The objects that gRPC refused, to be sent over REST.
     pub(super) second: Option<Box<Batch>>,
     /// The result of each object; `None` until it is known.
-    pub(super) settled: Vec<Option<Outcome>>,
+    pub(super) settled: Vec<Option<ObjectWriteOutcome>>,
     pub(super) read_back: usize,
     pub(super) suspicion: Suspicion,
     pub(super) time_outs: TimeOuts,
@@ -53,7 +53,7 @@ pub struct Batch {
 }
 
 impl Batch {
-    pub(super) fn new(request: Request, lane: LaneId, seq: u64) -> Self {
+    pub(super) fn new(request: EncodedBatchRequest, lane: LaneId, seq: u64) -> Self {
         Batch {
             lane,
             seq,
@@ -69,7 +69,7 @@ impl Batch {
             is_repeated: false,
             doubted: Arc::default(),
             refused: BTreeSet::new(),
-            displacements: MAX_FAILED_DISPLACEMENTS,
+            displacements: MAX_FAILED_REINDEX_ATTEMPTS,
             mended: Vec::new(),
             outages: None,
             flushed: 0,
@@ -78,7 +78,7 @@ impl Batch {
     }
 
     /// Makes the sink ask `lookout` before each request which objects it must skip.
-    pub(crate) fn watch_with(&mut self, lookout: Arc<dyn Lookout>) {
+    pub(crate) fn set_overwrite_guard(&mut self, lookout: Arc<dyn Lookout>) {
         self.lookout = Some(lookout);
     }
 
@@ -91,31 +91,31 @@ impl Batch {
         let skipped = BTreeSet::from_iter(lookout.keys_to_skip(keys).await?);
         for (key, outcome) in self.request.keys().zip(&mut self.settled) {
             if skipped.contains(key) {
-                *outcome = Some(Outcome::Skipped);
+                *outcome = Some(ObjectWriteOutcome::Skipped);
             }
         }
         Ok(!skipped.is_empty())
     }
 
     /// Marks these objects to be indexed again, whether the batch holds them or not.
-    pub(crate) fn doubt(&self, keys: impl IntoIterator<Item = Key>) {
+    pub(crate) fn mark_for_reindex(&self, keys: impl IntoIterator<Item = Key>) {
         self.doubted.lock().extend(keys);
     }
 
     pub(super) fn mark_range_for_reindex(&self, range: Range<usize>) {
-        self.doubt(range.map(|at| self.request.key(at).clone()));
+        self.mark_for_reindex(range.map(|at| self.request.key(at).clone()));
     }
 
     /// Marks the accepted objects to be sent and indexed again.
     pub(super) fn mark_accepted_for_resend(&mut self) {
-        self.doubt(self.accepted_keys());
-        self.doubt(self.second.iter().flat_map(|it| it.accepted_keys()));
+        self.mark_for_reindex(self.accepted_keys());
+        self.mark_for_reindex(self.second.iter().flat_map(|it| it.accepted_keys()));
         for outcome in &mut self.settled {
-            outcome.take_if(|it| *it == Outcome::Accepted);
+            outcome.take_if(|it| *it == ObjectWriteOutcome::Accepted);
         }
         self.second = None;
         self.flushed = 0;
-        self.displacements = MAX_FAILED_DISPLACEMENTS;
+        self.displacements = MAX_FAILED_REINDEX_ATTEMPTS;
     }
 
     pub(super) fn keys_to_reindex_in(&self, range: &Range<usize>) -> BTreeSet<Key> {
@@ -125,18 +125,21 @@ impl Batch {
     }
 
     /// The number of finished objects, including those sent over the other protocol and those read back or mended.
-    pub(super) fn done(&self) -> usize {
+    pub(super) fn finished_steps(&self) -> usize {
         let settled = self.settled.iter().flatten().count();
         settled
             + self.read_back
             + self.mended.len()
-            + self.second.as_ref().map_or(0, |second| second.done())
+            + self
+                .second
+                .as_ref()
+                .map_or(0, |second| second.finished_steps())
     }
 
     pub(super) fn rejected_keys(&self) -> BTreeSet<Key> {
         let outcomes = self.request.keys().zip(&self.settled);
         outcomes
-            .filter(|(_, outcome)| matches!(outcome, Some(Outcome::Rejected(_))))
+            .filter(|(_, outcome)| matches!(outcome, Some(ObjectWriteOutcome::Rejected(_))))
             .map(|(key, _)| key.clone())
             .collect()
     }
@@ -144,7 +147,7 @@ impl Batch {
     pub(super) fn accepted_keys(&self) -> Vec<Key> {
         let outcomes = self.request.keys().zip(&self.settled);
         outcomes
-            .filter(|(_, outcome)| **outcome == Some(Outcome::Accepted))
+            .filter(|(_, outcome)| **outcome == Some(ObjectWriteOutcome::Accepted))
             .map(|(key, _)| key.clone())
             .collect()
     }
@@ -152,8 +155,13 @@ impl Batch {
     /// Takes the results of the second attempt. If a batch has a key twice, the last object is stored.
     pub(super) fn adopt_retry_outcomes(&mut self, second: &Batch) {
         let outcomes = second.request.keys().zip(&second.settled);
-        let ended: BTreeMap<&Key, &Option<Outcome>> = outcomes
-            .filter(|(_, outcome)| matches!(outcome, Some(Outcome::Accepted | Outcome::Skipped)))
+        let ended: BTreeMap<&Key, &Option<ObjectWriteOutcome>> = outcomes
+            .filter(|(_, outcome)| {
+                matches!(
+                    outcome,
+                    Some(ObjectWriteOutcome::Accepted | ObjectWriteOutcome::Skipped)
+                )
+            })
             .collect();
         for (key, outcome) in self.request.keys().zip(&mut self.settled) {
             if let Some(ended) = ended.get(key) {
@@ -175,7 +183,7 @@ impl Batch {
     }
 }
 
-fn first_and_last_key(request: &Request) -> Option<(Key, Key)> {
+fn first_and_last_key(request: &EncodedBatchRequest) -> Option<(Key, Key)> {
     let mut keys = request.keys();
     let first = keys.next()?;
     let last = keys.next_back().unwrap_or(first);
@@ -184,10 +192,10 @@ fn first_and_last_key(request: &Request) -> Option<(Key, Key)> {
 
 /// The outcome of a finished batch.
 pub(super) fn outcome_of_batch(batch: &mut Batch, counts_tenants: bool) -> Applied {
-    let request = batch.request.whole();
+    let request = batch.request.finish_body();
     let mut rejects = batch.unreadable.clone();
     for (key, outcome) in batch.request.keys().zip(&batch.settled) {
-        if let Some(Outcome::Rejected(reason)) = outcome {
+        if let Some(ObjectWriteOutcome::Rejected(reason)) = outcome {
             rejects.push(Reject {
                 key: key.clone(),
                 reason: reason.clone(),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::error::{Error, Kind, Result};
-use crate::weaviate::write::outcomes::Outcome;
+use crate::weaviate::write::outcomes::ObjectWriteOutcome;
 use crate::weaviate::write::reasons::reason_of;
 use crate::weaviate::write::sink::Batch;
 
@@ -14,7 +14,7 @@ use crate::weaviate::write::sink::Batch;
 const EQUAL_REJECTIONS_TO_STOP: u64 = 10;
 
 /// Holds back other batches until an object is stored, or is rejected for another reason than the definition.
-pub(super) struct FirstBatch {
+pub(super) struct FirstBatchGate {
     /// True after an object was stored or was rejected for another reason.
     is_over: AtomicBool,
     /// The number of objects that the job will store.
@@ -35,7 +35,7 @@ struct FirstBatchRejections {
 
 /// The exclusive right to send the first batch.
 pub(super) struct FirstBatchPermit<'a> {
-    first: &'a FirstBatch,
+    first: &'a FirstBatchGate,
     state: MutexGuard<'a, FirstBatchRejections>,
 }
 
@@ -55,10 +55,10 @@ impl FirstBatchRefused {
     }
 }
 
-impl FirstBatch {
+impl FirstBatchGate {
     /// The state for a job that may have stored objects already. No batch waits.
-    pub fn over() -> Self {
-        FirstBatch {
+    pub fn already_open() -> Self {
+        FirstBatchGate {
             is_over: AtomicBool::new(true),
             objects: 0,
             state: Mutex::default(),
@@ -66,15 +66,16 @@ impl FirstBatch {
     }
 
     /// The state for a job that has sent nothing, and will store this number of objects.
-    pub fn of(objects: u64) -> Self {
-        FirstBatch {
+    pub fn closed_for_new_job(objects: u64) -> Self {
+        FirstBatchGate {
             is_over: AtomicBool::new(false),
             objects,
-            ..FirstBatch::over()
+            ..FirstBatchGate::already_open()
         }
     }
 
-    /// Waits for the first batch; `None` if it is finished. Fails if the job was refused.
+    /// Waits for the exclusive right to send; `None` once batches are no longer held back. Fails if the job was
+    /// refused.
     pub async fn wait(&self) -> Result<Option<FirstBatchPermit<'_>>> {
         if self.is_over.load(Ordering::Acquire) {
             return Ok(None);
@@ -90,22 +91,22 @@ impl FirstBatch {
 
 impl FirstBatchPermit<'_> {
     /// Lets the other lanes send, because the server has stored an object.
-    pub fn end(self) {
+    pub fn open_gate(self) {
         self.first.is_over.store(true, Ordering::Release);
     }
 
     /// Evaluates the batch after each object has a result. A batch without objects proves nothing.
-    pub fn judge(mut self, batch: &Batch) -> Result<()> {
+    pub fn fail_on_common_schema_rejection(mut self, batch: &Batch) -> Result<()> {
         if batch.request.len() == 0 {
             return Ok(());
         }
         let state = &mut *self.state;
         let Some((refused, words)) = common_schema_rejection(batch) else {
-            self.end();
+            self.open_gate();
             return Ok(());
         };
         if state.alike > 0 && state.words != words {
-            self.end();
+            self.open_gate();
             return Ok(());
         }
         state.alike += batch.request.len() as u64;
@@ -123,7 +124,7 @@ impl FirstBatchPermit<'_> {
 fn common_schema_rejection(batch: &Batch) -> Option<(FirstBatchRefused, String)> {
     let mut found = None;
     for outcome in &batch.settled {
-        let Some(Outcome::Rejected(words)) = outcome else {
+        let Some(ObjectWriteOutcome::Rejected(words)) = outcome else {
             return None;
         };
         let reason = reason_of(words);

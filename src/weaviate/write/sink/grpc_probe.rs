@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::error::{Reaction, Result};
 
-use crate::weaviate::grpc::Grpc;
+use crate::weaviate::grpc::GrpcClient;
 use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::write::request::Protocol;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
@@ -16,7 +16,7 @@ const MAX_PROBE_OBJECTS: usize = 4;
 
 /// The server that gRPC reaches, according to the effect of a write.
 #[derive(Debug, PartialEq)]
-pub(super) enum GrpcTarget {
+pub(super) enum GrpcProbeResult {
     Unknown,
     /// Nobody can tell: objects of this collection expire, and gRPC does not show expired ones.
     Hidden,
@@ -43,7 +43,7 @@ impl CollectionSink {
         }
         let mut lead = self.grpc_target.lock().await;
         let is_empty = is_first && self.repeats.as_ref().is_some_and(|it| it.may_delete);
-        let is_hidden = *lead == GrpcTarget::Hidden;
+        let is_hidden = *lead == GrpcProbeResult::Hidden;
         for index in batch
             .unsettled_ranges()
             .into_iter()
@@ -51,23 +51,25 @@ impl CollectionSink {
             .flatten()
             .take(MAX_PROBE_OBJECTS)
         {
-            if is_hidden || matches!(*lead, GrpcTarget::Here | GrpcTarget::Elsewhere(_)) {
+            if is_hidden || matches!(*lead, GrpcProbeResult::Here | GrpcProbeResult::Elsewhere(_)) {
                 break;
             }
             match self.probe_grpc_target(grpc, batch, index, is_empty).await? {
-                GrpcTarget::Unknown => {}
+                GrpcProbeResult::Unknown => {}
                 shown => *lead = shown,
             }
         }
         match &*lead {
-            GrpcTarget::Elsewhere(seen) => Err(self.client.wrong_grpc_server_error(grpc, seen)),
-            GrpcTarget::Here => {
+            GrpcProbeResult::Elsewhere(seen) => {
+                Err(self.client.wrong_grpc_server_error(grpc, seen))
+            }
+            GrpcProbeResult::Here => {
                 self.client
                     .confirmations
                     .add(&self.name, SameServerEvidence::Objects);
                 Ok(())
             }
-            GrpcTarget::Unknown | GrpcTarget::Hidden => self.reencode_for_rest(batch),
+            GrpcProbeResult::Unknown | GrpcProbeResult::Hidden => self.reencode_for_rest(batch),
         }
     }
 
@@ -85,11 +87,11 @@ impl CollectionSink {
     /// the same object existed before, because the server does not write it again then.
     async fn probe_grpc_target(
         &self,
-        grpc: &Grpc,
+        grpc: &GrpcClient,
         batch: &mut Batch,
         index: usize,
         is_empty: bool,
-    ) -> Result<GrpcTarget> {
+    ) -> Result<GrpcProbeResult> {
         let key = batch.request.key(index).clone();
         let before = if is_empty {
             Ok(None)
@@ -97,26 +99,26 @@ impl CollectionSink {
             self.client.times(&self.name, &key).await
         };
         let Some(before) = ignore_object_failure(before)? else {
-            return Ok(GrpcTarget::Unknown);
+            return Ok(GrpcProbeResult::Unknown);
         };
         let mut alone = self.encode_selected_for_rest(batch, &BTreeSet::from([key.clone()]))?;
         // REST may be unable to encode the object.
         let Some(range) = alone.unsettled_ranges().pop() else {
-            return Ok(GrpcTarget::Unknown);
+            return Ok(GrpcProbeResult::Unknown);
         };
         if batch.skip_changed(index..index + 1).await? {
-            return Ok(GrpcTarget::Unknown);
+            return Ok(GrpcProbeResult::Unknown);
         }
         let sent = ignore_object_failure(self.send(&mut alone, range).await)?;
         if sent.is_none() || alone.accepted_keys().is_empty() {
-            return Ok(GrpcTarget::Unknown);
+            return Ok(GrpcProbeResult::Unknown);
         }
         let (after, shown) = tokio::join!(
             self.client.times(&self.name, &key),
             self.client.times_over_grpc(grpc, &self.name, &key)
         );
         let Some(after) = after? else {
-            return Ok(GrpcTarget::Unknown);
+            return Ok(GrpcProbeResult::Unknown);
         };
         let mut shown = shown?;
         // A replica may be slightly behind.
@@ -128,20 +130,20 @@ impl CollectionSink {
         }
         if shown == Some(after) {
             return Ok(if before == Some(after) {
-                GrpcTarget::Unknown
+                GrpcProbeResult::Unknown
             } else {
-                GrpcTarget::Here
+                GrpcProbeResult::Here
             });
         }
         // The object may have expired, and gRPC does not return such objects.
         if shown.is_none() && self.has_ttl {
-            return Ok(GrpcTarget::Hidden);
+            return Ok(GrpcProbeResult::Hidden);
         }
         if before.is_none() {
             self.client.delete_object(&self.name, &key).await?;
         }
         let seen = format!("it does not show object {key} as it was stored over REST");
-        Ok(GrpcTarget::Elsewhere(seen))
+        Ok(GrpcProbeResult::Elsewhere(seen))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Repeats a write that is in doubt, so that its objects are indexed.
 //!
 //! The stored objects are displaced first: by a batch with a nudge in each, or, where that is allowed, by a deletion. If
-//! the true batch then fails, both are repeated. The mender takes, one by one, the objects for which this does not work.
+//! the true batch then fails, both are repeated. The reindexer takes, one by one, the objects for which this does not work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,15 +10,15 @@ use std::sync::Arc;
 use crate::error::{Reaction, Result};
 use crate::model::Key;
 use crate::pipe::{Masked, Walk};
-use crate::weaviate::index::mender::Mender;
-use crate::weaviate::index::points::{PointReplacer, Points};
-use crate::weaviate::write::outcomes::Outcome;
+use crate::weaviate::index::points::{EmbeddingReplacer, ObjectEmbeddings};
+use crate::weaviate::index::reindexer::Reindexer;
+use crate::weaviate::write::outcomes::ObjectWriteOutcome;
 use crate::weaviate::write::sink::batch::SelectionFilter;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 /// How a sink repeats writes with an unknown outcome.
-pub(super) struct Repeats {
-    pub mender: Arc<Mender>,
+pub(super) struct ReindexOnRetry {
+    pub reindexer: Arc<Reindexer>,
     /// Whether objects may be deleted in order to index them again. True if the job has created the collection and has
     /// not handed it over.
     pub may_delete: bool,
@@ -27,7 +27,7 @@ pub(super) struct Repeats {
 impl CollectionSink {
     /// Makes the server forget how far it has indexed the objects of this range that are in doubt. Returns those for
     /// which that has worked.
-    pub(super) async fn displace_objects_in_doubt(
+    pub(super) async fn alter_or_delete_for_reindex(
         &self,
         batch: &Batch,
         range: &Range<usize>,
@@ -36,20 +36,26 @@ impl CollectionSink {
             return Ok(BTreeSet::new());
         }
         let mut doubted = batch.keys_to_reindex_in(range);
-        let (Some(Repeats { mender, may_delete }), Some(first)) = (&self.repeats, doubted.first())
+        let (
+            Some(ReindexOnRetry {
+                reindexer,
+                may_delete,
+            }),
+            Some(first),
+        ) = (&self.repeats, doubted.first())
         else {
             return Ok(BTreeSet::new());
         };
         self.client
             .expect_all_replicas_up(&self.name, &first.tenant)
             .await?;
-        let mut nudged = self.batch_of_nudged_objects(mender, batch, &doubted)?;
+        let mut nudged = self.batch_with_flipped_bits(reindexer, batch, &doubted)?;
         let mut displaced = BTreeSet::new();
         for range in nudged.unsettled_ranges() {
             let outcomes = self.store(&mut nudged.request, &range).await?;
             let accepted = range
                 .zip(outcomes)
-                .filter(|(_, outcome)| *outcome == Outcome::Accepted);
+                .filter(|(_, outcome)| *outcome == ObjectWriteOutcome::Accepted);
             displaced.extend(accepted.map(|(at, _)| nudged.request.key(at).clone()));
         }
         for key in nudged.request.keys() {
@@ -59,7 +65,7 @@ impl CollectionSink {
         doubted.retain(|key| !batch.refused.contains(key));
         if *may_delete
             && !doubted.is_empty()
-            && !mender.has_vectorizer()
+            && !reindexer.has_vectorizer()
             && self.delete_if_allowed(&doubted).await?
         {
             displaced.append(&mut doubted);
@@ -69,20 +75,20 @@ impl CollectionSink {
 
     /// A batch with those of these objects that can be nudged, which changes one bit of a vector or of coordinates. The
     /// nudges are durable on return.
-    fn batch_of_nudged_objects(
+    fn batch_with_flipped_bits(
         &self,
-        mender: &Mender,
+        reindexer: &Reindexer,
         batch: &Batch,
         keys: &BTreeSet<Key>,
     ) -> Result<Batch> {
-        let indexes = mender.indexes();
+        let indexes = reindexer.indexes();
         let mut values = BTreeMap::new();
         let mut nudges = Vec::new();
         for page in &batch.pages {
             for mut points in
-                Points::of(&Masked(page.clone(), SelectionFilter(keys)), &indexes.geo)?
+                ObjectEmbeddings::of(&Masked(page.clone(), SelectionFilter(keys)), &indexes.geo)?
             {
-                if let Some((index, nudge)) = points.nudge(&indexes)
+                if let Some((index, nudge)) = points.flip_bit_to_force_reindex(&indexes)
                     && let Some(value) = points.values.remove_entry(&index)
                 {
                     nudges.push((points.key.clone(), nudge));
@@ -100,27 +106,27 @@ impl CollectionSink {
         }
         let keys = values.keys().cloned().collect();
         for page in &batch.pages {
-            self.write(&mut nudged, |writer| {
+            self.encode_into_batch(&mut nudged, |writer| {
                 Masked(page.clone(), SelectionFilter(&keys))
-                    .walk(&mut PointReplacer::new(&values, writer))
+                    .walk(&mut EmbeddingReplacer::new(&values, writer))
             })?;
         }
-        mender.record_planned_nudges(nudges)?;
+        reindexer.record_planned_nudges(nudges)?;
         Ok(nudged)
     }
 
-    /// Calls [`Mender::replace_deleted_entry_points`] for each index of each tenant in the batch.
+    /// Calls [`Reindexer::replace_deleted_entry_points`] for each index of each tenant in the batch.
     pub(super) async fn replace_deleted_entry_points(&self, batch: &Batch) -> Result<()> {
-        let Some(Repeats { mender, .. }) = &self.repeats else {
+        let Some(ReindexOnRetry { reindexer, .. }) = &self.repeats else {
             return Ok(());
         };
         let mut seen = BTreeSet::new();
         for page in &batch.pages {
-            for mut points in Points::of(&**page, &mender.indexes().geo)? {
+            for mut points in ObjectEmbeddings::of(&**page, &reindexer.indexes().geo)? {
                 points
                     .values
                     .retain(|index, _| seen.insert((points.key.tenant.clone(), index.clone())));
-                mender.replace_deleted_entry_points(&points).await;
+                reindexer.replace_deleted_entry_points(&points).await;
             }
         }
         Ok(())
@@ -163,24 +169,24 @@ impl CollectionSink {
         for at in range {
             let key = batch.request.key(at);
             match &batch.settled[at] {
-                Some(Outcome::Rejected(_)) => doubted.extend([key.clone()]),
+                Some(ObjectWriteOutcome::Rejected(_)) => doubted.extend([key.clone()]),
                 Some(_) if displaced.contains(key) && doubted.remove(key) => indexed.push(key),
                 _ => {}
             }
         }
         self.repeats
             .as_ref()
-            .map_or(Ok(()), |it| it.mender.settle(indexed))
+            .map_or(Ok(()), |it| it.reindexer.mark_indexed(indexed))
     }
 
     /// Has the stored objects indexed again that may still be missing from an index after every object has its result.
     pub(super) async fn reindex_remaining(&self, batch: &mut Batch) -> Result<()> {
-        let Some(Repeats { mender, .. }) = &self.repeats else {
+        let Some(ReindexOnRetry { reindexer, .. }) = &self.repeats else {
             return Ok(());
         };
         let rest = Vec::from_iter(&*batch.doubted.lock() - &batch.rejected_keys());
-        for some in rest.chunks(Mender::AT_ONCE) {
-            mender.note_not_reindexed(mender.mend(some).await?.len())?;
+        for some in rest.chunks(Reindexer::OBJECTS_PER_CALL) {
+            reindexer.note_not_reindexed(reindexer.reindex_objects(some).await?.len())?;
             batch
                 .doubted
                 .lock()

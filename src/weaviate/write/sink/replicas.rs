@@ -7,31 +7,31 @@ use futures_util::future::try_join_all;
 
 use crate::error::{Error, Result};
 use crate::model::Key;
-use crate::weaviate::index::mender::Mender;
+use crate::weaviate::index::reindexer::Reindexer;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 /// The number of tenants that are flushed at the same time.
 const PARALLEL_TENANT_FLUSHES: usize = 8;
 
 impl CollectionSink {
-    /// The sink's [`Mender`], if it has one; `None` if the batch is empty or replicas are not checked.
-    fn mender_if_replicated(&self, batch: &Batch) -> Option<&Mender> {
+    /// The sink's [`Reindexer`], if it has one; `None` if the batch is empty or replicas are not checked.
+    fn reindexer_if_replicated(&self, batch: &Batch) -> Option<&Reindexer> {
         if batch.request.len() == 0 || !self.client.checks_replicas(&self.name) {
             return None;
         }
-        self.repeats.as_ref().map(|it| &*it.mender)
+        self.repeats.as_ref().map(|it| &*it.reindexer)
     }
 
     /// Marks the accepted objects to be sent again if a replica had an outage since the last attempt. Called before
     /// each attempt. After a failed one, it waits for a replica that is down.
     pub(super) async fn check_replica_outages(&self, batch: &mut Batch) -> Result<()> {
-        let Some(mender) = self.mender_if_replicated(batch) else {
+        let Some(reindexer) = self.reindexer_if_replicated(batch) else {
             return Ok(());
         };
-        let outages = match mender.outages() {
+        let outages = match reindexer.replica_outage_count() {
             Some(known) if batch.outages.is_none() => known,
             _ => {
-                mender
+                reindexer
                     .check_for_outages(&batch.request.key(0).tenant)
                     .await?
             }
@@ -49,12 +49,12 @@ impl CollectionSink {
     /// Flushes the indexes of all replicas, as far as the server allows it. Fails with a transient error if a node may
     /// have restarted during the batch. Called when every object has its result.
     pub(super) async fn flush_replicas(&self, batch: &mut Batch) -> Result<()> {
-        let Some(mender) = self.mender_if_replicated(batch) else {
+        let Some(reindexer) = self.reindexer_if_replicated(batch) else {
             return Ok(());
         };
-        self.flush(mender, batch).await?;
+        self.flush(reindexer, batch).await?;
         if Some(
-            mender
+            reindexer
                 .check_for_outages(&batch.request.key(0).tenant)
                 .await?,
         ) == batch.outages
@@ -67,8 +67,8 @@ impl CollectionSink {
         )))
     }
 
-    async fn flush(&self, mender: &Mender, batch: &mut Batch) -> Result<()> {
-        let indexes = mender.indexes();
+    async fn flush(&self, reindexer: &Reindexer, batch: &mut Batch) -> Result<()> {
+        let indexes = reindexer.indexes();
         let mut keys = batch.accepted_keys();
         keys.sort();
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
@@ -77,7 +77,10 @@ impl CollectionSink {
         while !indexes.is_empty() && batch.flushed < tenants.len() {
             let some = tenants[batch.flushed..].iter().take(at_once);
             let flushes: Vec<_> = some
-                .map(|keys| self.client.flush_objects(&self.name, keys, indexes.shards))
+                .map(|keys| {
+                    self.client
+                        .flush_index_logs_for_keys(&self.name, keys, indexes.shards)
+                })
                 .collect();
             let flushed = try_join_all(flushes).await?;
             if flushed.contains(&false) {

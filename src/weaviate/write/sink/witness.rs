@@ -5,14 +5,14 @@
 //! still identify the collection. It then identifies the collection while the others are overwritten.
 
 use crate::error::Result;
-use crate::weaviate::write::outcomes::Outcome;
+use crate::weaviate::write::outcomes::ObjectWriteOutcome;
 use crate::weaviate::write::sink::grpc_probe::ignore_object_failure;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 impl CollectionSink {
     /// Stores one witness (an object by which the job recognises the collection) of the batch of a merge, and has its
     /// new creation time recorded, unless this sink has done that before. Other lanes with witnesses wait meanwhile.
-    pub(super) async fn renew_one_witness(&self, batch: &mut Batch) -> Result<()> {
+    pub(super) async fn overwrite_one_identifying_object(&self, batch: &mut Batch) -> Result<()> {
         let is_merge = batch.lookout.is_some();
         if !is_merge || !self.identity.knows_any(&mut batch.request.keys()) {
             return Ok(());
@@ -31,7 +31,7 @@ impl CollectionSink {
                 // An object that the server refuses is judged with the rest of the batch.
                 ignore_object_failure(self.send(batch, alone).await)?;
             }
-            if batch.settled[index] == Some(Outcome::Accepted) {
+            if batch.settled[index] == Some(ObjectWriteOutcome::Accepted) {
                 self.identity.wrote(vec![key]).await?;
                 *has_renewed = true;
             }

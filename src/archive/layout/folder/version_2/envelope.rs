@@ -14,17 +14,21 @@ use crate::archive::encryption::{ENCRYPTED_EXTENSION, PrivateKey, keyring};
 use crate::archive::features::Outline;
 use crate::archive::header::{Contents, Header};
 use crate::archive::index::Index;
-use crate::archive::layout::differential::{Differential, SortedParts, Sources};
-use crate::archive::layout::encrypted::Encrypted;
-use crate::archive::layout::folder::Folder;
+use crate::archive::layout::differential::{
+    BaseAndDifferentialFiles, MergedDifferential, SortedParts,
+};
+use crate::archive::layout::encrypted::EncryptedPartFormat;
+use crate::archive::layout::folder::FolderLayout;
 use crate::archive::layout::folder::manifest::{
-    Head, first_missing_or_resized, parts_bytes, read_manifest, split_off_seal,
+    FolderHeader, first_missing_or_resized, parts_bytes, read_manifest, split_off_seal,
 };
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::list_file_lengths;
-use crate::archive::layout::sealed_units::{OpenUnitReader, SealedUnits};
-use crate::archive::layout::{LayoutContents, Location, UnitReader, Units};
-use crate::archive::trailer::{Frame, MAX_TRAILER_BYTES, Trailer, broken_seal_error, hex, seal};
+use crate::archive::layout::sealed_units::{ChecksummedUnits, OpenUnitReader};
+use crate::archive::layout::{ArchiveUnits, LayoutContents, Location, UnitReader};
+use crate::archive::trailer::{
+    Frame, MAX_TRAILER_BYTES, Trailer, broken_seal_error, compute_seal_hash, hex,
+};
 use crate::error::Result;
 use crate::format::damaged;
 use crate::model::{Definition, Key, ObjectId, Tenant};
@@ -33,13 +37,13 @@ use crate::storage::small_file::read_bytes;
 use crate::storage::{Local, Storage};
 
 /// The maximum size of a key file in bytes; enough for thousands of recipients.
-const LONGEST_KEY_FILE: u64 = 1 << 20;
+const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
 
 /// The ending of the file with the checksum of a key file that was added after the seal.
 const CHECKSUM_EXTENSION: &str = ".blake3";
 
 /// What a finished archive shows without a key.
-pub(crate) struct Envelope {
+pub(crate) struct LockedArchive {
     at: Location,
     header: Header,
     format: Arc<dyn PartFormat>,
@@ -55,13 +59,17 @@ pub(crate) struct Envelope {
     pub has_strays: bool,
 }
 
-impl Envelope {
+impl LockedArchive {
     /// Reads the manifest and checks the seal.
-    pub(in crate::archive) fn read(at: &Location, head: Head, format: Folder) -> Result<Self> {
+    pub(in crate::archive) fn read(
+        at: &Location,
+        head: FolderHeader,
+        format: FolderLayout,
+    ) -> Result<Self> {
         let text = String::from_utf8(read_manifest(at)?).map_err(|_| broken_seal_error())?;
         let (body, said) = split_off_seal(&text).ok_or_else(broken_seal_error)?;
         // The seal lists no frames, because the manifest has the checksums of all other files.
-        if seal(&[&head.metadata], &[], body.as_bytes()) != said {
+        if compute_seal_hash(&[&head.metadata], &[], body.as_bytes()) != said {
             return Err(broken_seal_error());
         }
         let mut manifest: Manifest = parse(format!("{body}}}").as_bytes(), MANIFEST)?;
@@ -88,7 +96,7 @@ impl Envelope {
             }
         }
         let flaw = first_missing_or_resized(files, &mut found);
-        Ok(Envelope {
+        Ok(LockedArchive {
             at: at.clone(),
             header,
             format: format.0,
@@ -107,7 +115,7 @@ impl Envelope {
     }
 
     /// Refuses an archive that has lost a file.
-    pub(in crate::archive) fn whole(self) -> Result<Self> {
+    pub(in crate::archive) fn require_all_files_present(self) -> Result<Self> {
         match &self.flaw {
             Some(flaw) => Err(damaged(flaw).with_salvage_hint(format!(
                 "use an undamaged copy, or save what is intact with `{}`",
@@ -122,13 +130,13 @@ impl Envelope {
         &self.manifest.outline.integrity.frames
     }
 
-    pub(in crate::archive) fn check(&self, file: &Frame) -> Result<()> {
+    pub(in crate::archive) fn verify_file_checksum(&self, file: &Frame) -> Result<()> {
         self.read_checked_bytes(file).map(drop)
     }
 
     /// Adds a key file and its checksum. `storage` is the destination of the archive.
-    pub fn add(&self, storage: &dyn Storage, name: &str, bytes: &[u8]) -> Result<()> {
-        let key = self.at.within(name);
+    pub fn add_key_file(&self, storage: &dyn Storage, name: &str, bytes: &[u8]) -> Result<()> {
+        let key = self.at.key_of_file(name);
         let hash = blake3::hash(bytes).to_hex();
         storage.put(&key, bytes)?;
         storage.put(&format!("{key}{CHECKSUM_EXTENSION}"), hash.as_bytes())
@@ -136,8 +144,13 @@ impl Envelope {
 
     /// Compares an added key file with its checksum. Earlier releases wrote none.
     pub fn verify_added_key_file(&self, name: &str) -> Result<()> {
-        let read =
-            |name: &str| read_bytes(&*self.at.storage, &self.at.within(name), LONGEST_KEY_FILE);
+        let read = |name: &str| {
+            read_bytes(
+                &*self.at.storage,
+                &self.at.key_of_file(name),
+                MAX_KEY_FILE_BYTES,
+            )
+        };
         let Some(expected) = read(&format!("{name}{CHECKSUM_EXTENSION}"))? else {
             return Ok(());
         };
@@ -151,7 +164,7 @@ impl Envelope {
         )
     }
 
-    pub(in crate::archive) fn check_all_added(&self) -> Result<()> {
+    pub(in crate::archive) fn verify_all_added_key_files(&self) -> Result<()> {
         self.added
             .iter()
             .try_for_each(|name| self.verify_added_key_file(name))
@@ -160,7 +173,7 @@ impl Envelope {
     /// The stored bytes of a file, with the right checksum.
     fn read_checked_bytes(&self, file: &Frame) -> Result<Vec<u8>> {
         let path = &file.path;
-        let key = self.at.within(path);
+        let key = self.at.key_of_file(path);
         match read_bytes(
             &*self.at.storage,
             &key,
@@ -173,7 +186,7 @@ impl Envelope {
     }
 
     /// Reads a file that the manifest lists, checks it, and decrypts it if there is a `key`.
-    fn content(&self, path: &str, key: Option<&PrivateKey>) -> Result<Vec<u8>> {
+    fn read_and_decrypt_file(&self, path: &str, key: Option<&PrivateKey>) -> Result<Vec<u8>> {
         let file = self.files().iter().find(|file| file.path == path);
         let file = file.ok_or_else(|| damaged(format!("`{path}` is not in the manifest")))?;
         let stored = self.read_checked_bytes(file)?;
@@ -185,7 +198,7 @@ impl Envelope {
     }
 
     /// The private key of the archive; `None` if the archive is not encrypted.
-    pub fn key(&self) -> Result<Option<PrivateKey>> {
+    pub fn unlock_private_key(&self) -> Result<Option<PrivateKey>> {
         let Some(encryption) = &self.outline.features.encryption else {
             return Ok(None);
         };
@@ -193,13 +206,13 @@ impl Envelope {
         let checked = |error| {
             let mut files = self.files().iter();
             let own = files.find(|file| self.outline.key_files.contains(&file.path));
-            let damage = own.and_then(|file| self.check(file).err());
+            let damage = own.and_then(|file| self.verify_file_checksum(file).err());
             damage
-                .or_else(|| self.check_all_added().err())
+                .or_else(|| self.verify_all_added_key_files().err())
                 .unwrap_or(error)
         };
         let files = || read_key_files(&self.at);
-        keyring::unlock(encryption, files)
+        keyring::unlock_archive_key(encryption, files)
             .map(Some)
             .map_err(checked)
     }
@@ -207,17 +220,24 @@ impl Envelope {
     /// Opens the archive without decrypting it: its units are its files, which can be checked but not read.
     pub(in crate::archive) fn into_contents(self) -> LayoutContents {
         let outline = Arc::new(self.manifest.outline.clone());
-        let decode: OpenUnitReader = Box::new(|_, _, _| Err(keyring::locked()));
-        let units = SealedUnits::new(&self.at, &outline, decode);
+        let decode: OpenUnitReader = Box::new(|_, _, _| Err(keyring::no_matching_key_error()));
+        let units = ChecksummedUnits::new(&self.at, &outline, decode);
         let header = self.header.clone();
-        UnitsWithEnvelope::into_contents(Arc::new(self), header, outline, Box::new(units), false)
+        UnitsWithLockedArchive::into_contents(
+            Arc::new(self),
+            header,
+            outline,
+            Box::new(units),
+            false,
+        )
     }
 
     /// Decrypts the definition and the table of contents.
-    pub(in crate::archive) fn unlock(self) -> Result<Unlocked> {
-        let key = self.key()?;
+    pub(in crate::archive) fn unlock(self) -> Result<UnlockedArchive> {
+        let key = self.unlock_private_key()?;
         let path = &self.manifest.contents;
-        let mut contents: TableOfContents = parse(&self.content(path, key.as_ref())?, path)?;
+        let mut contents: TableOfContents =
+            parse(&self.read_and_decrypt_file(path, key.as_ref())?, path)?;
         contents.state = contents.state.checked()?;
         let counted: BTreeSet<_> = self.files().iter().map(|it| &it.path).collect();
         let parts = match self.outline.features.base {
@@ -233,11 +253,13 @@ impl Envelope {
         let mut header = self.header.clone();
         header.options = contents.options.clone();
         if key.is_some() {
-            let schema =
-                self.content(&format!("{SCHEMA_FILE}{ENCRYPTED_EXTENSION}"), key.as_ref())?;
+            let schema = self.read_and_decrypt_file(
+                &format!("{SCHEMA_FILE}{ENCRYPTED_EXTENSION}"),
+                key.as_ref(),
+            )?;
             header.definition = Definition::parse(String::from_utf8_lossy(&schema).into_owned())?;
         }
-        Ok(Unlocked {
+        Ok(UnlockedArchive {
             envelope: Arc::new(self),
             header,
             contents,
@@ -246,7 +268,7 @@ impl Envelope {
     }
 
     /// The index of a base, from the folder `copy` if that has it.
-    pub(in crate::archive) fn index(self: Arc<Self>, copy: &Path) -> Result<BaseIndex> {
+    pub(in crate::archive) fn load_base_index(self: Arc<Self>, copy: &Path) -> Result<BaseIndex> {
         type Load = dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync;
         let path = self.manifest.index.clone();
         let path = path.ok_or_else(|| damaged("it has no index"))?;
@@ -259,11 +281,11 @@ impl Envelope {
             })
         } else {
             let index_key = encryption.as_ref().and_then(|it| it.index_key.as_deref());
-            let key = match index_key.and_then(keyring::known) {
+            let key = match index_key.and_then(keyring::find_by_public_key) {
                 Some(key) => Some(key),
-                None => self.key()?,
+                None => self.unlock_private_key()?,
             };
-            Box::new(move |path| self.content(path, key.as_ref()))
+            Box::new(move |path| self.read_and_decrypt_file(path, key.as_ref()))
         };
         let head: IndexHead = parse(&load(&path)?, &path)?;
         Ok(BaseIndex {
@@ -295,7 +317,7 @@ fn key_files<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
 pub(in crate::archive) fn read_key_files(at: &Location) -> Result<Vec<(String, Vec<u8>)>> {
     let names = at.storage.list(&at.key)?;
     let read = |name: String| {
-        let bytes = read_bytes(&*at.storage, &at.within(&name), LONGEST_KEY_FILE)?;
+        let bytes = read_bytes(&*at.storage, &at.key_of_file(&name), MAX_KEY_FILE_BYTES)?;
         Ok((name, bytes.unwrap_or_default()))
     };
     let files = key_files(names.iter().map(|(name, _)| name));
@@ -303,14 +325,14 @@ pub(in crate::archive) fn read_key_files(at: &Location) -> Result<Vec<(String, V
 }
 
 /// An archive whose objects can be read.
-pub(in crate::archive) struct Unlocked {
-    envelope: Arc<Envelope>,
+pub(in crate::archive) struct UnlockedArchive {
+    envelope: Arc<LockedArchive>,
     header: Header,
     contents: TableOfContents,
     key: Option<PrivateKey>,
 }
 
-impl Unlocked {
+impl UnlockedArchive {
     pub fn header(&self) -> &Header {
         &self.header
     }
@@ -319,12 +341,12 @@ impl Unlocked {
         self.key.as_ref()
     }
 
-    fn units(&self, parts: &Arc<Trailer>) -> Box<dyn Units> {
+    fn units(&self, parts: &Arc<Trailer>) -> Box<dyn ArchiveUnits> {
         let header = self.header.clone();
         let plain = self.envelope.format.clone();
         let format: Arc<dyn PartFormat> = match self.envelope.outline.features.encryption.clone() {
             None => plain,
-            Some(encryption) => Arc::new(Encrypted {
+            Some(encryption) => Arc::new(EncryptedPartFormat {
                 plain,
                 encryption,
                 key: self.key.clone(),
@@ -332,25 +354,25 @@ impl Unlocked {
         };
         let decode: OpenUnitReader =
             Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));
-        Box::new(SealedUnits::new(&self.envelope.at, parts, decode))
+        Box::new(ChecksummedUnits::new(&self.envelope.at, parts, decode))
     }
 
-    fn sorted(&self, parts: &[Frame]) -> SortedParts {
+    fn open_sorted_parts(&self, parts: &[Frame]) -> SortedParts {
         let mut trailer = self.envelope.manifest.outline.clone();
         trailer.integrity.frames = parts.to_vec();
         SortedParts::new(&self.envelope.at.key, parts, self.units(&Arc::new(trailer)))
     }
 
     /// The contents of the archive, with all objects that it restores. A differential needs its `base`.
-    pub fn into_contents(self, base: Option<Unlocked>) -> LayoutContents {
+    pub fn into_contents(self, base: Option<UnlockedArchive>) -> LayoutContents {
         self.into_contents_with(base, |sources| sources)
     }
 
     /// Like [`Self::into_contents`]; `change` may replace how the files of a differential are read.
     pub fn into_contents_with(
         self,
-        base: Option<Unlocked>,
-        change: impl FnOnce(Sources) -> Sources,
+        base: Option<UnlockedArchive>,
+        change: impl FnOnce(BaseAndDifferentialFiles) -> BaseAndDifferentialFiles,
     ) -> LayoutContents {
         let state = Arc::new(self.contents.state.clone());
         let units = match base {
@@ -360,18 +382,20 @@ impl Unlocked {
                 let key = self.key.clone();
                 let mut deleted = self.contents.deleted.clone();
                 deleted.retain(|file| file.count > 0);
-                let sources = Sources {
-                    base: base.sorted(&base.contents.state.integrity.frames),
-                    changed: self.sorted(&self.contents.parts),
+                let sources = BaseAndDifferentialFiles {
+                    base: base.open_sorted_parts(&base.contents.state.integrity.frames),
+                    changed: self.open_sorted_parts(&self.contents.parts),
                     deleted,
                     read_keys: Box::new(move |file| {
-                        parse_deleted_keys(&envelope.content(&file.path, key.as_ref())?)
+                        parse_deleted_keys(
+                            &envelope.read_and_decrypt_file(&file.path, key.as_ref())?,
+                        )
                     }),
                 };
-                Box::new(Differential::new(state.clone(), change(sources)))
+                Box::new(MergedDifferential::new(state.clone(), change(sources)))
             }
         };
-        UnitsWithEnvelope::into_contents(self.envelope, self.header, state, units, true)
+        UnitsWithLockedArchive::into_contents(self.envelope, self.header, state, units, true)
     }
 }
 
@@ -389,18 +413,18 @@ fn parse_deleted_keys(bytes: &[u8]) -> Result<Vec<Key>> {
 }
 
 /// Units with the envelope of their archive.
-struct UnitsWithEnvelope {
-    envelope: Arc<Envelope>,
-    units: Box<dyn Units>,
+struct UnitsWithLockedArchive {
+    envelope: Arc<LockedArchive>,
+    units: Box<dyn ArchiveUnits>,
     is_readable: bool,
 }
 
-impl UnitsWithEnvelope {
+impl UnitsWithLockedArchive {
     fn into_contents(
-        envelope: Arc<Envelope>,
+        envelope: Arc<LockedArchive>,
         header: Header,
         trailer: Arc<Trailer>,
-        units: Box<dyn Units>,
+        units: Box<dyn ArchiveUnits>,
         is_readable: bool,
     ) -> LayoutContents {
         LayoutContents {
@@ -408,10 +432,10 @@ impl UnitsWithEnvelope {
             hash: envelope.seal.clone(),
             object_count: trailer.object_count,
             bytes: envelope.bytes,
-            doubt: trailer.doubt(),
+            doubt: trailer.incompleteness_reason(),
             foreign: None,
             trailer: Some(trailer),
-            units: Box::new(UnitsWithEnvelope {
+            units: Box::new(UnitsWithLockedArchive {
                 envelope,
                 units,
                 is_readable,
@@ -420,7 +444,7 @@ impl UnitsWithEnvelope {
     }
 }
 
-impl Units for UnitsWithEnvelope {
+impl ArchiveUnits for UnitsWithLockedArchive {
     fn count(&self) -> u64 {
         self.units.count()
     }
@@ -433,7 +457,7 @@ impl Units for UnitsWithEnvelope {
         self.units.check(index)
     }
 
-    fn envelope(&self) -> Option<&Arc<Envelope>> {
+    fn envelope(&self) -> Option<&Arc<LockedArchive>> {
         Some(&self.envelope)
     }
 

@@ -3,7 +3,7 @@
 //! Two files are always in the clear. `metadata.json` is written at the start and never again. `manifest.json` is written
 //! once, at the end: it lists every other file with its checksum, and it alone says which files count. That is enough to
 //! list an archive and to check every stored byte. The definition, the table of contents and all files with keys or objects
-//! are inside this [`Envelope`], and are encrypted if the archive is.
+//! are inside this [`LockedArchive`], and are encrypted if the archive is.
 
 mod envelope;
 mod opening;
@@ -11,10 +11,10 @@ mod writing;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use envelope::{BaseIndex, Envelope};
-pub(in crate::archive) use envelope::{Unlocked, read_key_files};
+pub(crate) use envelope::{BaseIndex, LockedArchive};
+pub(in crate::archive) use envelope::{UnlockedArchive, read_key_files};
 pub(crate) use opening::Opening;
-pub(in crate::archive) use writing::Version2;
+pub(in crate::archive) use writing::Version2Layout;
 
 use crate::archive::features::Changes;
 use crate::archive::header::Options;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::SCHEMA_FILE;
-use crate::archive::assurance::Assurance;
+use crate::archive::assurance::ReplicaReadGuarantee;
 use crate::archive::encryption::{ENCRYPTED_EXTENSION, keyring};
 use crate::archive::features::Features;
 use crate::archive::header::{Header, Options};
@@ -60,7 +60,7 @@ impl Opening {
         self.features.encryption.as_ref().is_some_and(|encryption| {
             encryption.recipients.is_passphrase()
                 && keyring::passphrase().is_ok()
-                && keyring::unlock(encryption, || Ok(self.files.clone())).is_err()
+                && keyring::unlock_archive_key(encryption, || Ok(self.files.clone())).is_err()
         })
     }
 
@@ -86,7 +86,7 @@ pub(super) fn public_header(header: &Header, features: &Features) -> Result<Head
     }
     let definition = serde_json::json!({"class": header.collection.as_str()}).to_string();
     Ok(Header {
-        options: header.options.as_shown_encrypted(),
+        options: header.options.with_selection_hashed(),
         definition: Definition::parse(definition)?,
         ..header.clone()
     })
@@ -94,7 +94,7 @@ pub(super) fn public_header(header: &Header, features: &Features) -> Result<Head
 
 impl Options {
     /// The options as an encrypted archive shows them: a hash stands for the selection.
-    pub(crate) fn as_shown_encrypted(&self) -> Options {
+    pub(crate) fn with_selection_hashed(&self) -> Options {
         let selection = (&self.tenants, &self.filter, &self.ids, &self.properties);
         let is_whole = selection == (&Vec::new(), &None, &String::new(), &Vec::new());
         let selection = serde_json::json!(selection).to_string();
@@ -124,7 +124,9 @@ pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Feat
         other_tenants: state.other_tenants,
         aliases: Vec::new(),
         definition_at_end: None,
-        notes: Vec::from_iter(Assurance::among(&state.notes).map(|it| it.to_string())),
+        notes: Vec::from_iter(
+            ReplicaReadGuarantee::find_in_notes(&state.notes).map(|it| it.to_string()),
+        ),
         lost: state.lost,
         doubts: state.doubts.clone(),
         finished: None,
@@ -137,7 +139,7 @@ pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Feat
     let open = state
         .notes
         .iter()
-        .filter(|it| Trailer::is_about_holders(it));
+        .filter(|it| Trailer::is_left_out_tenants_note(it));
     outline.notes.extend(open.cloned());
     if features.encryption.is_some() {
         // A tenant that is neither active nor inactive was not read, and so belongs to the selection.

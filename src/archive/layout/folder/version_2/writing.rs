@@ -4,23 +4,24 @@ use std::sync::Arc;
 
 use super::opening::{self, Opening};
 use super::{
-    DELETED_KEYS_FIRST_LINE, DELETED_KEYS_FOLDER, Envelope, INDEX_FOLDER, IndexHead, MANIFEST,
+    DELETED_KEYS_FIRST_LINE, DELETED_KEYS_FOLDER, INDEX_FOLDER, IndexHead, LockedArchive, MANIFEST,
     Manifest, TableOfContents, file_name,
 };
 use crate::archive::encryption::{ENCRYPTED_EXTENSION, Encryption};
 use crate::archive::features::{Base, Changes};
 use crate::archive::header::{Contents, Header, VERSION_2, format_time};
-use crate::archive::index::{IndexWriter, Indexed};
-use crate::archive::layout::encrypted::Encrypted;
-use crate::archive::layout::folder::Folder;
-use crate::archive::layout::folder::manifest::{not_an_archive, read_head};
+use crate::archive::index::{IndexWriter, ObjectIndexEntry};
+use crate::archive::layout::encrypted::EncryptedPartFormat;
+use crate::archive::layout::folder::FolderLayout;
+use crate::archive::layout::folder::manifest::{not_an_archive, read_folder_header};
 use crate::archive::layout::folder::part_format::PartFormat;
-use crate::archive::layout::folder::parts::{check_written, frames, remove_unlisted};
+use crate::archive::layout::folder::parts::{check_written, frames_from_receipts, remove_unlisted};
 use crate::archive::layout::{
-    Encoder, End, Layout, LayoutContents, Location, Sealed, UnitPlacement, UnitWriter, Uploads,
+    Encoder, Layout, LayoutContents, Location, SealInputs, Sealed, UnitPlacement, UnitUploader,
+    UnitWriter,
 };
 use crate::archive::trailer::{self, Frame, KeyText, Trailer, hex};
-use crate::archive::workspace::{List, Workspace};
+use crate::archive::workspace::{DifferentialListKind, Workspace};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, Digest, Tallies};
 use crate::job::{LaneId, Receipt};
@@ -30,13 +31,13 @@ use crate::storage::{Local, Storage as _, Written};
 use crate::sync::Mutex;
 
 /// The number of deleted keys in a full file.
-const KEYS_PER_FILE: usize = 20_000;
+const DELETED_KEYS_PER_FILE: usize = 20_000;
 
 /// The layout of one archive of version 2.0.
-pub(in crate::archive) struct Version2 {
+pub(in crate::archive) struct Version2Layout {
     plain: Arc<dyn PartFormat>,
     /// The folder layout of the parts as they are stored, with their encryption if they have one.
-    parts: Folder,
+    parts: FolderLayout,
     opening: Opening,
     /// The text of `metadata.json`, and the hash of the header in it.
     metadata: String,
@@ -45,18 +46,22 @@ pub(in crate::archive) struct Version2 {
     workspace: Option<Workspace>,
 }
 
-impl Version2 {
-    pub fn new(plain: Folder, opening: Opening, workspace: Option<Workspace>) -> Result<Self> {
+impl Version2Layout {
+    pub fn new(
+        plain: FolderLayout,
+        opening: Opening,
+        workspace: Option<Workspace>,
+    ) -> Result<Self> {
         let shown = opening::public_header(&opening.header()?, &opening.features)?;
         let parts = match opening.features.encryption.clone() {
-            None => Folder(plain.0.clone()),
-            Some(encryption) => Folder(Arc::new(Encrypted {
+            None => FolderLayout(plain.0.clone()),
+            Some(encryption) => FolderLayout(Arc::new(EncryptedPartFormat {
                 plain: plain.0.clone(),
                 encryption,
                 key: None,
             })),
         };
-        Ok(Version2 {
+        Ok(Version2Layout {
             plain: plain.0,
             parts,
             metadata: opening::metadata_json_text(&shown, &opening.features)?,
@@ -72,14 +77,14 @@ impl Version2 {
     }
 
     /// The parts of the receipts. An archive without objects gets an empty one, so that other programs find a part.
-    fn own_parts(
+    fn collect_parts_or_write_empty(
         &self,
-        files: &mut Files<'_>,
+        files: &mut ArchiveFileWriter<'_>,
         header: &Header,
-        end: &End<'_>,
+        end: &SealInputs<'_>,
     ) -> Result<Vec<Frame>> {
         let format = &*self.parts.0;
-        let mut parts = frames(files.at, end.receipts, format);
+        let mut parts = frames_from_receipts(files.at, end.receipts, format);
         check_written(files.at, format.folder(), &parts)?;
         files.all.extend(parts.iter().cloned());
         if parts.is_empty() && header.contents == Contents::Full {
@@ -91,11 +96,16 @@ impl Version2 {
     }
 
     /// Writes the index of a base, and returns the path of its head.
-    fn put_index(&self, files: &mut Files<'_>, header: &Header, end: &End<'_>) -> Result<String> {
+    fn put_index(
+        &self,
+        files: &mut ArchiveFileWriter<'_>,
+        header: &Header,
+        end: &SealInputs<'_>,
+    ) -> Result<String> {
         let workspace = self.workspace()?;
         // Without an index key, a writer that has only public keys could not read it again.
         let needs_copy = files.encryption.is_some_and(|it| it.index_key.is_none());
-        let copy = needs_copy.then(|| Local::at(workspace.index_copy()));
+        let copy = needs_copy.then(|| Local::at(workspace.index_copy_path()));
         if let Some(copy) = &copy {
             copy.remove("")?;
             copy.make_folder("")?;
@@ -103,7 +113,7 @@ impl Version2 {
         files
             .at
             .storage
-            .make_folder(&files.at.within(INDEX_FOLDER))?;
+            .make_folder(&files.at.key_of_file(INDEX_FOLDER))?;
         let mut put = |stem: &str, extension: &str, bytes: &[u8]| {
             let path = files
                 .put_with(Encryption::encrypt_index, stem, extension, bytes)?
@@ -115,7 +125,7 @@ impl Version2 {
         };
         let mut writer =
             IndexWriter::new(|_, bytes| put(&format!("{INDEX_FOLDER}/part"), "", bytes));
-        for entry in workspace.stored(end.receipts) {
+        for entry in workspace.stored_index_entries(end.receipts) {
             writer.add(entry?)?;
         }
         let is_unchanged = end.ending.definition_at_end.is_none();
@@ -129,12 +139,16 @@ impl Version2 {
     }
 
     /// The table of contents of a differential's whole state, in ranges that are about as large as the parts of the base.
-    fn whole_state(&self, base: &Base, end: &End<'_>) -> Result<Trailer> {
+    fn trailer_including_unchanged_objects(
+        &self,
+        base: &Base,
+        end: &SealInputs<'_>,
+    ) -> Result<Trailer> {
         let per_range = (base.objects / base.files.max(1)).max(1);
         let mut tallies = Tallies::default();
         let mut ranges = Vec::<Frame>::new();
-        for entry in self.workspace()?.state(end.receipts, true)? {
-            let Indexed { key, hash, .. } = entry?;
+        for entry in self.workspace()?.all_index_entries(end.receipts, true)? {
+            let ObjectIndexEntry { key, hash, .. } = entry?;
             tallies.add(&key.tenant, 1, Digest(hash), None);
             match ranges.last_mut().filter(|range| range.count < per_range) {
                 Some(range) => {
@@ -148,12 +162,16 @@ impl Version2 {
     }
 
     /// Writes the keys of the base that the differential neither keeps nor stores. There is at least one file.
-    fn put_deleted_keys(&self, files: &mut Files<'_>, end: &End<'_>) -> Result<Vec<Frame>> {
+    fn put_deleted_keys(
+        &self,
+        files: &mut ArchiveFileWriter<'_>,
+        end: &SealInputs<'_>,
+    ) -> Result<Vec<Frame>> {
         let workspace = self.workspace()?;
         files
             .at
             .storage
-            .make_folder(&files.at.within(DELETED_KEYS_FOLDER))?;
+            .make_folder(&files.at.key_of_file(DELETED_KEYS_FOLDER))?;
         let mut put = |keys: &[Key]| {
             let lines = keys.iter().map(|key| format!("{key}\n"));
             let text = DELETED_KEYS_FIRST_LINE.to_owned() + &lines.collect::<String>();
@@ -166,9 +184,12 @@ impl Version2 {
         };
         let mut written = Vec::new();
         let mut keys = Vec::new();
-        let mut stored = workspace.stored(end.receipts);
+        let mut stored = workspace.stored_index_entries(end.receipts);
         let mut next = stored.next().transpose()?;
-        for outdated in workspace.list(List::Outdated)?.after(None) {
+        for outdated in workspace
+            .load_list(DifferentialListKind::Outdated)?
+            .after(None)
+        {
             let key = outdated?.key;
             while next.as_ref().is_some_and(|next| next.key < key) {
                 next = stored.next().transpose()?;
@@ -176,7 +197,7 @@ impl Version2 {
             if next.as_ref().is_none_or(|next| next.key != key) {
                 keys.push(key);
             }
-            if keys.len() == KEYS_PER_FILE {
+            if keys.len() == DELETED_KEYS_PER_FILE {
                 written.push(put(&std::mem::take(&mut keys))?);
             }
         }
@@ -186,17 +207,22 @@ impl Version2 {
         Ok(written)
     }
 
-    fn write_end(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<()> {
+    fn write_contents_and_manifest(
+        &self,
+        at: &Location,
+        header: &Header,
+        end: &SealInputs<'_>,
+    ) -> Result<()> {
         let features = &self.opening.features;
         let opened = self.opening.files.iter();
-        let mut files = Files {
+        let mut files = ArchiveFileWriter {
             at,
             encryption: features.encryption.as_ref(),
             all: opened
                 .map(|(path, it)| Frame::of_file(path.clone(), it))
                 .collect(),
         };
-        let parts = self.own_parts(&mut files, header, end)?;
+        let parts = self.collect_parts_or_write_empty(&mut files, header, end)?;
         let mut contents = TableOfContents {
             options: header.options.clone(),
             state: Trailer::new(end.receipts, parts, end.ending, end.has_digest),
@@ -206,7 +232,10 @@ impl Version2 {
         let mut index = None;
         let mut changes = None;
         if let Some(base) = &features.base {
-            let own = std::mem::replace(&mut contents.state, self.whole_state(base, end)?);
+            let own = std::mem::replace(
+                &mut contents.state,
+                self.trailer_including_unchanged_objects(base, end)?,
+            );
             contents.state.integrity.rejected = own.integrity.rejected;
             contents.parts = own.integrity.frames;
             contents.deleted = self.put_deleted_keys(&mut files, end)?;
@@ -228,7 +257,7 @@ impl Version2 {
             remove_unlisted(at, folder, &files.all)?;
         }
         if let Some(workspace) = &self.workspace {
-            workspace.save_end(&contents.state, changes)?;
+            workspace.save_trailer_and_changes(&contents.state, changes)?;
         }
         let manifest = to_bytes(&Manifest {
             version: VERSION_2.to_owned(),
@@ -240,10 +269,10 @@ impl Version2 {
             outline: opening::public_trailer(&contents.state, files.all, features),
         })?;
         let body = &manifest[..manifest.len() - 1];
-        let seal = trailer::seal(&[self.metadata.as_bytes()], &[], body);
+        let seal = trailer::compute_seal_hash(&[self.metadata.as_bytes()], &[], body);
         let end = format!(",\"seal\":\"{}\"}}\n", hex(&seal));
         at.storage
-            .put(&at.within(MANIFEST), &[body, end.as_bytes()].concat())
+            .put(&at.key_of_file(MANIFEST), &[body, end.as_bytes()].concat())
     }
 
     fn indexing_writer(&self, parts: Box<dyn UnitWriter>) -> Box<dyn UnitWriter> {
@@ -258,7 +287,7 @@ impl Version2 {
     }
 }
 
-impl Layout for Version2 {
+impl Layout for Version2Layout {
     fn name(&self) -> &'static str {
         self.parts.name()
     }
@@ -281,12 +310,12 @@ impl Layout for Version2 {
 
     fn begin(&self, at: &Location, header: &Header) -> Result<Box<dyn UnitWriter>> {
         let storage = &at.storage;
-        storage.make_folder(&at.within(self.plain.folder()))?;
+        storage.make_folder(&at.key_of_file(self.plain.folder()))?;
         for (path, bytes) in &self.opening.files {
-            storage.put(&at.within(path), bytes)?;
+            storage.put(&at.key_of_file(path), bytes)?;
         }
         // Written last, because this file marks the folder as ours.
-        storage.put(&at.within("metadata.json"), self.metadata.as_bytes())?;
+        storage.put(&at.key_of_file("metadata.json"), self.metadata.as_bytes())?;
         storage.sync_folder("")?;
         self.reopen(at, header, &[])
     }
@@ -305,9 +334,9 @@ impl Layout for Version2 {
     }
 
     /// Writes the end of the archive, unless its manifest already exists, and returns the seal.
-    fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
-        if !at.storage.exists(&at.within(MANIFEST))? {
-            self.write_end(at, header, end)?;
+    fn seal(&self, at: &Location, header: &Header, end: &SealInputs<'_>) -> Result<Sealed> {
+        if !at.storage.exists(&at.key_of_file(MANIFEST))? {
+            self.write_contents_and_manifest(at, header, end)?;
         }
         let found = self.open(at)?;
         Ok(Sealed {
@@ -319,20 +348,20 @@ impl Layout for Version2 {
 
     /// Opens only the envelope.
     fn open(&self, at: &Location) -> Result<LayoutContents> {
-        let head = read_head(at)?.ok_or_else(not_an_archive)?;
-        let envelope = Envelope::read(at, head, Folder(self.plain.clone()))?;
-        Ok(envelope.whole()?.into_contents())
+        let head = read_folder_header(at)?.ok_or_else(not_an_archive)?;
+        let envelope = LockedArchive::read(at, head, FolderLayout(self.plain.clone()))?;
+        Ok(envelope.require_all_files_present()?.into_contents())
     }
 }
 
 /// The files of an archive that is being sealed.
-struct Files<'a> {
+struct ArchiveFileWriter<'a> {
     at: &'a Location,
     encryption: Option<&'a Encryption>,
     all: Vec<Frame>,
 }
 
-impl Files<'_> {
+impl ArchiveFileWriter<'_> {
     fn put(&mut self, stem: &str, extension: &str, plain: &[u8]) -> Result<Frame> {
         self.put_with(Encryption::encrypt, stem, extension, plain)
     }
@@ -351,7 +380,9 @@ impl Files<'_> {
         let mut file = Frame::of_file(String::new(), stored);
         file.path = format!("{stem}-{}{extension}{ending}", &hex(&file.blake3.0)[..16]);
         self.at.check_space(file.length)?;
-        self.at.storage.put(&self.at.within(&file.path), stored)?;
+        self.at
+            .storage
+            .put(&self.at.key_of_file(&file.path), stored)?;
         self.all.push(file.clone());
         Ok(file)
     }
@@ -382,7 +413,7 @@ impl UnitWriter for IndexingWriter {
         self.parts.place(lane, seq, stored)
     }
 
-    fn uploads(&self) -> Option<&dyn Uploads> {
+    fn uploads(&self) -> Option<&dyn UnitUploader> {
         self.parts.uploads()
     }
 
@@ -390,7 +421,7 @@ impl UnitWriter for IndexingWriter {
         true
     }
 
-    fn index(&self, lane: LaneId, seq: u64, entries: &[Indexed]) -> Result<()> {
+    fn index(&self, lane: LaneId, seq: u64, entries: &[ObjectIndexEntry]) -> Result<()> {
         let written = self.workspace.write_batch(lane, seq, entries)?;
         self.unsynced.lock().push(written);
         Ok(())

@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use crate::archive::layout::foreign::columns::Columns;
-use crate::archive::layout::foreign::mapping::{Mapping, RowContext, Target};
-use crate::archive::layout::foreign::named_columns::NamedColumns;
+use crate::archive::layout::foreign::columns::ObservedColumns;
+use crate::archive::layout::foreign::mapping::{ColumnMapping, ColumnTarget, RowContext};
+use crate::archive::layout::foreign::named_columns::PropertyAndVectorNames;
 use crate::error::{Error, Kind, Result};
-use crate::format::values::cells::{ValueConversion, word_for_missing};
+use crate::format::values::cells::{ValueConversion, as_missing_value_word};
 use crate::format::values::json::{
     MAX_COLUMNS, RawJsonMember, is_map_of_vectors, members_of, short_excerpt, too_many_columns,
 };
@@ -66,10 +66,10 @@ impl<'a> MembersByMeaning<'a> {
     /// Puts each member where the mapping says.
     pub fn assign(
         &mut self,
-        mapping: &Mapping,
+        mapping: &ColumnMapping,
         members: &[RawJsonMember<'a>],
         context: RowContext,
-        seen: &mut Option<&mut Columns>,
+        seen: &mut Option<&mut ObservedColumns>,
     ) -> Result<()> {
         if members.len() > MAX_COLUMNS {
             return Err(too_many_columns());
@@ -83,43 +83,57 @@ impl<'a> MembersByMeaning<'a> {
                 return Err(Error::new(Kind::Incompatible, message));
             }
             if let Some(seen) = seen {
-                seen.see(mapping, &name, value, context);
+                seen.record_value(mapping, &name, value, context);
             }
             let (target, also) = mapping.target(&name, value, context);
             self.properties
                 .extend(also.map(|property| ((name.clone(), value), property)));
             match target {
-                Target::Id => self.put(|parts| &mut parts.id, &name, value),
-                Target::Class => self.put(|parts| &mut parts.class, &name, value),
-                Target::Tenant => self.put(|parts| &mut parts.tenant, &name, value),
-                Target::Created => self.put(|parts| &mut parts.created, &name, value),
-                Target::Updated => self.put(|parts| &mut parts.updated, &name, value),
-                Target::Vector => {
-                    self.put(|parts| &mut parts.vector, &name, value);
+                ColumnTarget::Id => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.id, &name, value)
+                }
+                ColumnTarget::Class => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.class, &name, value)
+                }
+                ColumnTarget::Tenant => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.tenant, &name, value)
+                }
+                ColumnTarget::Created => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.created, &name, value)
+                }
+                ColumnTarget::Updated => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.updated, &name, value)
+                }
+                ColumnTarget::Vector => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.vector, &name, value);
                     self.vector_column = name;
                 }
-                Target::NamedVector(vector) => self.vectors.push((vector.into(), value)),
-                Target::Vectors if context.origin.is_table() => {
+                ColumnTarget::NamedVector(vector) => self.vectors.push((vector.into(), value)),
+                ColumnTarget::Vectors if context.origin.is_table() => {
                     self.vector_cells.push((name, value))
                 }
-                Target::Vectors => self.take_vectors(value)?,
-                Target::Additional => self.take_additional(value)?,
-                Target::Property(property) => {
+                ColumnTarget::Vectors => self.take_vectors(value)?,
+                ColumnTarget::Additional => self.take_additional(value)?,
+                ColumnTarget::Property(property) => {
                     self.flat.get_or_insert_with(|| name.to_string());
                     self.properties.push(((name, value), property));
                 }
-                Target::Exact(property) => self.exact.push(((name, value), property)),
-                Target::Extra => self.put(|parts| &mut parts.extra, &name, value),
-                Target::Unknown => self.unknown.push((name, value)),
-                Target::Properties => self.put(|parts| &mut parts.holder, &name, value),
-                Target::LeftOut(_) | Target::Index => {}
+                ColumnTarget::Exact(property) => self.exact.push(((name, value), property)),
+                ColumnTarget::Extra => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.extra, &name, value)
+                }
+                ColumnTarget::Unknown => self.unknown.push((name, value)),
+                ColumnTarget::Properties => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.holder, &name, value)
+                }
+                ColumnTarget::LeftOut(_) | ColumnTarget::Index => {}
             }
         }
         Ok(())
     }
 
     /// Adds the properties and vectors that the object names, with or without a value.
-    pub fn add_names_to(&self, named: &mut NamedColumns, conversion: ValueConversion) {
+    pub fn add_names_to(&self, named: &mut PropertyAndVectorNames, conversion: ValueConversion) {
         for (_, name) in &self.properties {
             named.add_property(name);
         }
@@ -132,7 +146,7 @@ impl<'a> MembersByMeaning<'a> {
             }
         };
         for (_, cell) in &self.vector_cells {
-            add_vectors_in(&conversion.text(cell).unwrap_or_default());
+            add_vectors_in(&conversion.convert_to_plain_text(cell).unwrap_or_default());
         }
         match self.vector {
             Some(vector) if is_map_of_vectors(vector) => add_vectors_in(vector),
@@ -150,7 +164,7 @@ impl<'a> MembersByMeaning<'a> {
         Ok(())
     }
 
-    pub fn words_for_missing(&self) -> Vec<(Option<String>, String)> {
+    pub fn missing_value_placeholders(&self) -> Vec<(Option<String>, String)> {
         let properties = self
             .properties
             .iter()
@@ -161,12 +175,19 @@ impl<'a> MembersByMeaning<'a> {
             .map(|(_, value)| *value)
             .chain(self.vector);
         let all = properties.chain(vectors.map(|value| (None, value)));
-        all.filter_map(|(name, value)| word_for_missing(value).map(|word| (name.cloned(), word)))
-            .collect()
+        all.filter_map(|(name, value)| {
+            as_missing_value_word(value).map(|word| (name.cloned(), word))
+        })
+        .collect()
     }
 
     /// Stores a member's value in the field that `place` selects. A different earlier value is reported as unknown.
-    fn put(&mut self, place: fn(&mut Self) -> &mut Option<&'a str>, name: &str, value: &'a str) {
+    fn set_field_or_record_conflict(
+        &mut self,
+        place: fn(&mut Self) -> &mut Option<&'a str>,
+        name: &str,
+        value: &'a str,
+    ) {
         match place(self).replace(value) {
             Some(old) if old != value => self.unknown.push((name.to_owned().into(), old)),
             _ => {}
@@ -181,11 +202,17 @@ impl<'a> MembersByMeaning<'a> {
         }
         for (name, value) in members_of(value)? {
             match &*name {
-                "id" => self.put(|parts| &mut parts.id, &name, value),
-                "vector" => self.put(|parts| &mut parts.vector, &name, value),
+                "id" => self.set_field_or_record_conflict(|parts| &mut parts.id, &name, value),
+                "vector" => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.vector, &name, value)
+                }
                 "vectors" => self.take_vectors(value)?,
-                "creationTimeUnix" => self.put(|parts| &mut parts.created, &name, value),
-                "lastUpdateTimeUnix" => self.put(|parts| &mut parts.updated, &name, value),
+                "creationTimeUnix" => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.created, &name, value)
+                }
+                "lastUpdateTimeUnix" => {
+                    self.set_field_or_record_conflict(|parts| &mut parts.updated, &name, value)
+                }
                 name if SEARCH_METADATA.contains(&name) => {}
                 _ => self.unknown.push((name, value)),
             }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
-use crate::archive::{Archive, SKIPPED};
+use crate::archive::{Archive, SKIPPED_TENANT_STATUS};
 use crate::commands::compare::diff::end::{EndContent, InspectedEnd, Live};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::IdentityMarks;
@@ -31,7 +31,8 @@ impl InspectedEnd {
             // Versions of the server use different words for the same state, so their meaning is compared.
             let status: Option<TenantStatus> =
                 serde_json::from_value(tenant.status.clone().into()).ok();
-            let status = status.or((tenant.status == SKIPPED).then_some(TenantStatus::Cold));
+            let status =
+                status.or((tenant.status == SKIPPED_TENANT_STATUS).then_some(TenantStatus::Cold));
             let status = status.map_or_else(|| tenant.status.clone().into(), status_name);
             (Tenant::named(&tenant.name), status)
         };

@@ -18,7 +18,7 @@ use ranges::{
     Span, clamp_lanes_to_range, even_key_ranges, frames_in_key_order, key_ranges_by_tenants,
 };
 
-use crate::archive::{Archive, Assurance};
+use crate::archive::{Archive, ReplicaReadGuarantee};
 use crate::commands::compare::diff::reading::Feed;
 use crate::commands::compare::diff::report::Comparison;
 use crate::commands::compare::diff::sorted_tenants::SortedTenants;
@@ -39,7 +39,7 @@ use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::format::Conversion;
+use crate::format::ObjectConversion;
 use crate::job::{Bounds, Tuning};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Tenant};
@@ -110,7 +110,7 @@ struct Live {
     presence: Option<Arc<TenantStateTracker>>,
     /// The renaming of the one tenant that is read, if its objects are compared with those of another tenant.
     moved: Option<TenantMove>,
-    conversion: Option<Arc<Conversion>>,
+    conversion: Option<Arc<ObjectConversion>>,
     /// True if the collection holds objects that were converted to a changed schema. The selection of properties is
     /// then not applied, because that selection has the old property names.
     is_converted: bool,
@@ -192,14 +192,14 @@ impl InspectedEnd {
     pub fn report_unproven_read(
         &self,
         session: &Session,
-        assurance: Assurance,
+        assurance: ReplicaReadGuarantee,
         warns: bool,
         found: &mut Comparison,
     ) {
         let EndContent::Live(live) = &self.holds else {
             return;
         };
-        if warns && assurance == Assurance::Unproven {
+        if warns && assurance == ReplicaReadGuarantee::Unproven {
             warn_of_unproven_read(session, &live.client, &live.name);
         }
         found.notes.push(format!("{}: {assurance}", self.title));
@@ -268,7 +268,7 @@ impl InspectedEnd {
     }
 
     /// Makes a live end convert its selected objects to the other end's schema before they are compared.
-    pub fn set_conversion(&mut self, conversion: Arc<Conversion>) {
+    pub fn set_conversion(&mut self, conversion: Arc<ObjectConversion>) {
         if let EndContent::Live(live) = &mut self.holds {
             live.conversion = Some(conversion);
         }
@@ -350,7 +350,8 @@ impl InspectedEnd {
                 feeds
             }
             EndContent::Archived(archive)
-                if !archive.holder_names().is_empty() && frames_in_key_order(archive).is_none() =>
+                if !archive.older_archive_names().is_empty()
+                    && frames_in_key_order(archive).is_none() =>
             {
                 let range = ranges.first().unwrap_or(&Bounds::ALL_KEYS);
                 let sorted = SortedTenants::new(session, archive, selection, range);

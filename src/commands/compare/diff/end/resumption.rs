@@ -14,7 +14,10 @@ impl InspectedEnd {
                 [std::slice::from_ref(&self.title), &live.marks.shards[..]].concat()
             }
             EndContent::Archived(archive) => {
-                let holders = archive.holder_names().into_iter().map(|it| it.to_string());
+                let holders = archive
+                    .older_archive_names()
+                    .into_iter()
+                    .map(|it| it.to_string());
                 holders.chain([archive.hash().to_owned()]).collect()
             }
         }

@@ -33,7 +33,9 @@ impl CatchUp<'_> {
         let look = || self.member.compare_tenants(self.facts, &self.done.tenants);
         let now = policy.run("list tenants", look).await?;
         if !now.inactive.is_empty() {
-            self.member.source.note_inactive_shards(now.active.len());
+            self.member
+                .source
+                .prefer_per_tenant_shard_requests(now.active.len());
         }
         Ok(now)
     }

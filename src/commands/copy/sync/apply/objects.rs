@@ -17,7 +17,7 @@ use crate::commands::receiver::{Contents, DanglingReferenceFinder};
 use crate::error::Result;
 use crate::model::{Key, Renames, Tenant};
 use crate::pipe::{Page, Reject, Selection};
-use crate::weaviate::Effect;
+use crate::weaviate::ObjectChangeKind;
 
 /// Copies the changed objects to all standbys, and deletes the objects that their sources no longer have. The objects
 /// of one tenant are handled in all standbys together, because they may refer to each other.
@@ -410,7 +410,9 @@ impl StandbyUpdater<'_> {
             rejects = [copied.refused, copied.unlinked].concat();
         }
         if !equal.is_empty() {
-            target.ensure_replicas_agree(equal, Effect::Written).await?;
+            target
+                .ensure_replicas_agree(equal, ObjectChangeKind::Written)
+                .await?;
         }
         let stored = self
             .standby

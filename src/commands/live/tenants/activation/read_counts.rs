@@ -138,14 +138,14 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     /// listing of the ids on each node decides, provided that the client can reach each node.
     async fn has_read_whole_tenant(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
         let CollectionHandle { client, name, .. } = &self.live;
-        if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
+        if count == read || !client.checks_replicas(name) || !client.has_node_urls() {
             return Ok(count == read);
         }
         let keys = self
             .live
             .new_object_source(Fields::KeysOverRest, [tenant.clone()]);
         let listed = Box::pin(keys.count_by_listing(tenant)).await?;
-        Ok(listed == Some(read) && !client.evidence(name).misses_a_node(read, count))
+        Ok(listed == Some(read) && !client.replica_evidence(name).misses_a_node(read, count))
     }
 
     /// The number of objects in a tenant that this attempt has read and the job's filter has not selected, including

@@ -29,7 +29,7 @@ impl TargetObjectReader {
         skips_changed: bool,
     ) -> ReferenceSink {
         let existing = Arc::new(self);
-        sink.watching(Box::new(move |page| {
+        sink.with_overwrite_guard(Box::new(move |page| {
             let ours = skips_changed.then(|| existing.hash_source_without_vectors(page));
             Ok(Arc::new(AppendLookout {
                 existing: existing.clone(),

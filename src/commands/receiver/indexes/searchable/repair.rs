@@ -57,13 +57,13 @@ impl MakeSearchableStage<'_> {
                 // Objects that the job has found equal stay untouched.
                 some = Box::pin(self.check.fetch_keys_updated_since(
                     &some,
-                    target.indexing.mender.replica_writes_began_at(),
+                    target.indexing.reindexer.replica_writes_began_at(),
                 ))
                 .await?;
             }
             self.announce_reindexing_and_activate_tenants(&some).await?;
             self.check
-                .reindex_objects_without_checking(&target.indexing.mender, &some)
+                .reindex_objects_without_checking(&target.indexing.reindexer, &some)
                 .await?;
         }
     }
@@ -99,9 +99,9 @@ impl MakeSearchableStage<'_> {
         tenants: &BTreeSet<Tenant>,
     ) -> Result<bool> {
         let check = &self.check;
-        let mender = &self.target.indexing.mender;
+        let reindexer = &self.target.indexing.reindexer;
         let mut is_changed = false;
-        let mut keys = mender.indexed_again(tenants);
+        let mut keys = reindexer.reindexed_keys(tenants);
         for attempt in 0..MAX_MENDS {
             let mut misses = check.find_unreachable_objects(&keys).await?;
             misses.retain(|it| attempt == 0 || it.is_worth_rewriting_again());
@@ -112,12 +112,12 @@ impl MakeSearchableStage<'_> {
             self.searched.reset_for_tenants(tenants)?;
             self.announce_reindexing_and_activate_tenants(&keys).await?;
             check
-                .reindex_objects_without_checking(mender, &keys)
+                .reindex_objects_without_checking(reindexer, &keys)
                 .await?;
             check.wait_for_indexing_queue(tenants).await?;
             is_changed = true;
         }
-        mender.forget_indexed_again(tenants);
+        reindexer.forget_reindexed_keys(tenants);
         Ok(is_changed)
     }
 
@@ -131,7 +131,7 @@ impl MakeSearchableStage<'_> {
     ) -> Result<()> {
         let target = self.target;
         let check = &self.check;
-        let mender = &self.target.indexing.mender;
+        let reindexer = &self.target.indexing.reindexer;
         let policy = target.session.context().policy;
         let mut misses = check
             .confirm_misses(found.misses, OtherWriters::default())
@@ -170,9 +170,11 @@ impl MakeSearchableStage<'_> {
             self.announce_reindexing_and_activate_tenants(&around)
                 .await?;
             check
-                .reindex_objects_without_checking(mender, &around)
+                .reindex_objects_without_checking(reindexer, &around)
                 .await?;
-            misses = check.reindex_until_found(mender, misses, is_first).await?;
+            misses = check
+                .reindex_until_found(reindexer, misses, is_first)
+                .await?;
         }
         let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
@@ -223,7 +225,7 @@ impl MakeSearchableStage<'_> {
             })
         };
         check
-            .repair_islands(&target.indexing.mender, misses, &announce)
+            .repair_islands(&target.indexing.reindexer, misses, &announce)
             .await
     }
 

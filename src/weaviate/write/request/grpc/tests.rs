@@ -122,7 +122,7 @@ fn top_of(fields: &ObjectFields) -> Value {
     decoded!(fields)
 }
 
-fn written(object: &mut GrpcObject, key: &Key, properties: &Value) -> Vec<u8> {
+fn written(object: &mut GrpcObjectEncoder, key: &Key, properties: &Value) -> Vec<u8> {
     let collection = CollectionName::parse("Kind").expect("a name");
     object.begin(&collection, key).expect("a beginning");
     for (name, value) in properties.as_object().expect("an object") {
@@ -145,7 +145,7 @@ proptest! {
     #[test]
     fn decoded_properties_equal_the_encoded_ones(first in members(value()), second in members(value())) {
         // The writer is reused and must not keep data of the previous object.
-        let mut object = GrpcObject::default();
+        let mut object = GrpcObjectEncoder::default();
         let mut request = Vec::new();
         let key = Key { tenant: Tenant::named("blue"), id: ObjectId::from_u128(7) };
         request.extend(written(&mut object, &key, &first));
@@ -163,7 +163,7 @@ proptest! {
     #[test]
     fn vectors_keep_their_bits(bits in proptest::collection::vec(any::<u32>(), 1..9), name in "[a-z]{1,3}") {
         let bytes: Vec<u8> = bits.iter().flat_map(|bits| bits.to_le_bytes()).collect();
-        let mut object = GrpcObject::default();
+        let mut object = GrpcObjectEncoder::default();
         let collection = CollectionName::parse("Kind").expect("a name");
         object.begin(&collection, &Key::of(ObjectId::NIL)).expect("a beginning");
         let rows = [&bytes[..], &bytes[..]].concat();

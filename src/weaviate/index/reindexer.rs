@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
 
-use super::search::Query;
+use super::search::IndexQuery;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::pipe::Walk;
@@ -23,50 +23,50 @@ use crate::sync::Mutex;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::checks::replicas::is_replica_down;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::index::doubts::Doubts;
-use crate::weaviate::index::kinds::{Index, Indexes};
+use crate::weaviate::index::kinds::{Index, VectorAndGeoIndexes};
 use crate::weaviate::index::outages::NodeObservation;
 use crate::weaviate::index::points::{
-    Coordinates, Embedding, Nudge, ObjectsWithReplacedPoints, Points,
+    Coordinates, Embedding, Nudge, ObjectEmbeddings, ObjectsWithReplacedEmbeddings,
 };
-use crate::weaviate::read::list_page::ListedPage;
+use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::write::reasons::is_vector_length_mismatch;
 
-/// How often an object is requested without a pause.
-const READS_WITHOUT_PAUSE: usize = 4;
+/// The maximum number of attempts to read an object after transient errors. There is no pause between them.
+const MAX_IMMEDIATE_READ_ATTEMPTS: usize = 4;
 /// After this many rounds in which every object fails, the caller decides when to try again.
 const MAX_ROUNDS_WITHOUT_PROGRESS: usize = 3;
 
 /// Makes the encoded [`Doubts`] durable.
-pub(crate) type SaveDoubts = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync>;
+pub(crate) type SaveReindexState = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync>;
 
 /// Makes the server index objects again that an interrupted write may have left out. It serves one collection and one
 /// job.
-pub(crate) struct Mender {
+pub(crate) struct Reindexer {
     client: Arc<Client>,
     name: CollectionName,
-    indexes: Mutex<Arc<Indexes>>,
+    indexes: Mutex<Arc<VectorAndGeoIndexes>>,
     doubts: Mutex<Doubts>,
-    save: SaveDoubts,
+    save: SaveReindexState,
     has_stored: AtomicBool,
     has_length_mismatch: AtomicBool,
 }
 
-impl Mender {
+impl Reindexer {
     /// The number of objects for one call. They are handled at the same time.
-    pub const AT_ONCE: usize = 16;
+    pub const OBJECTS_PER_CALL: usize = 16;
 
     pub fn new(
         client: Arc<Client>,
         definition: &Definition,
         doubts: Doubts,
-        save: SaveDoubts,
+        save: SaveReindexState,
     ) -> Result<Self> {
-        Ok(Mender {
+        Ok(Reindexer {
             client,
             name: definition.name()?,
-            indexes: Mutex::new(Arc::new(Indexes::of(definition)?)),
+            indexes: Mutex::new(Arc::new(VectorAndGeoIndexes::of(definition)?)),
             doubts: Mutex::new(doubts),
             save,
             has_stored: AtomicBool::new(false),
@@ -75,12 +75,12 @@ impl Mender {
     }
 
     /// Updates the known indexes from the definition that the server has now.
-    pub fn follow(&self, definition: &Definition) -> Result<()> {
-        *self.indexes.lock() = Arc::new(Indexes::of(definition)?);
+    pub fn update_indexes_from(&self, definition: &Definition) -> Result<()> {
+        *self.indexes.lock() = Arc::new(VectorAndGeoIndexes::of(definition)?);
         Ok(())
     }
 
-    pub(in crate::weaviate) fn indexes(&self) -> Arc<Indexes> {
+    pub(in crate::weaviate) fn indexes(&self) -> Arc<VectorAndGeoIndexes> {
         self.indexes.lock().clone()
     }
 
@@ -94,18 +94,18 @@ impl Mender {
         self.has_stored.store(true, Ordering::Relaxed);
     }
 
-    /// True if a batch of this run may have stored an object; see [`Mender::note_stored`].
-    pub fn has_stored(&self) -> bool {
+    /// True if a batch of this run may have stored an object; see [`Reindexer::note_stored`].
+    pub fn may_have_stored_objects(&self) -> bool {
         self.has_stored.load(Ordering::Relaxed)
     }
 
     /// True if the server has refused to index an object in this attempt, because its vector has another length than
     /// those in the index. With `ASYNC_INDEXING`, the server stores such vectors while the index is still empty.
-    pub fn has_length_mismatch(&self) -> bool {
+    pub fn has_vector_length_mismatch(&self) -> bool {
         self.has_length_mismatch.load(Ordering::Relaxed)
     }
 
-    fn record(&self, change: impl FnOnce(&mut Doubts)) -> Result<()> {
+    fn update_and_save_state(&self, change: impl FnOnce(&mut Doubts)) -> Result<()> {
         let mut doubts = self.doubts.lock();
         change(&mut doubts);
         (self.save)(&doubts.to_bytes()?)
@@ -113,9 +113,9 @@ impl Mender {
 
     /// Records that these objects get new values by a write that has no intent in the journal. Returns those that were
     /// in doubt already.
-    pub fn intend(&self, keys: &[Key]) -> Result<Vec<Key>> {
+    pub fn record_unfinished_writes(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let mut earlier = Vec::new();
-        self.record(|doubts| {
+        self.update_and_save_state(|doubts| {
             let is_known = |key: &&Key| !doubts.unfinished.insert((*key).clone());
             earlier.extend(keys.iter().filter(is_known).cloned());
         })?;
@@ -124,8 +124,8 @@ impl Mender {
 
     /// Records that the write of these objects has ended, because a needless mending could overwrite the vector of an
     /// application that uses the collection by then.
-    pub fn finish(&self, keys: &[Key]) -> Result<()> {
-        self.record(|doubts| {
+    pub fn record_finished_writes(&self, keys: &[Key]) -> Result<()> {
+        self.update_and_save_state(|doubts| {
             for key in keys {
                 doubts.unfinished.remove(key);
             }
@@ -142,41 +142,45 @@ impl Mender {
                 doubts.add_nudge(key, nudge);
             }
         };
-        self.record(add)
+        self.update_and_save_state(add)
     }
 
     /// Records that these objects have their true values and are indexed.
-    pub(in crate::weaviate) fn settle<'k>(
+    pub(in crate::weaviate) fn mark_indexed<'k>(
         &self,
         keys: impl IntoIterator<Item = &'k Key>,
     ) -> Result<()> {
         let mut doubts = self.doubts.lock();
-        match keys.into_iter().filter(|key| doubts.settle(key)).count() {
+        match keys
+            .into_iter()
+            .filter(|key| doubts.mark_restored_and_indexed(key))
+            .count()
+        {
             0 => Ok(()),
             _ => (self.save)(&doubts.to_bytes()?),
         }
     }
 
-    /// Counts objects in doubt for which [`Mender::mend`] could do nothing.
+    /// Counts objects in doubt for which [`Reindexer::reindex_objects`] could do nothing.
     pub(in crate::weaviate) fn note_not_reindexed(&self, count: usize) -> Result<()> {
         match count {
             0 => Ok(()),
-            _ => self.record(|doubts| doubts.unmended += count as u64),
+            _ => self.update_and_save_state(|doubts| doubts.unmended += count as u64),
         }
     }
 
     /// The number of objects that were in doubt and could only be written again as they are.
-    pub fn unmended(&self) -> u64 {
+    pub fn not_reindexed_count(&self) -> u64 {
         self.doubts.lock().unmended
     }
 
-    /// The objects that interrupted writes have left for [`Mender::resolve`], sorted.
-    pub fn doubted(&self) -> Vec<Key> {
+    /// The objects that interrupted writes have left for [`Reindexer::repair_interrupted_writes`], sorted.
+    pub fn keys_needing_repair(&self) -> Vec<Key> {
         Vec::from_iter(self.doubts.lock().keys())
     }
 
     /// The first objects of these tenants that were indexed again, sorted.
-    pub fn indexed_again(&self, tenants: &BTreeSet<Tenant>) -> Vec<Key> {
+    pub fn reindexed_keys(&self, tenants: &BTreeSet<Tenant>) -> Vec<Key> {
         let doubts = self.doubts.lock();
         let keys = doubts.indexed_again.iter();
         keys.filter(|key| tenants.contains(&key.tenant))
@@ -185,13 +189,13 @@ impl Mender {
     }
 
     /// Forgets which objects of these tenants were indexed again. Call it once they are checked.
-    pub fn forget_indexed_again(&self, tenants: &BTreeSet<Tenant>) {
+    pub fn forget_reindexed_keys(&self, tenants: &BTreeSet<Tenant>) {
         let keys = &mut self.doubts.lock().indexed_again;
         keys.retain(|key| !tenants.contains(&key.tenant));
     }
 
     /// The outages of replicas so far; `None` until this run has looked at the nodes.
-    pub fn outages(&self) -> Option<u64> {
+    pub fn replica_outage_count(&self) -> Option<u64> {
         let outages = &self.doubts.lock().outages;
         if outages.is_current {
             outages.count
@@ -207,8 +211,8 @@ impl Mender {
 
     /// Resets the count of outages. Call it when all that the job has written is indexed and flushed.
     pub fn forget_outages(&self) -> Result<()> {
-        match self.outages() {
-            Some(1..) => self.record(|doubts| doubts.outages.count = Some(0)),
+        match self.replica_outage_count() {
+            Some(1..) => self.update_and_save_state(|doubts| doubts.outages.count = Some(0)),
             _ => Ok(()),
         }
     }
@@ -222,8 +226,8 @@ impl Mender {
         }
         let client = &self.client;
         let members = self.client.members().await?;
-        let are_up = match members.starting() {
-            Some(node) => client.lacks(format!("`{node}` is starting")),
+        let are_up = match members.starting_node_name() {
+            Some(node) => client.fail_unless_degraded_allowed(format!("`{node}` is starting")),
             None if members.are_all_up() => Ok(()),
             None => client.expect_all_replicas_up(&self.name, tenant).await,
         };
@@ -232,9 +236,9 @@ impl Mender {
         if before.count.is_none() {
             doubts.outages.since = client.time_of_last_reply().unwrap_or(0);
         }
-        let count = doubts.outages.add(NodeObservation {
-            starts: members.starts(),
-            entries: members.entries().unwrap_or(0),
+        let count = doubts.outages.record_observation(NodeObservation {
+            starts: members.log_indexes_at_startup(),
+            entries: members.raft_commit_index().unwrap_or(0),
             own_changes: client.shared.schema_changes.load(Ordering::Relaxed),
             is_replica_down: are_up.as_ref().is_err_and(is_replica_down),
         });
@@ -246,18 +250,18 @@ impl Mender {
 
     /// Ends the doubts about these objects: has those with an unfinished write indexed again, and gives the others
     /// their true values. Objects that cannot be indexed again are only counted.
-    pub async fn resolve(&self, keys: &[Key]) -> Result<()> {
+    pub async fn repair_interrupted_writes(&self, keys: &[Key]) -> Result<()> {
         let is_unfinished = |key: &Key| self.doubts.lock().unfinished.contains(key);
         let (unfinished, others): (Vec<Key>, Vec<Key>) =
             keys.iter().cloned().partition(is_unfinished);
-        self.note_not_reindexed(self.mend(&unfinished).await?.len())?;
-        self.put_back(&others).await?;
-        self.record(|doubts| keys.iter().for_each(|key| doubts.forget(key)))
+        self.note_not_reindexed(self.reindex_objects(&unfinished).await?.len())?;
+        self.restore_original_values(&others).await?;
+        self.update_and_save_state(|doubts| keys.iter().for_each(|key| doubts.forget(key)))
     }
 
     /// Makes every replica index these objects again. Returns those that have nothing to nudge, or for which the server
     /// refuses it. Ignores missing objects. After an error, the call must be repeated.
-    pub async fn mend(&self, keys: &[Key]) -> Result<Vec<Key>> {
+    pub async fn reindex_objects(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let mut open = keys.to_vec();
         let mut stuck = Vec::new();
         let mut idle = 0;
@@ -294,15 +298,15 @@ impl Mender {
         let mut failed = BTreeMap::new();
         for (key, read) in keys
             .iter()
-            .zip(run_all_to_completion(keys, |key| self.read(key)).await)
+            .zip(run_all_to_completion(keys, |key| self.read_vectors_and_coordinates(key)).await)
         {
             let was_nudged = self.doubts.lock().nudge_of(key).is_some();
             match read {
                 Ok(None) => {}
                 Ok(Some(mut points)) => {
                     // An earlier attempt may have stopped halfway.
-                    self.undo(&mut points);
-                    match points.nudge(&indexes) {
+                    self.undo_recorded_bit_flip(&mut points);
+                    match points.flip_bit_to_force_reindex(&indexes) {
                         Some((index, nudge)) => nudged.push((points, index, nudge)),
                         None => stuck.push(key.clone()),
                     }
@@ -314,7 +318,7 @@ impl Mender {
             }
         }
         if !nudged.is_empty() {
-            self.record(|doubts| {
+            self.update_and_save_state(|doubts| {
                 for (points, _, nudge) in &nudged {
                     doubts.unfinished.insert(points.key.clone());
                     doubts.add_nudge(points.key.clone(), *nudge);
@@ -322,7 +326,7 @@ impl Mender {
             })?;
         }
         let sent = run_all_to_completion(&nudged, |(points, index, _)| {
-            self.nudge_and_undo(points, index)
+            self.flip_bit_and_restore(points, index)
         })
         .await;
         for ((points, ..), sent) in nudged.into_iter().zip(sent) {
@@ -332,16 +336,16 @@ impl Mender {
                 Err(error) => failed.extend([(points.key, error)]),
             }
         }
-        self.settle(keys.iter().filter(|key| !failed.contains_key(key)))?;
+        self.mark_indexed(keys.iter().filter(|key| !failed.contains_key(key)))?;
         Ok(failed)
     }
 
     /// Writes a value with one changed bit and then the true value, so that the server indexes the object again. False
     /// if the server refuses the nudge.
-    async fn nudge_and_undo(&self, nudged: &Points, index: &Index) -> Result<bool> {
-        let sent = self.patch(nudged, index).await;
+    async fn flip_bit_and_restore(&self, nudged: &ObjectEmbeddings, index: &Index) -> Result<bool> {
+        let sent = self.patch_vectors_and_coordinates(nudged, index).await;
         // Also after a failure, so that few objects wait with a nudge for the next attempt.
-        self.undo_stored_nudge(&nudged.key).await?;
+        self.undo_stored_bit_flip(&nudged.key).await?;
         match sent {
             // This refusal has status 500, like an outage, but no retry changes it.
             Err(error) if is_vector_length_mismatch(error.message()) => {
@@ -354,71 +358,75 @@ impl Mender {
     }
 
     /// Gives those of these objects that still have a nudged value their true one.
-    pub async fn put_back(&self, keys: &[Key]) -> Result<()> {
-        let results = run_all_to_completion(keys, |key| self.undo_stored_nudge(key)).await;
+    pub async fn restore_original_values(&self, keys: &[Key]) -> Result<()> {
+        let results = run_all_to_completion(keys, |key| self.undo_stored_bit_flip(key)).await;
         results.into_iter().collect()
     }
 
-    async fn undo_stored_nudge(&self, key: &Key) -> Result<()> {
+    async fn undo_stored_bit_flip(&self, key: &Key) -> Result<()> {
         let is_nudged = self.doubts.lock().nudge_of(key).is_some();
         if is_nudged
-            && let Some(mut points) = self.read(key).await?
-            && let Some(index) = self.undo(&mut points)
+            && let Some(mut points) = self.read_vectors_and_coordinates(key).await?
+            && let Some(index) = self.undo_recorded_bit_flip(&mut points)
         {
-            self.patch(&points, &index).await?;
+            self.patch_vectors_and_coordinates(&points, &index).await?;
         }
         Ok(())
     }
 
     /// These stored objects as they are without the one-bit changes (nudges) that the job has made to have them
     /// indexed.
-    pub fn without_nudges(&self, objects: Arc<dyn Walk>) -> Result<Arc<dyn Walk>> {
-        if self.doubts.lock().nudged().is_empty() {
+    pub fn with_original_values(&self, objects: Arc<dyn Walk>) -> Result<Arc<dyn Walk>> {
+        if self.doubts.lock().keys_with_altered_values().is_empty() {
             return Ok(objects);
         }
         let mut values = BTreeMap::new();
-        for mut points in Points::of(&*objects, &self.indexes().geo)? {
-            let index = self.undo(&mut points);
+        for mut points in ObjectEmbeddings::of(&*objects, &self.indexes().geo)? {
+            let index = self.undo_recorded_bit_flip(&mut points);
             let value = index.and_then(|index| points.values.remove_entry(&index));
             values.extend(value.map(|value| (points.key, value)));
         }
-        Ok(Arc::new(ObjectsWithReplacedPoints { objects, values }))
+        Ok(Arc::new(ObjectsWithReplacedEmbeddings { objects, values }))
     }
 
-    fn undo(&self, points: &mut Points) -> Option<Index> {
+    fn undo_recorded_bit_flip(&self, points: &mut ObjectEmbeddings) -> Option<Index> {
         let nudge = self.doubts.lock().nudge_of(&points.key)?;
-        points.undo(nudge)
+        points.undo_bit_flip(nudge)
     }
 
     /// Reads the vectors and coordinates of an object, in the newest version that any replica has.
-    async fn read(&self, key: &Key) -> Result<Option<Points>> {
+    async fn read_vectors_and_coordinates(&self, key: &Key) -> Result<Option<ObjectEmbeddings>> {
         let client = &self.client;
-        let request = ObjectRequest::whole(&self.name, key);
+        let request = ObjectRequest::including_vectors(&self.name, key);
         let mut reads = 0;
         let body = loop {
             reads += 1;
-            let read = match client.checked(&self.name) {
+            let read = match client.collection_if_replicas_checked(&self.name) {
                 Some(it) => {
                     client
-                        .read_true_version(&it, request, client.highest_level())
+                        .read_true_version(&it, request, client.highest_consistency_level())
                         .await
                 }
                 None => client.newest_object(request).await,
             };
             match read {
-                Err(error) if error.is_transient() && reads < READS_WITHOUT_PAUSE => {}
+                Err(error) if error.is_transient() && reads < MAX_IMMEDIATE_READ_ATTEMPTS => {}
                 read => break read?,
             }
         };
         let Some(body) = body else {
             return Ok(None);
         };
-        let object = ListedPage::parse_single_object(body, &key.tenant)?;
-        Ok(Points::of(&object, &self.indexes().geo)?.pop())
+        let object = RestPage::parse_single_object(body, &key.tenant)?;
+        Ok(ObjectEmbeddings::of(&object, &self.indexes().geo)?.pop())
     }
 
     /// Writes the value of `changed`. All vectors are sent, because the server would compute or drop the others.
-    async fn patch(&self, points: &Points, changed: &Index) -> Result<()> {
+    async fn patch_vectors_and_coordinates(
+        &self,
+        points: &ObjectEmbeddings,
+        changed: &Index,
+    ) -> Result<()> {
         let client = &self.client;
         let name = &self.name;
         let key = &points.key;
@@ -445,11 +453,11 @@ impl Mender {
             Method::PATCH,
             &path,
             Some(Bytes::from(body)),
-            Patience::Write,
+            TimeoutKind::Write,
         );
         let sent = reply.await.and_then(|reply| match reply.status {
             StatusCode::NO_CONTENT | StatusCode::NOT_FOUND => Ok(()),
-            _ => Err(client.unexpected("index an object again", &reply)),
+            _ => Err(client.unexpected_reply_error("index an object again", &reply)),
         });
         if sent
             .as_ref()
@@ -463,10 +471,13 @@ impl Mender {
     /// Searches the indexes of an object, so that they replace a deleted entry point. An HNSW index that was emptied
     /// and loaded again may start at a deleted object (1.39). It then fails every write of its only object, until a
     /// search makes it choose another entry point.
-    pub(in crate::weaviate) async fn replace_deleted_entry_points(&self, points: &Points) {
+    pub(in crate::weaviate) async fn replace_deleted_entry_points(
+        &self,
+        points: &ObjectEmbeddings,
+    ) {
         for node in self.client.clients_to_search(&self.name) {
             for (index, near) in &points.values {
-                let query = Query {
+                let query = IndexQuery {
                     collection: &self.name,
                     tenant: &points.key.tenant,
                     index,
@@ -476,7 +487,7 @@ impl Mender {
                     with_distances: false,
                 };
                 // The caller reports the failure of the write, and repeats it.
-                let _ = node.hits(query).await;
+                let _ = node.search_index(query).await;
             }
         }
     }
