@@ -10,12 +10,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::{ContextKind, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::elysia;
-use super::requirements::missing_prerequisite_flag_error;
+use super::requirements::{missing_arguments, missing_prerequisite_flag_error};
 use super::{Refusal, error_context_text, refusal_from_clap_error};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::{Error, Kind};
@@ -284,18 +284,6 @@ pub(super) fn parse_with_environment(
     );
     let matches = parsed.map_err(|error| refusal_naming_variables(&error, &variables))?;
     Ok(MatchesWithVariables { matches, variables })
-}
-
-/// The required arguments that a command line lacks, as clap displays them.
-pub(super) fn missing_arguments(parsed: &Result<ArgMatches, clap::Error>) -> Vec<String> {
-    let error = parsed
-        .as_ref()
-        .err()
-        .filter(|it| it.kind() == ErrorKind::MissingRequiredArgument);
-    match error.and_then(|it| it.get(ContextKind::InvalidArg)) {
-        Some(ContextValue::Strings(all)) => all.clone(),
-        _ => Vec::new(),
-    }
 }
 
 /// The error about a negative value among the `words`, such as `-1d`, which clap would report as an unknown flag.

@@ -2,10 +2,10 @@
 
 use std::ffi::OsString;
 
-use clap::Command;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgMatches, Command};
 
 use super::advice_for_missing;
-use super::environment::missing_arguments;
 use crate::error::{Error, Kind};
 
 /// The error for the first flag among the `words` that needs a flag which they lack; `None` if there is no such flag.
@@ -35,4 +35,16 @@ pub(super) fn missing_prerequisite_flag_error(
         let error = Error::new(Kind::Usage, format!("{flag} needs {needed}"));
         Some(error.with_hint(format!("add {needed}, if that is what you want")))
     })
+}
+
+/// The required arguments that a command line lacks, as clap displays them.
+pub(super) fn missing_arguments(parsed: &Result<ArgMatches, clap::Error>) -> Vec<String> {
+    let error = parsed
+        .as_ref()
+        .err()
+        .filter(|it| it.kind() == ErrorKind::MissingRequiredArgument);
+    match error.and_then(|it| it.get(ContextKind::InvalidArg)) {
+        Some(ContextValue::Strings(all)) => all.clone(),
+        _ => Vec::new(),
+    }
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use super::collections::ColCommand;
 use super::environment::{
     COMMAND_LINE_ONLY, FLAGS_FAILING_WITHOUT_PREREQUISITES, IGNORED_VARIABLES_BY_COMMAND,
-    ignores_variable, missing_arguments, variable_name_for_flag,
+    ignores_variable, variable_name_for_flag,
 };
+use super::requirements::missing_arguments;
 use super::tests::{error_of, typed, typed_with};
 use super::*;
 

@@ -11,11 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::commands::receiver::AbsentColumns;
-use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::error::Result;
 use crate::format::{Digester, Shape};
 use crate::model::{Beacon, Definition, Key, Times};
-use crate::pipe::{Page, Vector, Visit, Walk};
+use crate::pipe::{Vector, Visit, Walk};
 
 /// The hashes of one object's properties, references and vectors, for comparing it with another version of the object.
 /// The default value differs from the content of every real object.
@@ -92,7 +91,7 @@ impl HashedContent {
     }
 
     /// The protected columns in which only the `existing` object has a value; `None` if there are none.
-    fn erased_columns(&self, existing: &HashedContent) -> Option<AbsentColumns> {
+    pub(super) fn erased_columns(&self, existing: &HashedContent) -> Option<AbsentColumns> {
         let ours = self.protected.as_ref()?;
         let theirs = existing.protected.as_ref()?;
         let erased = AbsentColumns {
@@ -196,27 +195,6 @@ impl HashedContent {
     /// True if both objects are equal, ignoring their times, their references and the vectors that the server computes.
     pub fn equals_ignoring_references(&self, other: &HashedContent) -> bool {
         self.hash == other.hash
-    }
-}
-
-impl TargetObjectReader {
-    /// The first of the `stored` objects that would lose protected values if the source's `page` overwrote it, and the
-    /// columns of these values.
-    pub fn first_protected_object(
-        &self,
-        page: &Page,
-        stored: &BTreeMap<Key, HashedContent>,
-    ) -> Result<Option<(Key, AbsentColumns)>> {
-        let ours = self.hash_source_objects(&[page.only(|key| stored.contains_key(key))])?;
-        for (key, ours) in ours {
-            if let Some(theirs) = stored.get(&key)
-                && ours.compare_with_existing(theirs) == ContentMatch::Protected
-                && let Some(erased) = ours.erased_columns(theirs)
-            {
-                return Ok(Some((key, erased)));
-            }
-        }
-        Ok(None)
     }
 }
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
+use crate::commands::receiver::AbsentColumns;
 use crate::commands::receiver::conflicts::content_hashes::{
     ContentHasher, ContentMatch, Contents, HashedContent,
 };
@@ -412,6 +413,25 @@ impl TargetObjectReader {
                 _ => {}
             }
         }
+    }
+
+    /// The first of the `stored` objects that would lose protected values if the source's `page` overwrote it, and the
+    /// columns of these values.
+    pub fn first_protected_object(
+        &self,
+        page: &Page,
+        stored: &BTreeMap<Key, HashedContent>,
+    ) -> Result<Option<(Key, AbsentColumns)>> {
+        let ours = self.hash_source_objects(&[page.only(|key| stored.contains_key(key))])?;
+        for (key, ours) in ours {
+            if let Some(theirs) = stored.get(&key)
+                && ours.compare_with_existing(theirs) == ContentMatch::Protected
+                && let Some(erased) = ours.erased_columns(theirs)
+            {
+                return Ok(Some((key, erased)));
+            }
+        }
+        Ok(None)
     }
 }
 
