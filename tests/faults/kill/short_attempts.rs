@@ -6,6 +6,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use elysiactl::journal::StateDir;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::{Value, json};
 use support::program::{Ended, Moment, World};
@@ -90,6 +91,13 @@ impl Data {
             world.sandbox.faults().add(Rule::any(When::Always, fault));
         }
     }
+}
+
+/// True if the journal of the first job has objects. Its state may lack all that quick attempts have done.
+fn has_committed_objects(world: &World) -> bool {
+    let jobs = StateDir::open(&world.state_dir()).unwrap();
+    let folder = jobs.open_job(&world.jobs()[0].job).unwrap();
+    folder.open_store().unwrap().job.tally.accepted > 0
 }
 
 /// The last attempt of a job, and what it took to get there.
@@ -364,8 +372,8 @@ fn a_difference_in_the_archive_outlasts_the_attempt_that_has_found_it() {
     let spoil = |world: &World, number: usize| {
         // By now the archive has the first object, and the comparison has not begun. On a busy machine, the first
         // attempts may have committed nothing.
-        let has_objects = world.jobs().iter().any(|it| it.tally.accepted > 0);
-        if number > scaled(4) && has_objects && !std::mem::replace(&mut is_spoilt, true) {
+        if number > scaled(4) && !is_spoilt && has_committed_objects(world) {
+            is_spoilt = true;
             spoil_first_object(world, "Article");
         }
     };
