@@ -87,6 +87,39 @@ fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
 
 #[test]
 #[ignore = "thorough"]
+fn a_nudge_that_is_undone_after_a_long_pause_is_no_write_of_others() {
+    for flag in ["--catch-up", "--sync"] {
+        for has_other_writer in [false, true] {
+            let world = World::with(30);
+            let words = format!("{COPY} {flag}");
+            // The second attempt sends the interrupted batch with nudged vectors.
+            for number in [3, 1] {
+                world.run_killed(&words, number, BATCH, Moment::After);
+            }
+            let source = world.store().dump("Article");
+            assert!(
+                world
+                    .store()
+                    .dump("Copy")
+                    .iter()
+                    .any(|object| !source.contains(object))
+            );
+            world.store().advance_clock(Duration::from_hours(1));
+            if has_other_writer {
+                world.store().fill("Copy", 1, 4, 9);
+                for _ in 0..2 {
+                    world.run(&words).with(8).assert_says("others have written");
+                }
+            } else {
+                world.run(&words).with(0);
+                world.assert_equal("Article", "Copy");
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_job_that_has_left_its_source_blocked_is_kept_and_succeeds_again_only_while_the_block_lasts() {
     let world = World::with(10);
     let words = format!("{COPY} --block-writes --leave-blocked");

@@ -287,12 +287,14 @@ impl Operation for CopyOperation<'_> {
             self.check_source_and_undo_obligations(member, request, ends, earlier)
                 .await?;
         }
-        receiver::undo_earlier_nudges_and_activations(
+        let target = &self.source_and_target_clients()?.target;
+        Box::pin(migration::target_in_use::record_heartbeat_before_undo(
             self.session,
-            &self.source_and_target_clients()?.target,
+            target,
             earlier,
-        )
-        .await
+        ))
+        .await?;
+        receiver::undo_earlier_nudges_and_activations(self.session, target, earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {

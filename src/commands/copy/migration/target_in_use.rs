@@ -5,6 +5,7 @@
 //! compared.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -12,15 +13,19 @@ use jiff::Timestamp;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::first_entry_or_error;
+use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
-use crate::commands::live::handle::Fields;
+use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::indexes::has_nudges_to_undo;
+use crate::commands::live::server::ServerHandle;
 use crate::commands::receiver::Target;
 use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Note, State};
+use crate::model::{CollectionName, Tenant};
 use crate::printed;
 use crate::weaviate::{Client, Collection};
 
@@ -83,6 +88,43 @@ async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> 
     session.server_handle(client).server_time().await
 }
 
+/// Records that a resumed job is running before it undoes its nudges, so that [`check_targets_unused`] does not take
+/// those writes for an application's. If others have written to a target, the recorded time stays, and that check still
+/// finds them.
+pub(in crate::commands::copy) async fn record_heartbeat_before_undo(
+    session: &Session,
+    client: &Arc<Client>,
+    earlier: &Earlier,
+) -> Result<()> {
+    let Some(last) = RUNNING_AT.of(&earlier.state)? else {
+        return Ok(());
+    };
+    if !earlier.will_be_resumed() || !has_nudges_to_undo(&earlier.folder)? {
+        return Ok(());
+    }
+    let policy = session.first_contact_retry_policy();
+    ServerHandle::new(&policy, client).meta().await?;
+    let Some(now) = server_time(session, client).await? else {
+        return Ok(());
+    };
+    for name in earlier.state.spec.identity.targets() {
+        let name = CollectionName::parse(name)?;
+        let Collection::Found(definition) = session.server_handle(client).collection(&name).await?
+        else {
+            return Ok(());
+        };
+        let live = CollectionHandle::new(session, client, &name, &definition);
+        let tenants = live.fetch_active_tenants().await?;
+        if count_writes_since(session, &live, tenants, last.saturating_add(MARGIN)).await? > 0 {
+            return Ok(());
+        }
+    }
+    earlier
+        .folder
+        .update_state(|state| RUNNING_AT.set(state, &now))?;
+    Ok(())
+}
+
 /// Refuses to continue a live migration if others have written to a target since its last attempt, unless the user
 /// passes `--moved`.
 pub(in crate::commands::copy) async fn check_targets_unused(
@@ -125,9 +167,18 @@ async fn count_target_writes_since(
     let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(0);
     };
-    let policy = session.context().policy;
     let tenants = planned.active_target_tenants(session, found).await?;
     let live = planned.target.existing_collection_handle(session, found);
+    count_writes_since(session, &live, tenants, since).await
+}
+
+async fn count_writes_since(
+    session: &Session,
+    live: &CollectionHandle,
+    tenants: Vec<Tenant>,
+    since: i64,
+) -> Result<u64> {
+    let policy = session.context().policy;
     let source = live.new_object_source(Fields::Keys, tenants);
     let mut keys = Keys::of(&policy, &source);
     let mut count = 0;
