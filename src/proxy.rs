@@ -162,8 +162,11 @@ pub(crate) fn is_exempt(url: &str) -> bool {
 }
 
 fn is_listed(url: &Url, variable: impl Fn(&str) -> Option<String>) -> bool {
-    let list = variable("NO_PROXY").or_else(|| variable("no_proxy"));
-    list.is_some_and(|list| bypasses_proxy(&list, url)) || bypasses_proxy(&OWN_SERVERS.lock(), url)
+    let of_user = variable("NO_PROXY").or_else(|| variable("no_proxy"));
+    // `.cargo/config.toml` sets this variable, so that the tests pass behind a proxy.
+    let of_tests = variable("ELYSIACTL_TEST_NO_PROXY");
+    let mut lists = of_user.iter().chain(&of_tests);
+    lists.any(|list| bypasses_proxy(list, url)) || bypasses_proxy(&OWN_SERVERS.lock(), url)
 }
 
 fn of_environment(name: &str) -> Option<String> {
@@ -309,6 +312,19 @@ mod tests {
             let variables = [("ALL_PROXY", "http://p:1"), ("NO_PROXY", list)];
             assert_eq!(name(url, &variables).is_none(), is_direct, "{list}: {url}");
         }
+    }
+
+    #[test]
+    fn cargo_exempts_loopback_for_the_tests_and_keeps_the_settings_of_the_user() {
+        let config: toml::Table = toml::from_str(include_str!("../.cargo/config.toml")).unwrap();
+        let mut variables = vec![("ALL_PROXY", "http://p:1"), ("no_proxy", "own")];
+        for (name, value) in config["env"].as_table().unwrap() {
+            variables.push((name, value.as_str().unwrap()));
+        }
+        for url in ["http://127.0.3.4:1", "https://localhost", "http://own"] {
+            assert_eq!(name(url, &variables), None, "{url}");
+        }
+        assert!(name("http://other", &variables).is_some());
     }
 
     #[test]

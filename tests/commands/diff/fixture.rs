@@ -127,7 +127,7 @@ impl DiffFixture {
     pub async fn call(&self, method: &str, path: &str, body: &str) -> String {
         // Another test may have installed the provider already.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = reqwest::Client::new();
+        let client = reqwest::Client::builder().no_proxy().build().unwrap();
         let method: reqwest::Method = method.parse().unwrap();
         let request = client.request(method, format!("{}{path}", self.sandbox.url()));
         let request = request

@@ -70,7 +70,8 @@ async fn server() -> Sandbox {
     store.fill("Topic", TOPICS, 8, 1);
     // Another test in this program may have installed the provider already.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let api = Api(reqwest::Client::new(), sandbox.url());
+    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let api = Api(http, sandbox.url());
     for (collection, name, targets) in [
         ("Article", "writtenBy", json!(["Author", "Article"])),
         ("Article", "next", json!(["Article"])),
