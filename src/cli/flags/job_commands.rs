@@ -110,7 +110,7 @@ pub(crate) struct JobsResumeArgs {
     /// Do not ask before a restart, or before a resumed clear starts on its remaining collections
     #[arg(long)]
     pub force: bool,
-    /// For a restore: the new path of an archive that has moved, or another archive for a damaged one; repeatable
+    /// For a restore: the new path of an archive that has moved, or the path or id of another archive for a damaged one; repeatable
     #[arg(long, value_name = "FILE")]
     pub use_archive: Vec<String>,
     /// Do not wait until the server has indexed the objects; the result reports the indexing queue and the skipped checks

@@ -1,5 +1,6 @@
 //! `jobs …`.
 
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use crate::cli::flags::job_commands::{
     FinishArgs, JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs, JobsResumeArgs,
     LaterRunFlags,
 };
-use crate::cli::flags::restore::{RestoreArgs, check_verifiable};
+use crate::cli::flags::restore::{RestoreArgs, check_verifiable, is_path};
 use crate::cli::numbers::{duration, format_to_minute};
 use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::report::{account, overview};
@@ -284,6 +285,20 @@ async fn run_recorded_command(
     )
 }
 
+/// The folder in which the `words` of `--use-archive` are looked up as ids: that of the restore's first archive. `None` if
+/// a word names a file in the working directory.
+fn folder_for_archive_ids<'w>(work: &'w Work, words: &[String]) -> Option<&'w str> {
+    let Work::Restore(restores) = work else {
+        return None;
+    };
+    let is_local_file = |word: &String| !is_path(word) && Path::new(word).exists();
+    if words.iter().any(is_local_file) {
+        return None;
+    }
+    let folder = restores.first()?.archive.parent()?.to_str()?;
+    (!folder.is_empty()).then_some(folder)
+}
+
 async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOutcome> {
     let session = session_to_resume_or_restart(run, &args.later, args.restart)?;
     let mut recorded = JobOrRun::find(&session.state, args.id.as_deref().unwrap_or_default())?
@@ -304,8 +319,9 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
         let message = "the job switches an alias, so it must wait for the index";
         return Err(Error::new(Kind::Usage, message).with_hint("leave --no-wait-for-index out"));
     }
+    let from = folder_for_archive_ids(&request.work, &args.use_archive);
     let replacements = run
-        .replacement_archive_paths(&args.use_archive, None)
+        .replacement_archive_paths(&args.use_archive, from)
         .await?;
     if !replacements.is_empty() {
         let limits = run.override_limits_with_flags(&args.later.job, request.limits.clone())?;

@@ -129,6 +129,25 @@ fn the_hint_for_damage_says_that_the_older_archive_is_much_smaller() {
 }
 
 #[test]
+fn a_job_with_a_damaged_archive_takes_an_id_from_the_list_of_archives() {
+    let old = emptied_and_filled_again();
+    let listed = lines(&old, "backups ls --from out", "archive", 0);
+    let oldest = listed
+        .iter()
+        .find(|it| it["file"] == archives(&old, "Note")[0]);
+    let id = oldest.unwrap()["id"].as_str().unwrap();
+    damage(&old, "Note");
+    let new = new_machine(&old);
+    new.run("col restore --latest Note --from out").with(13);
+    let jobs = lines(&new, "jobs ls", "job", 0);
+    let job = jobs[0]["job"].as_str().unwrap();
+    let resume = |archive: &str| new.run(&format!("jobs resume {job} --use-archive {archive}"));
+    resume("0123abcd").with(10);
+    resume(id).with(0);
+    assert_eq!(counts(&new), "Note=10");
+}
+
+#[test]
 fn the_archive_before_a_damaged_one_is_not_called_newer() {
     let old = plain(&["Note", "Tag"]);
     old.run(NIGHT).with(0);
