@@ -5,7 +5,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// What a read of a replicated collection has shown.
+/// How certain it is that a read of a replicated collection has seen all acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReplicaReadGuarantee {
     /// The read has seen every write that a quorum acknowledged before its start.

@@ -52,7 +52,8 @@ pub(crate) struct Changes {
 }
 
 impl Base {
-    /// The bytes that a differential with these changes has not stored again, by the average size of an object.
+    /// Estimates the bytes that a differential with these changes saves by not storing unchanged objects again, from
+    /// the average size of an object in the base.
     pub fn saved_bytes(&self, changes: &Changes) -> u64 {
         let share = changes.unchanged as f64 / self.objects.max(1) as f64;
         (self.bytes as f64 * share) as u64
@@ -70,9 +71,10 @@ impl Base {
     }
 }
 
-/// What is known about a finished archive without a key, besides its header. The default describes version 1.
+/// What a finished archive shows about its features without a key: its base, its changes, its encryption and its key
+/// files. The default describes version 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Outline {
+pub(crate) struct FeatureOutline {
     pub features: Features,
     /// How a differential differs from its base; `None` for other archives.
     pub changes: Option<Changes>,

@@ -11,7 +11,7 @@ use super::layout::folder::version_2::{LockedArchive, UnlockedArchive};
 use super::layout::foreign::{self, ForeignFileOptions};
 use super::layout::jsonl::JsonLinesPartFormat;
 use super::layout::parquet::ParquetPartFormat;
-use super::layout::{Layout, LayoutContents, Location};
+use super::layout::{ArchiveContents, Layout, Location};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, damaged};
 use crate::storage::{Staging, Storage, if_found};
@@ -96,7 +96,7 @@ pub(super) fn is_export(at: &Location) -> Result<bool> {
 
 /// Opens a finished archive that this program wrote; `None` for anything else. Reads no objects, and of version
 /// 2.0 only the envelope.
-pub(super) fn open_if_native_archive(at: &Location) -> Result<Option<LayoutContents>> {
+pub(super) fn open_if_native_archive(at: &Location) -> Result<Option<ArchiveContents>> {
     // One request tells all: a destination may have thousands of archives.
     let entries = at.storage.list(&at.key)?;
     if entries.is_empty() && !at.storage.is_folder(&at.key)? {
@@ -123,7 +123,7 @@ pub(super) fn open_if_native_archive(at: &Location) -> Result<Option<LayoutConte
 }
 
 /// Opens an archive of any layout.
-pub(super) fn open(at: &Location, file_options: &ForeignFileOptions) -> Result<LayoutContents> {
+pub(super) fn open(at: &Location, file_options: &ForeignFileOptions) -> Result<ArchiveContents> {
     if is_export(at)? {
         return foreign::open_document(at, file_options);
     }
@@ -154,7 +154,7 @@ pub(super) fn read_envelope(at: &Location, head: FolderHeader) -> Result<LockedA
 }
 
 /// Opens a folder of version 2.0 and its base.
-fn open_version_2(at: &Location, head: FolderHeader) -> Result<LayoutContents> {
+fn open_version_2(at: &Location, head: FolderHeader) -> Result<ArchiveContents> {
     let own = read_envelope(at, head)?.require_all_files_present()?;
     let open_base = |base: &Base| -> Result<UnlockedArchive> {
         let opened = envelope_of_base(at, base)?
@@ -167,7 +167,7 @@ fn open_version_2(at: &Location, head: FolderHeader) -> Result<LayoutContents> {
     Ok(own.into_contents(base.as_ref().map(open_base).transpose()?))
 }
 
-/// The envelope of the base of the differential at `at`.
+/// Reads the envelope of the `base` of the differential at `at`. Fails if the base is missing, damaged or replaced.
 pub(super) fn envelope_of_base(at: &Location, base: &Base) -> Result<LockedArchive> {
     let lost = |what: &str| {
         let message = format!("it is a differential, and its base `{}` {what}", base.name);

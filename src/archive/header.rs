@@ -30,7 +30,7 @@ pub enum Contents {
 }
 
 impl Contents {
-    /// The name in the header.
+    /// The value of `type` in the header's metadata.
     pub fn name(self) -> &'static str {
         match self {
             Contents::Full => "full",
@@ -81,7 +81,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Begins an entry of `incarnation` that is no shard name.
+    /// The first character of an entry of `incarnation` that is not a shard name.
     pub(crate) const NON_SHARD_ENTRY_PREFIX: char = '#';
 
     /// The shard names of the source; empty if they do not identify it.
@@ -116,7 +116,8 @@ impl Default for Options {
     }
 }
 
-/// The header of an archive.
+/// What an archive states before its objects: the collection and its definition, and the options and times of the
+/// backup.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Header {
     /// The collection.
@@ -198,7 +199,7 @@ impl Header {
             .to_string()
     }
 
-    /// The metadata, which has the same length before and after the archive is sealed.
+    /// The header's `metadata` member as JSON text. It has the same length before and after the archive is sealed.
     pub(crate) fn metadata(&self, is_sealed: bool) -> String {
         self.metadata_json_for_version(
             if self.is_streamed {
@@ -211,7 +212,7 @@ impl Header {
     }
 
     /// The metadata text of version 2.0. It is never written again, and so lacks what is known only at the end.
-    pub(super) fn write_once_metadata(&self) -> String {
+    pub(super) fn version_2_metadata_json(&self) -> String {
         let lasting = Header {
             is_streamed: true,
             ..self.clone()
@@ -286,7 +287,7 @@ impl Header {
         };
         let options = found.get("options").cloned().unwrap_or(Value::Null);
         Ok(Header {
-            collection: check_collection(text("collection"), &definition)?,
+            collection: checked_collection_name(text("collection"), &definition)?,
             weaviate_version: text("weaviate_version").unwrap_or("unknown").to_owned(),
             contents: parse_contents(text("type"))?,
             object_count: number("object_count"),
@@ -303,7 +304,8 @@ impl Header {
 }
 
 impl Header {
-    /// Reads metadata of another program. What is not understood there stops no restore: it is unknown, and said in `notes`.
+    /// Parses the metadata of another program's file into a header. A value that is not understood gets a default and
+    /// is reported in `notes`, so that it does not stop a restore.
     pub(crate) fn parse_foreign_metadata(
         metadata: &str,
         definition: Definition,
@@ -370,7 +372,7 @@ pub(super) fn is_foreign_schema_only(metadata: &Value) -> bool {
     }
 }
 
-/// The `sealed` member, which only our headers have.
+/// The value of `sealed` in this metadata JSON; `None` if it has no such member, which only our headers have.
 pub(crate) fn sealed_flag(metadata: &str) -> Option<bool> {
     let metadata: Value = serde_json::from_str(metadata).ok()?;
     metadata
@@ -414,7 +416,7 @@ fn unquoted(value: &Value) -> String {
         .map_or_else(|| value.to_string(), str::to_owned)
 }
 
-fn check_collection(named: Option<&str>, definition: &Definition) -> Result<CollectionName> {
+fn checked_collection_name(named: Option<&str>, definition: &Definition) -> Result<CollectionName> {
     let defined = definition.name()?;
     match named.map(CollectionName::parse).transpose() {
         Ok(None) => Ok(defined),

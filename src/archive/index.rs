@@ -13,10 +13,10 @@ use crate::format::{Digester, KeySequenceCodec, damaged};
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit};
 
-/// The number of entries in a full file.
+/// The maximum number of entries in one index file.
 const ENTRIES_PER_FILE: usize = 20_000;
 
-/// An object in an index.
+/// The key, update time and hash of one object, as the index of an archive records them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ObjectIndexEntry {
     pub key: Key,
@@ -59,7 +59,7 @@ impl Visit for DigestAndIndexVisitor<'_> {
     }
 }
 
-/// A file of an index.
+/// The name of one file of an index, and the last key in that file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct IndexFile {
     pub name: String,
@@ -92,7 +92,7 @@ impl Index {
         self.files.iter().map(|file| &file.last.0)
     }
 
-    /// The entries after a key, or all. Holds one file in memory.
+    /// The index entries whose keys come after `key`, or all entries for `None`. Holds one file in memory.
     pub fn after(&self, key: Option<&Key>) -> SortedIndexEntries {
         let is_before = |last: &Key| key.is_some_and(|key| last <= key);
         let first = self.files.partition_point(|file| is_before(&file.last.0));
@@ -125,7 +125,7 @@ impl Iterator for SortedIndexEntries {
     }
 }
 
-/// The entries of two indexes that share no key.
+/// Merges the entries of two indexes that share no key into one sequence, sorted by key.
 pub(super) fn merged(one: SortedIndexEntries, two: SortedIndexEntries) -> SortedIndexEntries {
     let mut one = one.peekable();
     let mut two = two.peekable();

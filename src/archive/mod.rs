@@ -41,7 +41,7 @@ pub use crate::pipe::{Selection, dimensions, is_tenant_name};
 pub(crate) use assurance::ReplicaReadGuarantee;
 pub use ends::sink::{ArchiveSink, Batch, SinkOptions};
 pub use ends::source::ArchiveSource;
-pub(crate) use features::{Base, Changes, Features, Outline};
+pub(crate) use features::{Base, Changes, FeatureOutline, Features};
 pub use formats::Format;
 pub use header::{Contents, Header, Options, VERSION};
 pub(crate) use index::{
@@ -49,8 +49,8 @@ pub(crate) use index::{
 };
 pub use layout::Sealed;
 pub use layout::document::stream::StreamedDocument;
-pub(crate) use layout::folder::version_2::{BaseIndex, Opening};
-pub(crate) use layout::foreign::{ColumnOptions, ForeignFileOptions};
+pub(crate) use layout::folder::version_2::{BaseIndex, OpeningFiles};
+pub(crate) use layout::foreign::{ColumnMappingOptions, ForeignFileOptions};
 pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
 pub(crate) use open::split_path;

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::assurance::ReplicaReadGuarantee;
 use super::encryption::keyring;
-use super::features::Outline;
+use super::features::FeatureOutline;
 use super::formats;
 use super::header::Header;
 use super::layout::folder::version_2::{BaseIndex, LockedArchive};
 use super::layout::foreign::{ColumnPlan, Foreign, ForeignFileOptions, Reading, collections_in};
-use super::layout::{ArchiveUnits, Layout, LayoutContents, Location};
+use super::layout::{ArchiveContents, ArchiveUnits, Layout, Location};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
 use super::view::{MovedTenant, RestoreView};
@@ -98,7 +98,8 @@ impl SharedArchiveState {
 }
 
 impl Archive {
-    /// What the backup has shown about the replicas of its collection; `None` for one replica, and in older archives.
+    /// Whether the backup is known to have read up-to-date replicas, according to the archive's notes. `None` for a
+    /// collection with one replica, and in older archives.
     pub(crate) fn replica_assurance(&self) -> Option<ReplicaReadGuarantee> {
         ReplicaReadGuarantee::find_in_notes(&self.trailer()?.notes)
     }
@@ -155,7 +156,7 @@ impl Archive {
         self.1.tenant.as_ref().map(|it| &it.moved)
     }
 
-    /// The archive with sources that convert the selected objects.
+    /// Returns the archive with a `conversion` that its sources apply to the selected objects.
     pub(crate) fn with_conversion(mut self, conversion: Option<Arc<ObjectConversion>>) -> Self {
         self.1.conversion = conversion;
         self
@@ -177,7 +178,7 @@ impl Archive {
         &self,
         file_options: &ForeignFileOptions,
     ) -> Result<Self> {
-        match self.0.units.defined_by(file_options) {
+        match self.0.units.reinterpret(file_options) {
             Some(found) => Archive::of(&self.0.at, found),
             None => Ok(self.clone()),
         }
@@ -204,9 +205,10 @@ impl Archive {
         self.0.is_damaged.load(Ordering::Relaxed)
     }
 
-    /// The names of this archive and its holders, as far as reads have found them damaged.
+    /// The names of the archives in which a read has found damage: this archive, and the older archives that supply
+    /// tenants to it.
     pub(crate) fn names_found_damaged(&self) -> Vec<String> {
-        let mut names = self.0.units.damaged_holder_names();
+        let mut names = self.0.units.damaged_older_archive_names();
         names.extend(self.is_found_damaged().then(|| self.0.at.key.clone()));
         names
     }
@@ -234,7 +236,7 @@ impl Archive {
         found.map(|found| Archive::of(&at, found)).transpose()
     }
 
-    /// The cluster of an archive that cannot be opened, if its header is left.
+    /// The cluster that the header of a damaged archive names; `None` if the header cannot be read either.
     pub(crate) fn cluster_of_damaged(storage: &Arc<dyn Storage>, key: &str) -> Option<String> {
         let header = Archive::header_of_unfinished(storage, key).ok()??;
         Some(header.options.cluster)
@@ -277,7 +279,8 @@ impl Archive {
         Archive::of(&at, formats::open(&at, file_options))
     }
 
-    /// Opens an archive for [`Archive::verify`]. If it is encrypted and no key was passed, that checks its stored bytes.
+    /// Opens an archive for [`Archive::verify`]. An encrypted archive also opens if no key was passed; then only its
+    /// stored bytes can be verified.
     pub(crate) fn open_to_check(path: &Path, policy: &Policy) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
         Archive::open_to_check_in(&storage, name)
@@ -300,7 +303,7 @@ impl Archive {
         self.0.units.envelope()
     }
 
-    pub(crate) fn summary_readable_without_key(&self) -> Outline {
+    pub(crate) fn summary_readable_without_key(&self) -> FeatureOutline {
         let outline = self.locked_archive().map(|it| it.outline.clone());
         outline.unwrap_or_default()
     }
@@ -348,7 +351,7 @@ impl Archive {
         Archive::of(at, layout.open(at))
     }
 
-    pub(super) fn of(at: &Location, found: Result<LayoutContents>) -> Result<Self> {
+    pub(super) fn of(at: &Location, found: Result<ArchiveContents>) -> Result<Self> {
         let opened = found.and_then(|mut found| {
             let options = &found.header.options;
             let selected_tenants = match &mut found.trailer {
@@ -376,7 +379,7 @@ impl Archive {
             .map_err(|error| error.within(format_args!("`{}`", at.path().display())))
     }
 
-    /// The header.
+    /// The archive's header: its collection and definition, and the options and times of the backup.
     pub fn header(&self) -> &Header {
         &self.0.header
     }

@@ -175,7 +175,8 @@ fn single_lane_at(seq: u64) -> Lane {
     }
 }
 
-/// The information at the end of the archive, as it is now.
+/// Builds the [`Ending`] for a reseal from the `members` of the edited archive's table of contents, and marks it as
+/// edited.
 fn read_current_ending(header: &Header, members: &Value) -> Result<Ending> {
     fn read<T: serde::de::DeserializeOwned + Default>(members: &Value, name: &str) -> Result<T> {
         match members.get(name) {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use super::assurance::ReplicaReadGuarantee;
 use super::layout::folder::version_2::LockedArchive;
-use super::layout::{ArchiveUnits, LayoutContents, Location, UnitReader};
+use super::layout::{ArchiveContents, ArchiveUnits, Location, UnitReader};
 use super::open::Archive;
 use super::trailer::{Frame, KeyText, TenantEntry, TenantState, Trailer};
 use super::training::QuantizerTrainingStates;
@@ -31,7 +31,7 @@ const MAX_OPEN_OLDER_ARCHIVES: usize = 3;
 /// The state in which a tenant from an older archive is restored.
 const STATUS_OF_OLDER_ARCHIVE_TENANTS: &str = "COLD";
 
-/// What one archive supplies to a restore point.
+/// The tenants that one archive supplies to a restore point, with the units and counts that belong to them.
 pub(crate) struct TenantsSuppliedByArchive {
     name: String,
     seal: String,
@@ -107,7 +107,7 @@ impl TenantsSuppliedByArchive {
     }
 }
 
-/// The entry of a unit with its keys cut down to these tenants; `None` if it cannot have any of them.
+/// A copy of `frame` whose key range is narrowed to these tenants; `None` if it cannot hold objects of any of them.
 fn frame_narrowed_to_tenants(frame: &Frame, tenants: &BTreeSet<Tenant>) -> Option<Frame> {
     let mut frame = frame.clone();
     if let (Some(KeyText(first)), Some(KeyText(last))) = (&mut frame.first, &mut frame.last)
@@ -158,7 +158,7 @@ impl Archive {
         let places = merge_into_trailer(&mut trailer, &mut parts);
         header.object_count = trailer.object_count;
         let (storage, name) = self.place();
-        let found = LayoutContents {
+        let found = ArchiveContents {
             header,
             hash: self.hash().to_owned(),
             object_count: trailer.object_count,
@@ -179,7 +179,7 @@ impl Archive {
 
     /// The names of the older archives that [`Archive::with_tenants_from_older_archives`] has added.
     pub(crate) fn older_archive_names(&self) -> Vec<&str> {
-        self.0.units.holder_names()
+        self.0.units.older_archive_names()
     }
 }
 
@@ -295,7 +295,8 @@ impl RestorePointUnits {
     }
 }
 
-/// Opens the holder with this name beside the `newest` archive, for a job that has begun with it.
+/// Opens the older archive `name` that lies beside the `newest` one and supplies tenants to it, for a job that began
+/// when the older archive had this `seal`.
 pub(crate) fn open_older_archive(newest: &Archive, name: &str, seal: &str) -> Result<Archive> {
     let holder =
         Archive::open_in(newest.place().0.clone(), name).map_err(unusable_older_archive_error)?;
@@ -306,7 +307,8 @@ pub(crate) fn open_older_archive(newest: &Archive, name: &str, seal: &str) -> Re
     Ok(holder)
 }
 
-/// The error for a holder that fails during a job. It must not pass for damage of the newest archive.
+/// Turns the error for a missing or damaged older archive into a `Mismatch`, so that it is not taken for damage of the
+/// newest archive. Other errors are returned unchanged.
 fn unusable_older_archive_error(error: Error) -> Error {
     if !matches!(error.kind(), Kind::Difference | Kind::NotFound) {
         return error;
@@ -335,19 +337,19 @@ impl ArchiveUnits for RestorePointUnits {
         self.with_stored_unit(index, |units, index| units.check(index))
     }
 
-    fn shown(&self, index: u64) -> Option<&Arc<Selection>> {
+    fn supplied_tenants(&self, index: u64) -> Option<&Arc<Selection>> {
         let stored = self.places.get(index as usize)?;
         Some(&self.tenants_by_archive[stored.part].shown)
     }
 
-    fn holder_names(&self) -> Vec<&str> {
+    fn older_archive_names(&self) -> Vec<&str> {
         self.tenants_by_archive[1..]
             .iter()
             .map(|it| it.name.as_str())
             .collect()
     }
 
-    fn damaged_holder_names(&self) -> Vec<String> {
+    fn damaged_older_archive_names(&self) -> Vec<String> {
         self.damaged.lock().iter().cloned().collect()
     }
 

@@ -149,7 +149,8 @@ struct DamagedArchive {
     doubts: Arc<Mutex<DamageCounts>>,
 }
 
-/// Where the blocks come from.
+/// Where a salvage finds the blocks of stored objects: through the table of contents, or by scanning a document or a
+/// folder.
 enum BlockSource {
     /// The table of contents, which is intact.
     Listed {
@@ -349,7 +350,8 @@ impl DamagedArchive {
         }
     }
 
-    /// How many objects are missing if `saved` were read.
+    /// The number of objects that the salvaged archive lacks, given that `saved` objects were recovered; `None` if the
+    /// original number is unknown.
     fn count_lost_objects(&self, saved: u64) -> Option<u64> {
         let count = self.header.object_count;
         match &self.blocks {
@@ -360,7 +362,8 @@ impl DamagedArchive {
         }
     }
 
-    /// What is known of the end of the archive. Without its table of contents, the objects name the tenants.
+    /// Builds the [`Ending`] of the salvaged archive from the damaged one's table of contents. If that is lost, the
+    /// archive gets the `tenants` that its objects name.
     fn ending(&self, tenants: BTreeSet<String>) -> Ending {
         let header = &self.header;
         let state = |name| TenantState {

@@ -69,8 +69,8 @@ fn reapply_tenant_patterns(patterns: &[String], trailer: &mut Trailer) {
     trailer.other_tenants += (all - trailer.tenants.len()) as u64;
 }
 
-/// The tenants that a document of another program was made of, if it has names. Patterns cannot be used, because the
-/// document does not list all tenants.
+/// The selected tenants that the options in another program's document name; `None` if they name none or use patterns.
+/// Patterns cannot be resolved, because the document does not list all tenants.
 pub(super) fn selected_in_foreign_document(options: &Options) -> Option<BTreeSet<String>> {
     let is_name = |pattern: &String| !pattern.contains(['*', '?']);
     let names = &options.tenants;

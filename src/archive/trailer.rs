@@ -29,7 +29,8 @@ pub struct TenantState {
     pub status: String,
 }
 
-/// What the end of an archive contains in addition to the receipts.
+/// What a backup records at the end of an archive in addition to the receipts: its end time, tenants, aliases and
+/// notes.
 #[derive(Clone, Debug, Default)]
 pub struct Ending {
     /// The end of the backup; the zero time means unknown.
@@ -54,7 +55,7 @@ pub struct Ending {
     pub is_edited: bool,
 }
 
-/// The table of contents.
+/// The table of contents at the end of an archive: its frames, checksums, counts, tenants and notes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trailer {
     /// The number of objects in the archive.
@@ -125,7 +126,7 @@ pub struct TenantEntry {
     pub vectors: Option<Vec<VectorTally>>,
 }
 
-/// Reads a list that each of many tenants has, and frees the room that the parser has reserved for more entries.
+/// Deserializes a tenant's list of vector tallies without spare capacity, which would add up over many tenants.
 fn without_spare_room<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<Option<Vec<VectorTally>>, D::Error> {
@@ -134,7 +135,8 @@ fn without_spare_room<'de, D: Deserializer<'de>>(
         .map(<[_]>::to_vec))
 }
 
-/// A frame of a document or a part of a folder.
+/// An entry of the table of contents, for one frame of a document or one part of a folder: its place, keys and
+/// checksum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Frame {
     /// The path of a part within its folder; empty for a frame.
@@ -326,7 +328,7 @@ impl Trailer {
         }
     }
 
-    /// The members as JSON text, without the braces.
+    /// Serializes the table of contents as a JSON object without its outer braces.
     pub(crate) fn to_json_without_braces(&self) -> Result<String> {
         let mut text = serde_json::to_string(self).map_err(|cause| {
             Error::new(Kind::Failed, "cannot write the table of contents").with_cause(cause)
@@ -349,7 +351,8 @@ impl Trailer {
         trailer.checked()
     }
 
-    /// Refuses a table of contents that readers cannot work with.
+    /// Returns the table of contents if it is usable. Refuses an unknown version of the checksums, and implausible
+    /// counts or sizes.
     pub(super) fn checked(self) -> Result<Self> {
         match self.integrity.version {
             1 if !self.has_plausible_totals() => {
@@ -365,7 +368,7 @@ impl Trailer {
     /// True if no sum of the counts and sizes can overflow, because readers add them up.
     fn has_plausible_totals(&self) -> bool {
         /// More objects or bytes than any archive has.
-        const MOST: u64 = 1 << 60;
+        const IMPLAUSIBLE_TOTAL: u64 = 1 << 60;
         let frames = &self.integrity.frames;
         let tenants = &self.integrity.tenants;
         let of_vectors = tenants.iter().filter_map(|entry| entry.vectors.as_ref());
@@ -376,7 +379,7 @@ impl Trailer {
             .chain([self.object_count, self.lost, self.integrity.rejected]);
         let sum = all.fold(0, u64::saturating_add);
         let ends = frames.iter().map(|frame| frame.offset);
-        sum < MOST && ends.max().is_none_or(|offset| offset < MOST)
+        sum < IMPLAUSIBLE_TOTAL && ends.max().is_none_or(|offset| offset < IMPLAUSIBLE_TOTAL)
     }
 
     /// Why the archive is incomplete, if it says so.
@@ -448,7 +451,8 @@ pub(super) fn hex(hash: &[u8; 32]) -> String {
     blake3::Hash::from_bytes(*hash).to_hex().to_string()
 }
 
-/// The seal over the stored bytes.
+/// Computes the seal of an archive: blake3 over the stored header (`head`), the checksum of each frame, and the table
+/// of contents (`contents`).
 pub(crate) fn compute_seal_hash(head: &[&[u8]], frames: &[Frame], contents: &[u8]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new();
     for piece in head {

@@ -11,7 +11,7 @@ use super::ends::sink::{ArchiveSink, SinkOptions};
 use super::formats::{Format, find_unfinished, folder_layout_of};
 use super::header::{Contents, Header};
 use super::layout::folder::manifest::read_folder_header;
-use super::layout::folder::version_2::{Opening, Version2Layout};
+use super::layout::folder::version_2::{OpeningFiles, Version2Layout};
 use super::layout::{Layout, Location, SealInputs, Sealed};
 use super::open::Archive;
 use super::trailer::Ending;
@@ -58,7 +58,7 @@ impl UnfinishedArchive {
     /// Like [`UnfinishedArchive::new`], for a folder of version 2.0. A base and a differential need a workspace.
     pub(crate) fn new_version_2(
         storage: Arc<dyn Storage>,
-        opening: Opening,
+        opening: OpeningFiles,
         workspace: Option<Workspace>,
     ) -> Result<Self> {
         let header = opening.header()?;
@@ -70,8 +70,9 @@ impl UnfinishedArchive {
         ))
     }
 
-    /// Like [`UnfinishedArchive::resume`], for an archive whose header cannot be read back.
-    pub(crate) fn resume_as(self, name: &str) -> Result<Self> {
+    /// Like [`UnfinishedArchive::resume`], but keeps the header and layout of `self`. It is for an archive whose header
+    /// cannot be read back.
+    pub(crate) fn resume_with_known_header(self, name: &str) -> Result<Self> {
         UnfinishedArchive::resume(self.storage.clone(), name, &self.header_hash())?;
         Ok(self.with_name(name))
     }
@@ -83,7 +84,7 @@ impl UnfinishedArchive {
         UnfinishedArchive { name, ..self }
     }
 
-    /// An archive that will replace `name`.
+    /// The same archive under the given `name`, for example to replace an existing archive.
     pub(crate) fn with_name(self, name: &str) -> Self {
         let name = name.to_owned();
         UnfinishedArchive { name, ..self }
@@ -131,7 +132,8 @@ impl UnfinishedArchive {
         self.storage.path(&self.name)
     }
 
-    /// Identifies this archive from its first byte; needed to resume it.
+    /// The hash of the archive's initial header. It identifies the archive from its creation, and is needed to resume
+    /// it.
     pub fn header_hash(&self) -> String {
         self.layout.header_hash(&self.header)
     }
@@ -166,8 +168,9 @@ impl UnfinishedArchive {
         is_remote(&self.path())
     }
 
-    /// The archive for the later steps of the process that has just created it, which then need fewer requests. `None` if
-    /// each step should find it again: that costs nothing in a folder, and another process may take over a checkpoint.
+    /// Returns the archive for reuse in the later steps of the process that has just created it, which saves requests
+    /// to an object store. `None` if each step should find the archive again: that costs nothing in a local folder, and
+    /// in some stores another process may take over a checkpoint.
     pub(crate) fn keep_if_sole_remote_writer(self) -> Option<Self> {
         let is_held = self.is_in_object_store()
             && !self.storage.is_append_only()
@@ -183,7 +186,8 @@ impl UnfinishedArchive {
         self.staging().is_unfinished()
     }
 
-    /// Fails if the stored header is no longer that of this archive, because something has replaced the held archive.
+    /// Fails if the stored header is no longer that of this archive, which means that something has replaced the
+    /// archive since this process created it.
     fn check_header(&self) -> Result<()> {
         let hash = self.header_hash();
         match read_folder_header(&self.staging_location()) {
@@ -281,7 +285,7 @@ impl UnfinishedArchive {
         Ok(archive)
     }
 
-    /// The complete archive, published or not.
+    /// Opens the archive after it was sealed, whether or not it has its final name yet.
     pub fn sealed(&self) -> Result<Archive> {
         if self.staging().is_unfinished()? {
             Archive::open_as(&*self.layout, &self.staging_location())
@@ -295,7 +299,9 @@ impl UnfinishedArchive {
         self.publish_and_open().map(|_| self.path())
     }
 
-    /// Like [`UnfinishedArchive::publish`]. Returns a held archive as it was just read back from the store.
+    /// Like [`UnfinishedArchive::publish`]. If this process keeps the archive (see
+    /// [`UnfinishedArchive::keep_if_sole_remote_writer`]), also returns it as it was just read back from the store;
+    /// otherwise `None`.
     pub(crate) fn publish_and_open(&self) -> Result<Option<Archive>> {
         let staging = self.staging();
         if self.is_unfinished()? {
@@ -354,7 +360,7 @@ fn name_stem(header: &Header, layout: &dyn Layout) -> String {
 /// file name can be, so it is shortened to leave room for the rest.
 const MAX_COLLECTION_NAME_LENGTH: usize = 180;
 
-/// The name of a collection in the names of its files.
+/// Shortens a collection's name, if necessary, so that it fits into the file name of an archive.
 pub fn short_name(collection: &str) -> String {
     disk::fitting(collection, MAX_COLLECTION_NAME_LENGTH)
 }

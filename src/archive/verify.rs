@@ -14,7 +14,7 @@ use crate::format::{Digest, Digester, Shape, Tallies, damaged};
 use crate::job::TenantTally;
 use crate::pipe::{Budget, Selection};
 
-/// The result for an undamaged archive; damage is an error.
+/// The result of verifying an archive that has no damage. Damage is reported as an error instead.
 #[derive(Clone, Debug)]
 pub struct Verdict {
     /// The number of objects.
@@ -61,8 +61,8 @@ impl Archive {
         Ok(self.verdict(tallies, passed))
     }
 
-    /// Like [`Archive::verify`] after a comparison, which has found `tenants` in it. The units that it has read are not
-    /// decoded again if the result agrees with the archive's own digests.
+    /// Like [`Archive::verify`], after a comparison has read the archive and computed the tallies `tenants`. The units
+    /// that the comparison has read are not decoded again if the tallies agree with the archive's own digests.
     pub(crate) fn verify_after_comparison(&self, tenants: &[TenantTally]) -> Result<()> {
         let read = self.0.read_whole.lock().clone();
         let others = (0..self.0.units.count()).filter(|index| !read.contains(index));
@@ -95,8 +95,8 @@ impl Archive {
         })
     }
 
-    /// Compares the stored bytes with their checksums without decoding them, except those that a source has just read.
-    /// `stop` may end that early.
+    /// Compares the stored bytes with their checksums without decoding them. Skips the units that a source has already
+    /// read completely. An error from `stop` ends the check early.
     pub(crate) fn verify_stored_checksums(&self, stop: impl Fn() -> Result<()>) -> Result<()> {
         if self.is_readable() {
             let read = self.0.read_whole.lock().clone();
@@ -171,7 +171,8 @@ impl Archive {
         Ok((digester.take(), passed))
     }
 
-    /// Checks the files of version 2.0 that no unit reads: all of them if only the envelope is open.
+    /// Verifies the checksums of those files of a version 2.0 archive that hold no objects. If the objects cannot be
+    /// read, verifies all files.
     fn check_files_outside_units(&self) -> Result<()> {
         let Some(envelope) = self.locked_archive() else {
             return Ok(());
@@ -183,7 +184,8 @@ impl Archive {
         checked.map_err(|error| error.within(format_args!("`{}`", self.path().display())))
     }
 
-    /// The verdict without a key, after the archive's own files were checked.
+    /// Finishes the verification of an encrypted archive without a key, after its own files were checked: checks the
+    /// files of its base, and returns a verdict that warns that nothing was decrypted.
     fn verify_without_key(&self) -> Result<Verdict> {
         if let Some(base) = self.open_base_archive()? {
             base.check_files_outside_units()?;
@@ -252,7 +254,8 @@ impl Archive {
         }
     }
 
-    /// Reads a whole unit; returns the number of objects that belong to other collections.
+    /// Passes all objects of a unit to `digester`, and checks its first and last key. Returns the number of objects
+    /// that belong to other collections.
     fn digest_unit(&self, index: u64, digester: &mut Digester) -> Result<u64> {
         let mut unit = UnitReadCursor::open(&*self.0.units, index, 0)?;
         let mut passed = 0;

@@ -20,7 +20,7 @@ pub(super) struct RestoreView {
     pub skips_objects: bool,
 }
 
-/// The only tenant that is shown.
+/// The one tenant of an archive that a restore reads, under its new name or as a collection without tenants.
 pub(super) struct MovedTenant {
     pub moved: TenantMove,
     /// The new tenant, if it has a name. It is active.
@@ -105,7 +105,8 @@ impl RestoreView {
         is_touched(stored, &tenant.stored) && is_touched(shown, selection)
     }
 
-    /// The selected part of a stored page.
+    /// Applies the view to a stored page: moves the tenant, keeps only what `selection` selects, and converts the
+    /// objects.
     pub fn filter_and_convert_page(
         &self,
         mut page: Page,

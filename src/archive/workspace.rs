@@ -73,7 +73,7 @@ impl Workspace {
         value.transpose().map_err(|_| self.damaged_file_error(name))
     }
 
-    /// Like [`Workspace::load`], for a file that the job has written.
+    /// Like [`Workspace::load`], but a missing file is an error.
     pub fn load_required<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
         self.load(name)?
             .ok_or_else(|| self.damaged_file_error(name))
@@ -128,7 +128,8 @@ impl Workspace {
         self.0.sync_folder("")
     }
 
-    /// The entries of the batches with these receipts. The lanes of a backup do not overlap.
+    /// The index entries of the batches with these receipts, sorted by key. Sorting the batches is enough, because the
+    /// lanes of a backup do not overlap.
     pub(super) fn stored_index_entries(&self, receipts: &[&Receipt]) -> SortedIndexEntries {
         let file = |receipt: &&Receipt| {
             let (_, last) = receipt.span.clone()?;

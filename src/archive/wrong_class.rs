@@ -19,7 +19,7 @@ const MAX_COUNTED_CLASSES: usize = 1_000;
 /// The maximum number of names in a message.
 const MAX_NAMES_IN_MESSAGE: usize = 5;
 
-/// The collections that the objects of a document belong to.
+/// Counts the objects of a document by the collection that their `class` names.
 #[derive(Clone, Default)]
 pub(super) struct ClassCounts {
     by_name: BTreeMap<CollectionName, u64>,
@@ -62,7 +62,7 @@ impl ClassCounts {
         }
     }
 
-    /// The objects that belong to another collection than `own`.
+    /// Summarises the counted objects that belong to a collection other than `own`.
     pub fn summarize_other_classes(mut self, own: &CollectionName) -> WrongClassSummary {
         self.by_name.remove(own);
         let count = self.others + self.by_name.values().sum::<u64>();
@@ -131,7 +131,7 @@ impl WrongClassSummary {
     }
 }
 
-/// Why an object does not belong to `own`; `None` if it does.
+/// The reject for an object whose `class` names a collection other than `own`; `None` for any other object.
 pub(super) fn wrong_class_reject(object: &str, own: &CollectionName) -> Result<Option<Reject>> {
     let Some(class) = class_of(object)? else {
         return Ok(None);

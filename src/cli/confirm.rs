@@ -28,7 +28,7 @@ pub struct Policy {
     pub protect: Vec<String>,
 }
 
-/// The source of the answers.
+/// Where the answers to questions are read from, and whether that is a terminal.
 pub struct Input {
     reader: Mutex<Box<dyn BufRead + Send>>,
     is_terminal: bool,
@@ -128,7 +128,7 @@ fn declined_error(why: &str) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use super::super::output::{Paint, testing::Captured};
+    use super::super::output::{Paint, testing::CapturedOutput};
     use super::super::render::render_error;
     use super::*;
 
@@ -140,7 +140,7 @@ mod tests {
     }
 
     fn asked(policy: Policy, typed: &'static str, is_terminal: bool) -> (Result<()>, String) {
-        let captured = Captured::default();
+        let captured = CapturedOutput::default();
         let confirmer = Confirmer::new(
             policy,
             Input::new(typed.as_bytes(), is_terminal),
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn a_plain_question_needs_yes_and_shows_its_flag() {
         let ask = |typed: &'static str| {
-            let out = Captured::default();
+            let out = CapturedOutput::default();
             Confirmer::new(
                 Policy::default(),
                 Input::new(typed.as_bytes(), true),

@@ -20,7 +20,7 @@ pub fn bytes(number: u64) -> String {
     format!("{value:.1} {}", UNITS[unit])
 }
 
-/// The two largest units: `340ms`, `9s`, `2m 05s`, `1h 02m`, `3d 04h`.
+/// Formats a duration in its two largest units: `340ms`, `9s`, `2m 05s`, `1h 02m`, `3d 04h`.
 pub fn duration(time: Duration) -> String {
     let seconds = time.as_secs();
     match seconds {

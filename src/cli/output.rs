@@ -38,7 +38,7 @@ impl Paint {
     /// No colours.
     pub const OFF: Paint = Paint { is_on: false };
 
-    /// Decides by the flag, then by `NO_COLOR` (any value but the empty one) and the terminal.
+    /// Decides whether to use colours: by the flag, then by `NO_COLOR` (any value but the empty one) and the terminal.
     pub fn decide(choice: ColorChoice, no_color: bool, is_terminal: bool) -> Self {
         let is_on = match choice {
             ColorChoice::Always => true,
@@ -255,7 +255,8 @@ pub(crate) mod testing {
     use super::*;
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    /// The clock of the system, which has jumped forward by this time since its start.
+    /// A system clock for tests that behaves as if the machine had slept for `time`: its time of day is that far ahead
+    /// of its steady time.
     pub(crate) fn clock_after_sleep(time: Duration) -> Clock {
         Clock {
             start: Timestamp::now() - time,
@@ -265,9 +266,9 @@ pub(crate) mod testing {
 
     /// Records everything written to an [`Out`].
     #[derive(Clone, Default)]
-    pub(crate) struct Captured(Arc<Mutex<Vec<u8>>>);
+    pub(crate) struct CapturedOutput(Arc<Mutex<Vec<u8>>>);
 
-    impl Captured {
+    impl CapturedOutput {
         pub(crate) fn out(&self) -> Out {
             Out::new(self.0.clone(), Paint::OFF)
         }
@@ -277,7 +278,7 @@ pub(crate) mod testing {
         }
     }
 
-    impl Write for Captured {
+    impl Write for CapturedOutput {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
             self.0.lock().write(bytes)
         }
@@ -304,9 +305,9 @@ pub(crate) mod testing {
         }
     }
 
-    struct Failing(ErrorKind);
+    struct FailingWriter(ErrorKind);
 
-    impl Write for Failing {
+    impl Write for FailingWriter {
         fn write(&mut self, _: &[u8]) -> std::io::Result<usize> {
             Err(self.0.into())
         }
@@ -318,7 +319,7 @@ pub(crate) mod testing {
 
     /// A stream that fails with this error.
     pub(crate) fn failing(kind: ErrorKind) -> Out {
-        Out::new(Arc::new(Mutex::new(Failing(kind))), Paint::OFF)
+        Out::new(Arc::new(Mutex::new(FailingWriter(kind))), Paint::OFF)
     }
 }
 

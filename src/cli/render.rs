@@ -188,7 +188,8 @@ pub(crate) fn size_text_if_backup(kind: JobKind, bytes: u64) -> Option<String> {
     (kind == JobKind::Backup && bytes > 0).then(|| numbers::bytes(bytes))
 }
 
-/// The text with the number of objects of a finished job, of which earlier attempts have `kept` some.
+/// The number of objects of a finished job as text, with the number that earlier attempts have `kept`, if any:
+/// `300 objects (80 in earlier attempts)`.
 pub(crate) fn result_object_count_text(objects: u64, kept: &Tally) -> String {
     let all = counted(objects, "object");
     match kept.accepted {
@@ -249,7 +250,7 @@ pub fn print_archive(out: &Out, archive: &str) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::output::testing::{Captured, failing};
+    use super::super::output::testing::{CapturedOutput, failing};
     use super::*;
     use crate::error::{IoContext, Kind};
 
@@ -384,7 +385,7 @@ mod tests {
 
     #[test]
     fn the_archive_has_its_own_line_and_a_closed_pipe_is_not_an_error() {
-        let captured = Captured::default();
+        let captured = CapturedOutput::default();
         print_archive(
             &captured.out(),
             "./backups/Article_full_20260201_103000.json",

@@ -41,7 +41,8 @@ struct Queue {
     waited: Duration,
 }
 
-/// Starts the threads. The process must call [`flush`] before it exits.
+/// Starts the threads that write standard error and standard output in the background. The process must call [`flush`]
+/// before it exits.
 pub(super) fn start() {
     SPOOLS.get_or_init(|| {
         let mut all = Vec::from_iter(BackgroundOutputQueue::start(std::io::stderr()));
@@ -67,7 +68,7 @@ pub(super) fn flush(is_late: impl Fn() -> bool) -> bool {
 }
 
 impl BackgroundOutputQueue {
-    /// The spool of the terminal or pipe that `stream` leads to; `None` if the stream is written directly.
+    /// The queue for the terminal or pipe that `stream` leads to; `None` if the stream is written directly.
     pub fn of(stream: impl AsFd) -> Option<&'static BackgroundOutputQueue> {
         SPOOLS
             .get()?
@@ -153,7 +154,7 @@ impl BackgroundOutputQueue {
     }
 }
 
-/// A stream that writes through a spool, and never fails.
+/// A writer that adds its text to a [`BackgroundOutputQueue`], and never fails.
 pub(super) struct QueuedOutputWriter {
     pub spool: &'static BackgroundOutputQueue,
     /// True for standard output.

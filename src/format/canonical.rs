@@ -16,7 +16,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 
 use crate::model::{Beacon, DataType, PropertyType, Renames, plain_json_string};
 
-/// How a value is compared, derived from its type.
+/// How a property value is normalised before it is compared or hashed. It follows from the property's data type.
 #[derive(Clone, Debug)]
 pub(crate) enum ComparisonHint {
     Plain,
@@ -94,17 +94,18 @@ impl ComparisonHint {
     }
 }
 
-/// The names under which collections are compared.
+/// Maps the collection names in references, so that references compare equal although collections were renamed.
 #[derive(Clone, Debug)]
-pub(crate) struct CollectionNames {
+pub(crate) struct CollectionNameMapping {
     /// The name of the collection itself, which may differ between the two ends.
     pub own: String,
     /// Maps the names of other collections at this end to their names at the other end.
     pub others: Renames,
 }
 
-impl CollectionNames {
-    /// The beacon in canonical form. NUL stands for the collection itself.
+impl CollectionNameMapping {
+    /// Rewrites a beacon into the form in which it is compared: a lower-case id, and the collection's name at the other
+    /// end, or NUL for the collection itself. A beacon that names no collection refers to `only`.
     fn canonical_beacon(&self, beacon: &str, only: Option<&str>) -> String {
         let Some(parsed) = Beacon::parse(beacon) else {
             return beacon.to_owned();
@@ -127,7 +128,7 @@ pub(crate) fn write_canonical(
     out: &mut Vec<u8>,
     json: &str,
     hint: &ComparisonHint,
-    names: &CollectionNames,
+    names: &CollectionNameMapping,
 ) {
     if let Some(text) = plain_json_string(json) {
         return CanonicalWriter { out, hint, names }.write_text(text);
@@ -150,7 +151,7 @@ pub(crate) fn write_length_prefixed(out: &mut Vec<u8>, bytes: &[u8]) {
 struct CanonicalWriter<'a> {
     out: &'a mut Vec<u8>,
     hint: &'a ComparisonHint,
-    names: &'a CollectionNames,
+    names: &'a CollectionNameMapping,
 }
 
 impl CanonicalWriter<'_> {

@@ -9,7 +9,8 @@ use std::mem;
 
 use crate::error::{Error, Kind, Result};
 
-/// The bytes between two frames of a document.
+/// The comma between two frames of a JSON document. It separates the last object of one frame from the first of the
+/// next.
 pub const SEPARATOR: &[u8] = b",";
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -76,7 +77,7 @@ impl Codec {
         }
     }
 
-    /// `text` as one uncompressed frame in the format of this codec.
+    /// Wraps `text` in one frame of this codec's format, without compressing it.
     pub fn stored(self, text: &[u8]) -> Vec<u8> {
         match self {
             Codec::None => text.to_vec(),
@@ -96,7 +97,7 @@ impl Codec {
         }
     }
 
-    /// `text` as one compressed frame.
+    /// Compresses `text` into one frame of this codec's format.
     pub fn compress(self, text: &[u8]) -> Result<Vec<u8>> {
         let mut encoder = Encoder::new(self)?;
         let mut out = Vec::new();
@@ -120,7 +121,7 @@ fn blocks_with_last_flag(text: &[u8], size: usize) -> impl Iterator<Item = (bool
     })
 }
 
-/// The gzip format (RFC 1952) with uncompressed blocks (RFC 1951).
+/// Wraps `text` in a gzip member (RFC 1952) of uncompressed blocks (RFC 1951).
 fn uncompressed_gzip_frame(text: &[u8]) -> Vec<u8> {
     let mut out = vec![0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
     for (is_last, block) in blocks_with_last_flag(text, MAX_GZIP_BLOCK_BYTES) {
@@ -184,7 +185,7 @@ impl Encoder {
                 Codec::None => EncoderState::None,
                 Codec::Gzip => EncoderState::Gzip(None),
                 Codec::Zstd => {
-                    EncoderState::Zstd(Box::new(zstd_context().map_err(cannot_compress)?))
+                    EncoderState::Zstd(Box::new(zstd_context().map_err(compression_error)?))
                 }
                 Codec::Lz4 => EncoderState::Lz4(None),
             },
@@ -197,7 +198,7 @@ impl Encoder {
         if text.is_empty() {
             return Ok(());
         }
-        self.compress_piece(text, out).map_err(cannot_compress)
+        self.compress_piece(text, out).map_err(compression_error)
     }
 
     fn compress_piece(&mut self, text: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
@@ -226,7 +227,7 @@ impl Encoder {
 
     /// Completes the current frame and appends the rest of it to `out`. Without any text it appends an empty frame.
     pub fn finish(&mut self, out: &mut Vec<u8>) -> Result<()> {
-        self.finish_frame(out).map_err(cannot_compress)
+        self.finish_frame(out).map_err(compression_error)
     }
 
     fn finish_frame(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
@@ -295,6 +296,6 @@ fn append_zstd_frame(
     compressed.map(|_| ())
 }
 
-fn cannot_compress(cause: io::Error) -> Error {
+fn compression_error(cause: io::Error) -> Error {
     Error::new(Kind::Failed, "cannot compress").with_cause(cause)
 }

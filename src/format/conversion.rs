@@ -50,7 +50,7 @@ pub(crate) struct ObjectConversion {
 impl ObjectConversion {
     /// The conversion that drops the nested members among these paths, such as `meta.source`; `None` if there are none.
     pub fn dropping_nested(paths: &BTreeSet<String>) -> Option<Self> {
-        fn drop_in(changes: &mut PropertyChanges, path: &str) {
+        fn add_dropped_path(changes: &mut PropertyChanges, path: &str) {
             let Some((name, rest)) = path.split_once('.') else {
                 changes.insert(path.to_owned(), PropertyChange::Dropped);
                 return;
@@ -62,12 +62,12 @@ impl ObjectConversion {
             };
             let change = changes.entry(name.to_owned()).or_insert(unchanged);
             if let PropertyChange::Kept { members, .. } = change {
-                drop_in(members, rest);
+                add_dropped_path(members, rest);
             }
         }
         let mut conversion = ObjectConversion::default();
         for path in paths.iter().filter(|it| it.contains('.')) {
-            drop_in(&mut conversion.properties, path);
+            add_dropped_path(&mut conversion.properties, path);
         }
         (!conversion.properties.is_empty()).then_some(conversion)
     }
@@ -86,18 +86,19 @@ impl ObjectConversion {
 
     /// True if the conversion changes the type of a property, and so may reject an object because of a value.
     pub fn changes_types(&self) -> bool {
-        fn any_in(changes: &PropertyChanges) -> bool {
+        fn has_type_change(changes: &PropertyChanges) -> bool {
             changes.values().any(|change| match change {
                 PropertyChange::Kept {
                     new_type, members, ..
-                } => new_type.is_some() || any_in(members),
+                } => new_type.is_some() || has_type_change(members),
                 PropertyChange::Dropped | PropertyChange::Displaced => false,
             })
         }
-        any_in(&self.properties)
+        has_type_change(&self.properties)
     }
 
-    /// The new name and value of a property; `None` if it has no value any more.
+    /// Applies `change` to the property `old`, whose value is `json`. Returns its new name and value; `None` if it is
+    /// dropped or its value becomes null. The error says why the value cannot be converted.
     fn convert_property<'a>(
         &self,
         change: &'a PropertyChange,
@@ -142,7 +143,7 @@ impl ObjectConversion {
         Ok((value != "null" || json == "null").then_some((name, value)))
     }
 
-    /// Converts the members of an object, or of each object in a list.
+    /// Applies `changes` to the nested properties of a JSON object, or of each object in a list.
     fn convert_nested_members(
         &self,
         changes: &PropertyChanges,

@@ -11,7 +11,7 @@ use super::values::json::{elements_of, members_of};
 use crate::error::Result;
 use crate::model::{DataType, Definition, PropertyType, stored_name};
 
-/// The properties and vectors of a definition, by name.
+/// The properties and vectors that a collection's schema declares, for lookups by name.
 #[derive(Debug)]
 pub(crate) struct DeclaredPropertiesAndVectors {
     properties: BTreeMap<String, PropertyType>,
@@ -53,7 +53,7 @@ impl DeclaredPropertiesAndVectors {
         innermost.is_some()
     }
 
-    /// True if the server stores a vector with this name, which is empty for the unnamed one.
+    /// True if the collection accepts a vector with this name. The empty name stands for the unnamed vector.
     pub fn has_vector(&self, name: &str) -> bool {
         match name {
             "" => self.has_unnamed_vector || self.named_vectors.len() == 1,
@@ -68,8 +68,8 @@ fn nested_property<'a>(property: &'a PropertyType, name: &str) -> Option<&'a Pro
     property.nested.iter().find(|it| it.name == name)
 }
 
-/// The paths of the members of a value that its property does not declare, also in lists of objects. Members that are null
-/// count, because auto-schema declares them, too (seen with 1.40).
+/// Returns the paths, such as `meta.source`, of the nested members in `json` that `property` does not declare, also in
+/// lists of objects. Members that are null count, because auto-schema declares them, too (seen with 1.40).
 pub(crate) fn undeclared_member_paths(property: &PropertyType, json: &str) -> BTreeSet<String> {
     if property.data_type != DataType::Object {
         return BTreeSet::new();

@@ -23,7 +23,7 @@ pub enum Decoder<R: BufRead> {
 }
 
 impl<R: BufRead> Decoder<R> {
-    /// Decodes all frames of `input`.
+    /// Creates a reader that decompresses all frames of `input` with `codec`.
     pub fn new(codec: Codec, input: R) -> Result<Self> {
         Ok(match codec {
             Codec::None => Decoder::None(input),
@@ -68,8 +68,8 @@ pub fn decode_exact(codec: Codec, stored: &[u8], limit: usize) -> Result<Vec<u8>
     Ok(text)
 }
 
-/// Decodes the frame at the start of `stored` as far as possible. Returns at most `limit` bytes of its text, and its
-/// length if it is undamaged.
+/// Decodes the frame at the start of `stored` as far as possible. Returns at most `limit` bytes of its text, and the
+/// frame's length in `stored` if it is undamaged and within the limit.
 pub fn decode_damaged(codec: Codec, stored: &[u8], limit: usize) -> (Vec<u8>, Option<usize>) {
     /// The bytes decoded per call. Small, because a decoder discards the output of the call that finds the damage.
     const STEP: usize = 256;
@@ -120,7 +120,7 @@ fn single_lz4_frame_reader<R: BufRead>(input: R) -> Lz4Frames<R> {
     frames
 }
 
-/// Consecutive lz4 frames.
+/// A reader that decompresses consecutive lz4 frames. Input that ends within a frame is an error.
 pub struct Lz4Frames<R: BufRead> {
     state: Lz4State<R>,
     only_one: bool,

@@ -10,17 +10,20 @@ use std::sync::Arc;
 
 use ahash::HashMap;
 
-use super::canonical::{CollectionNames, ComparisonHint, write_canonical, write_length_prefixed};
+use super::canonical::{
+    CollectionNameMapping, ComparisonHint, write_canonical, write_length_prefixed,
+};
 use super::tally::{Digest, Tallies, vector_tally_mut};
 use crate::error::{Error, Kind, Result};
 use crate::job::VectorTally;
 use crate::model::{Centroids, Definition, Key, Renames, Times};
 use crate::pipe::{Vector, Visit, decode_vector};
 
-/// The part of a definition that a digest needs. Created once and shared.
+/// The rules for comparing and hashing the objects of a collection, derived from its definition: mainly the types of
+/// its properties and the collection names in references. Created once and shared.
 #[derive(Debug)]
 pub struct Shape {
-    names: CollectionNames,
+    names: CollectionNameMapping,
     hints: HashMap<String, ComparisonHint>,
     /// The only vector of a collection without an unnamed one. The server stores an unnamed vector under this name.
     sole_vector: Option<String>,
@@ -39,14 +42,15 @@ impl Shape {
         let own = definition.name()?.as_str().to_owned();
         let hints = ComparisonHint::by_property_name(&definition.properties()?);
         Ok(Arc::new(Shape {
-            names: CollectionNames { own, others },
+            names: CollectionNameMapping { own, others },
             hints,
             sole_vector: None,
             centroids: definition.centroids()?,
         }))
     }
 
-    /// Like [`Shape::renamed`], for objects that are compared as a collection with this definition would store them.
+    /// Creates a shape like [`Shape::renamed`] that also follows how the server stores vectors. If the collection has
+    /// only one named vector and no unnamed one, an unnamed vector is compared under that name.
     pub(crate) fn as_stored_by_server(
         definition: &Definition,
         others: Renames,
@@ -81,12 +85,12 @@ impl Shape {
         self.hints.get(property).unwrap_or(&ComparisonHint::Plain)
     }
 
-    pub(super) fn names(&self) -> &CollectionNames {
+    pub(super) fn names(&self) -> &CollectionNameMapping {
         &self.names
     }
 }
 
-/// The number of vector names that are kept for the next object.
+/// The maximum number of vector tallies that a [`Digester`] keeps from one object to the next, to reuse their names.
 const RETAINED_VECTOR_NAMES: usize = 16;
 
 /// A visitor that computes the digest of the visited objects.
@@ -127,7 +131,7 @@ impl Digester {
         std::mem::take(&mut self.tallies)
     }
 
-    /// The hash of the last object, for comparing single objects.
+    /// The hash of the object that was visited last, for comparing single objects.
     pub fn last(&self) -> [u8; 32] {
         self.last
     }
@@ -180,7 +184,8 @@ impl Digester {
     }
 }
 
-/// Starts a member, and returns the range of its tag and name.
+/// Appends the tag and the name of a property or vector to `body`, the bytes that are hashed. Returns their range, by
+/// which the members are sorted.
 fn begin_member(body: &mut Vec<u8>, tag: u8, name: &str) -> Range<usize> {
     let start = body.len();
     body.push(tag);
@@ -250,7 +255,7 @@ impl Visit for Digester {
     }
 }
 
-/// Passes everything to two visitors.
+/// A visitor that forwards each object, property and vector to two other visitors.
 pub struct Both<'a>(pub &'a mut dyn Visit, pub &'a mut dyn Visit);
 
 impl Visit for Both<'_> {

@@ -11,7 +11,7 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit, decode_vector};
 
-/// How vectors are written.
+/// How a [`LineWriter`] encodes vectors: as decimal numbers or as base64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Vectors {
     /// Lists of decimal numbers.
@@ -20,7 +20,7 @@ pub enum Vectors {
     Base64,
 }
 
-/// How lines are separated.
+/// How a [`LineWriter`] separates objects: as elements of a JSON array, or by line breaks alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Framing {
     /// `
@@ -220,7 +220,7 @@ fn write_prefixed_number(out: &mut Vec<u8>, name: &[u8], number: i64) {
     debug_assert!(outcome.is_ok());
 }
 
-/// Replaces line breaks by spaces. In JSON text they occur only between tokens, where both mean the same.
+/// Appends JSON text with its line breaks replaced by spaces. They occur only between tokens, where both mean the same.
 fn write_on_one_line(out: &mut Vec<u8>, json: &str) {
     if memchr::memchr2(b'\n', b'\r', json.as_bytes()).is_none() {
         out.extend_from_slice(json.as_bytes());

@@ -34,19 +34,19 @@ pub(crate) use packed_keys::KeySequenceCodec;
 pub(crate) use read::InMemoryLineReader;
 pub use read::{LineSplitter, Lines, MAX_LINE, Record};
 pub use scan::Scanner;
-pub(crate) use scan::unreadable_text;
+pub(crate) use scan::unreadable_text_error;
 pub use tally::{Digest, Tallies};
 pub use vector::{write_base64_vector, write_decimal_vector};
 
 use crate::error::{Error, Kind, Result};
 
-/// The error for stored data that are not what they should be.
+/// Creates the error, of kind `Difference`, for stored data that are damaged or malformed.
 pub(crate) fn damaged(message: impl Into<String>) -> Error {
     Error::new(Kind::Difference, message)
 }
 
-/// Turns an error about the data into `None`, for a caller that tries whether a file has some form. An error of the
-/// system or the store says nothing about that, and is passed on.
+/// Turns an error about damaged or incompatible data into `None`, for a caller that tests whether a file has a certain
+/// format. An error of the system or the store says nothing about the format, and is passed on.
 pub(crate) fn if_well_formed<T>(read: Result<T>) -> Result<Option<T>> {
     match read {
         Err(error) if matches!(error.kind(), Kind::Difference | Kind::Incompatible) => Ok(None),

@@ -40,8 +40,8 @@ struct VectorContent {
     bytes: Vec<u8>,
 }
 
-/// A difference between two objects. `None` means absent. Long values are shortened to the text around the
-/// difference.
+/// One property or vector in which two objects differ. A value of `None` means that this object lacks it. Long values
+/// are shortened to the text around the difference.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Part {
     /// A property.
@@ -123,7 +123,8 @@ fn format_f32_with_hex_bits(bits: u32) -> String {
 }
 
 impl ObjectContent {
-    /// The differences to `other`, properties first, each sorted by name.
+    /// Lists the properties and vectors in which this object differs from `other`: properties first, each sorted by
+    /// name.
     pub fn parts_that_differ(&self, other: &ObjectContent) -> Vec<Part> {
         let mut parts = Vec::new();
         for (name, one, two) in join_by_name(&self.properties, &other.properties) {
@@ -138,7 +139,7 @@ impl ObjectContent {
     }
 }
 
-/// Every name in either map, with its values in both.
+/// Yields each key of either map in order, with its value in `one` and its value in `two`, where present.
 fn join_by_name<'a, K: Ord, V>(
     one: &'a BTreeMap<K, V>,
     two: &'a BTreeMap<K, V>,
@@ -157,7 +158,7 @@ fn property_difference(
     let text = |value: Option<&ComparablePropertyValue>| {
         value.map_or("", |value| value.json.as_str()).to_owned()
     };
-    let from = first_difference(&text(one), &text(two));
+    let from = first_difference_index(&text(one), &text(two));
     let shown =
         |value: Option<&ComparablePropertyValue>| value.map(|value| excerpt(&value.json, from));
     Part::Property {
@@ -167,13 +168,14 @@ fn property_difference(
     }
 }
 
-/// The position of the first difference, in characters.
-fn first_difference(one: &str, two: &str) -> usize {
+/// The index of the first character in which two texts differ; the shorter length if one starts with the other.
+fn first_difference_index(one: &str, two: &str) -> usize {
     let pairs = one.chars().zip(two.chars());
     pairs.take_while(|(one, two)| one == two).count()
 }
 
-/// At most [`EXCERPT_CHARS`] characters around `place`.
+/// Shortens `text` to at most [`EXCERPT_CHARS`] characters around the character index `place`, and marks each cut with
+/// `…`.
 fn excerpt(text: &str, place: usize) -> String {
     let length = text.chars().count();
     let most_skipped = length.saturating_sub(EXCERPT_CHARS);

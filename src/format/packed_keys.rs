@@ -8,7 +8,8 @@ use crate::model::{Key, ObjectId, Tenant};
 /// The byte that replaces a tenant's length and name when a key has the same tenant as the previous key.
 const SAME_TENANT: u8 = u8::MAX;
 
-/// Writes or reads the keys of one sequence, from its start.
+/// Encodes or decodes a sequence of object keys as compact bytes. It remembers the last tenant, so it must handle the
+/// keys in order, from the first one.
 pub(crate) struct KeySequenceCodec {
     /// The tenant of the last key.
     tenant: Tenant,
@@ -38,7 +39,7 @@ impl KeySequenceCodec {
         Ok(())
     }
 
-    /// The key at the start of `bytes`, and the bytes after it; `None` if they start with no key.
+    /// Decodes the key at the start of `bytes`. Returns it with the remaining bytes; `None` if no valid key is there.
     pub fn read<'a>(&mut self, bytes: &'a [u8]) -> Option<(Key, &'a [u8])> {
         let (length, mut rest) = bytes.split_first()?;
         if *length != SAME_TENANT {

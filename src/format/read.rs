@@ -40,7 +40,7 @@ struct Members<'a> {
     updated: Option<i64>,
 }
 
-/// An object in a line: its key and the positions of its members.
+/// The index of one JSON line: the object's key and times, and the positions of its properties and vectors in the text.
 #[derive(Clone, Debug)]
 pub struct Record {
     /// The id and tenant.
@@ -54,7 +54,7 @@ pub struct Record {
 impl Record {
     fn parse(line: &str, at: usize, last_tenant: &Tenant) -> Result<Self> {
         let members: Members<'_> =
-            serde_json::from_str(line).map_err(|cause| not_an_object(&cause))?;
+            serde_json::from_str(line).map_err(|cause| not_an_object_error(&cause))?;
         let id = members.id.ok_or_else(|| damaged("an object has no `id`"))?;
         let within = |part: Option<&RawValue>| {
             part.map(|part| range_within(line.as_bytes(), part.get().as_bytes(), at))
@@ -75,7 +75,7 @@ impl Record {
     }
 }
 
-fn not_an_object(cause: &serde_json::Error) -> Error {
+fn not_an_object_error(cause: &serde_json::Error) -> Error {
     damaged(format!("a line is not an object: {cause}"))
 }
 
@@ -88,13 +88,13 @@ fn tenant_reusing_last(name: Option<&str>, last: &Tenant) -> Tenant {
     }
 }
 
-/// The position of `part`, which is borrowed from `whole`, if `whole` starts at `at`.
+/// The byte range of `part`, which must be a slice of `whole`, in a larger text where `whole` starts at offset `at`.
 fn range_within(whole: &[u8], part: &[u8], at: usize) -> Range<usize> {
     let start = at + (part.as_ptr() as usize - whole.as_ptr() as usize);
     start..start + part.len()
 }
 
-/// Consecutive objects as text, with the positions of their members.
+/// A batch of objects, held as JSON text with the positions of their members, so that they can be visited repeatedly.
 #[derive(Default)]
 pub struct Lines {
     text: String,
@@ -112,11 +112,12 @@ impl Drop for Lines {
 }
 
 impl Lines {
-    /// Reserves about `bytes` bytes of text. A buffer that grows by doubling could take up to twice as much.
+    /// Creates an empty batch with room for about `bytes` bytes of text, taken from `buffers`. A buffer that grows by
+    /// doubling could take up to twice as much.
     pub(crate) fn with_capacity(bytes: usize, buffers: &Buffers) -> Self {
-        const LARGEST: usize = 7 << 20;
+        const MAX_RESERVED_BYTES: usize = 7 << 20;
         Lines {
-            text: buffers.take_text(bytes.min(LARGEST)),
+            text: buffers.take_text(bytes.min(MAX_RESERVED_BYTES)),
             borrowed: None,
             records: Vec::new(),
             home: buffers.clone(),
@@ -157,12 +158,12 @@ impl Lines {
         self.records.is_empty()
     }
 
-    /// The memory in use, in bytes.
+    /// The memory that the text of the objects and their positions take, in bytes.
     pub fn bytes(&self) -> usize {
         self.text().len() + self.records.len() * size_of::<Record>()
     }
 
-    /// The keys, in order.
+    /// The key (tenant and id) of each object, in order.
     pub fn keys(&self) -> Vec<Key> {
         self.records
             .iter()
@@ -194,7 +195,8 @@ impl Lines {
     }
 }
 
-/// Uncompressed lines that are in memory as a whole. Their pages share the text.
+/// Reads objects from uncompressed JSON lines that are in memory as a whole. The pages that it returns share that text
+/// instead of copying it.
 pub(crate) struct InMemoryLineReader {
     owner: Arc<Lines>,
     /// Where the next line starts.
@@ -202,7 +204,8 @@ pub(crate) struct InMemoryLineReader {
 }
 
 impl InMemoryLineReader {
-    /// Reads `text` from the byte `start`. Its memory goes to `buffers` after the last page.
+    /// Creates a reader for the lines of `text` from the byte offset `start`. The memory of `text` returns to `buffers`
+    /// when the reader and all its pages are dropped.
     pub fn new(text: Vec<u8>, start: usize, buffers: &Buffers) -> Result<Self> {
         let text = String::from_utf8(text)
             .ok()
@@ -295,7 +298,7 @@ pub(super) fn for_each_member(
     });
     match (failed, outcome) {
         (Some(error), _) => Err(error),
-        (None, Err(cause)) => Err(not_an_object(&cause)),
+        (None, Err(cause)) => Err(not_an_object_error(&cause)),
         (None, Ok(())) => Ok(()),
     }
 }

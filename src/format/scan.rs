@@ -22,7 +22,7 @@ pub struct Scanner<R> {
 }
 
 impl<R: Read> Scanner<R> {
-    /// Starts at the beginning of `input`.
+    /// Creates a scanner that reads `input` from its beginning.
     pub fn new(input: R) -> Self {
         Scanner {
             input,
@@ -38,7 +38,7 @@ impl<R: Read> Scanner<R> {
         self.before + self.at as u64
     }
 
-    /// Passes over the text up to `position`, which lies ahead.
+    /// Skips the input up to the byte offset `position`. Fails if the input ends before it.
     pub fn skip_to(&mut self, position: u64) -> Result<()> {
         while self.position() < position {
             if self.peek()?.is_none() {
@@ -69,7 +69,7 @@ impl<R: Read> Scanner<R> {
                     return Ok(());
                 }
                 Err(cause) if cause.kind() == std::io::ErrorKind::Interrupted => {}
-                Err(cause) => return Err(unreadable_text(cause, self.before)),
+                Err(cause) => return Err(unreadable_text_error(cause, self.before)),
             }
         }
     }
@@ -125,7 +125,7 @@ impl<R: Read> Scanner<R> {
         }
     }
 
-    /// Replaces `out` with the text of the next value.
+    /// Consumes the next JSON value and puts its text, unparsed, into `out`, which is cleared first.
     pub fn value(&mut self, out: &mut Vec<u8>) -> Result<()> {
         out.clear();
         match self.peek_token()? {
@@ -144,7 +144,7 @@ impl<R: Read> Scanner<R> {
         }
     }
 
-    /// The next value as text.
+    /// Consumes the next JSON value and returns its text, unparsed.
     pub fn text(&mut self) -> Result<String> {
         let mut out = Vec::new();
         self.value(&mut out)?;
@@ -220,7 +220,7 @@ impl<R: Read> Scanner<R> {
 }
 
 /// The error for text that cannot be read or decoded after `at` bytes.
-pub(crate) fn unreadable_text(cause: std::io::Error, at: u64) -> Error {
+pub(crate) fn unreadable_text_error(cause: std::io::Error, at: u64) -> Error {
     Error::of_stream(cause).unwrap_or_else(|cause| {
         damaged(format!(
             "the data are damaged or truncated after {at} bytes of text: {cause}"

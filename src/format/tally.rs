@@ -8,12 +8,12 @@ use crate::error::Result;
 use crate::job::{TenantTally, VectorTally};
 use crate::model::Tenant;
 
-/// A sum of object hashes, little-endian, mod 2^256.
+/// An order-independent checksum of a set of objects: the sum of their hashes mod 2^256, little-endian.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
-    /// The digest of both sets together.
+    /// Adds two digests. The sum is the digest of both sets of objects together.
     #[must_use]
     pub fn plus(self, other: Digest) -> Digest {
         let mut sum = [0; 32];
@@ -26,7 +26,7 @@ impl Digest {
         Digest(sum)
     }
 
-    /// Parses the text that `Display` writes.
+    /// Parses a digest from 64 hexadecimal digits, as `Display` writes it.
     pub fn parse(text: &str) -> Result<Self> {
         let hash = blake3::Hash::from_hex(text)
             .map_err(|_| damaged(format!("`{text}` is not a digest")))?;
@@ -117,7 +117,7 @@ impl Tallies {
         }
     }
 
-    /// Like [`Tallies::merge`], but needs no copy if this value is still empty.
+    /// Adds all tallies of `other`, like [`Tallies::merge`]. Takes them over without a copy if this value is empty.
     pub(crate) fn absorb(&mut self, other: Tallies) {
         if self.list.is_empty() {
             *self = other;
@@ -136,7 +136,7 @@ impl Tallies {
         sort_tallies(self.list.clone())
     }
 
-    /// Like [`Tallies::sorted`], without a copy.
+    /// Returns the tallies sorted by tenant, like [`Tallies::sorted`], but without a copy.
     pub(crate) fn into_sorted(self) -> Vec<TenantTally> {
         sort_tallies(self.list)
     }

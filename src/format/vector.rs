@@ -11,13 +11,14 @@ use super::damaged;
 use crate::error::Result;
 use crate::pipe::{Vector, check_length, decode_vector};
 
-/// Appends a vector in the form used in documents. JSON text is copied unchanged.
+/// Appends a vector as a list of decimal numbers, the form that documents use. A vector with NaN or infinity becomes an
+/// object with base64 instead. JSON text is copied unchanged.
 pub fn write_decimal_vector(out: &mut Vec<u8>, vector: Vector<'_>) -> Result<()> {
     match vector {
         Vector::Json(text) => out.extend_from_slice(text.as_bytes()),
         Vector::Single(bytes) => {
             check_length(bytes, None)?;
-            if is_finite(bytes) {
+            if are_all_finite(bytes) {
                 write_decimal_row(out, bytes)?
             } else {
                 write_base64_object(out, None, bytes)
@@ -25,7 +26,7 @@ pub fn write_decimal_vector(out: &mut Vec<u8>, vector: Vector<'_>) -> Result<()>
         }
         Vector::Multi { dimensions, rows } => {
             check_length(rows, Some(dimensions))?;
-            if is_finite(rows) {
+            if are_all_finite(rows) {
                 write_decimal_rows(out, dimensions, rows)?
             } else {
                 write_base64_object(out, Some(dimensions), rows)
@@ -35,7 +36,8 @@ pub fn write_decimal_vector(out: &mut Vec<u8>, vector: Vector<'_>) -> Result<()>
     Ok(())
 }
 
-/// Appends a vector in the form used in parts: base64, or an object with `dimensions` and `f32` for rows.
+/// Appends a vector as a base64 string, the form that parts use. A multi-vector becomes an object with `dimensions` and
+/// `f32`.
 pub fn write_base64_vector(
     out: &mut Vec<u8>,
     vector: Vector<'_>,
@@ -61,7 +63,7 @@ pub fn write_base64_vector(
     Ok(())
 }
 
-fn is_finite(bytes: &[u8]) -> bool {
+fn are_all_finite(bytes: &[u8]) -> bool {
     // The upper two bytes of a little-endian f32 contain the exponent; all exponent bits set means NaN or infinity.
     !bytes
         .chunks_exact(4)

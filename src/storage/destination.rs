@@ -12,14 +12,14 @@ use super::append_only::AppendOnlyGuard;
 use super::remote::RemoteStorage;
 use super::remote::address::BucketAddress;
 use super::remote::service::ObjectStoreProvider;
-use super::revisions::OldRevisions;
+use super::revisions::RevisionPruner;
 use super::{Local, Storage};
 use crate::error::{Error, Kind, Result};
 use crate::retry::{Policy, short_limit};
 use crate::sync::Mutex;
 
-/// These schemes are recognised even without `//`.
-const SCHEMES: [&str; 12] = [
+/// The URL schemes that are recognised even without `//`, as in `s3:bucket`.
+const KNOWN_URL_SCHEMES: [&str; 12] = [
     "s3", "gs", "gcs", "az", "azure", "abfs", "abfss", "b2", "http", "https", "ftp", "sftp",
 ];
 
@@ -66,7 +66,7 @@ impl Destination {
             ));
         }
         if path.starts_with(char::is_whitespace)
-            && let Some(scheme) = scheme(path.trim_start())
+            && let Some(scheme) = url_scheme_prefix(path.trim_start())
         {
             let message = format!("there is white space before `{scheme}`");
             return Err(usage_error(message)
@@ -78,7 +78,7 @@ impl Destination {
                 path: PathBuf::from(address?.to_string()),
             });
         }
-        if let Some(scheme) = scheme(path) {
+        if let Some(scheme) = url_scheme_prefix(path) {
             return Err(usage_error(format!("archives at `{scheme}` are not supported"))
             .with_hint(format!(
                 "write a path, or an address such as `s3://bucket/backups`; `./{scheme}` is a file or folder of that name"
@@ -95,13 +95,13 @@ impl Destination {
         &self.path
     }
 
-    /// True for an object store.
+    /// True if the location is in an object store, not on a local disk.
     pub fn is_remote(&self) -> bool {
         is_remote(&self.path)
     }
 
-    /// The path of the folder for new archives. A name with the extension of a file is refused, unless it ends with a
-    /// slash.
+    /// Returns the location as the path of a folder for new archives. Fails if it ends with the extension of a file,
+    /// such as `.json`, without a slash after it.
     pub fn into_folder(self) -> Result<PathBuf> {
         let lower = self.typed.to_ascii_lowercase();
         match FILE_EXTENSIONS.iter().find(|end| lower.ends_with(**end)) {
@@ -131,7 +131,7 @@ pub fn open(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
     open_for_backup(place, policy, StorageWriteOptions::default())
 }
 
-/// As [`open`]; the group of new files and folders in a local place may read them.
+/// Opens the storage at a location like [`open`]. In a local folder, new files and folders are readable by their group.
 pub fn open_for_group(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
     let writing = StorageWriteOptions {
         is_group_readable: true,
@@ -140,7 +140,7 @@ pub fn open_for_group(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>>
     open_for_backup(place, policy, writing)
 }
 
-/// How a backup writes to its destination.
+/// The options for writing to a destination: whether the group may read new files, and whether it is append-only.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StorageWriteOptions {
     pub is_group_readable: bool,
@@ -156,7 +156,8 @@ pub(crate) fn open_for_backup(
     OpenStorageCache::default().open(place, policy, writing)
 }
 
-/// The locations that one command has opened. Its jobs share the connections, and what is known about each location.
+/// Caches the storages that one command has opened, so that its jobs share the connections and what is known about each
+/// location.
 #[derive(Default)]
 pub(crate) struct OpenStorageCache {
     folders: Mutex<BTreeMap<PathBuf, Local>>,
@@ -207,8 +208,8 @@ impl OpenStorageCache {
 }
 
 /// Opens the superseded revisions of the hidden files at a location, so that a prune can delete them.
-pub(crate) fn old_revisions(place: &Path, policy: &Policy) -> Result<OldRevisions> {
-    open_without_append_only_guard(place, policy, false).map(OldRevisions)
+pub(crate) fn open_revision_pruner(place: &Path, policy: &Policy) -> Result<RevisionPruner> {
+    open_without_append_only_guard(place, policy, false).map(RevisionPruner)
 }
 
 /// Opens the storage at a location without the append-only wrapper, so that revisions appear as plain objects.
@@ -220,7 +221,8 @@ pub(crate) fn open_without_append_only_guard(
     OpenStorageCache::default().open_without_append_only_guard(place, policy, is_group_readable)
 }
 
-/// A policy with a short time limit, for requests that no job depends on. It reports no outage, and ignores signals.
+/// A retry policy with a short time limit, for requests that no job depends on. It reports no outage, and ignores
+/// signals.
 pub fn hurried() -> Policy {
     Policy {
         patience: short_limit(30),
@@ -268,13 +270,14 @@ fn strip_local_host(rest: &str) -> Option<&str> {
     }
 }
 
-/// The scheme of a URL, with its colon and slashes. The rest is left out, because it may contain a key.
-fn scheme(path: &str) -> Option<String> {
+/// Returns the scheme of a URL with its colon and slashes, such as `ftp://`; `None` if `path` is not a URL. The rest is
+/// left out, because it may contain a secret.
+fn url_scheme_prefix(path: &str) -> Option<String> {
     let (scheme, rest) = path.split_once(':')?;
     let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "+-.".contains(letter);
     let is_word = scheme.starts_with(|first: char| first.is_ascii_alphabetic())
         && scheme.chars().all(is_letter);
-    let is_known = SCHEMES.contains(&scheme.to_ascii_lowercase().as_str());
+    let is_known = KNOWN_URL_SCHEMES.contains(&scheme.to_ascii_lowercase().as_str());
     match (is_word, rest.starts_with("//"), is_known) {
         (true, true, _) => Some(format!("{scheme}://")),
         (true, false, true) => Some(format!("{scheme}:")),

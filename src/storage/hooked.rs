@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::{AppendFile, Handle, Storage, Swapped, Written};
 use crate::error::Result;
 
-/// A change that is about to happen.
+/// A storage operation that [`Hooked`] reports to its listener before it happens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Call {
@@ -62,7 +62,7 @@ impl Hooked {
         }
     }
 
-    /// Behaves like a store that cannot rename.
+    /// Makes this storage report that it cannot rename, as an object store does.
     #[must_use]
     pub fn without_rename(self) -> Self {
         Hooked {

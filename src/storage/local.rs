@@ -18,7 +18,7 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::sync::Mutex;
 use names::{FolderNameCache, none_if_missing};
 
-/// A local folder.
+/// A [`Storage`] that keeps its files in a folder of the local file system.
 #[derive(Clone, Debug)]
 pub struct Local {
     root: PathBuf,
@@ -64,7 +64,7 @@ impl Local {
         path: &Path,
         open: fn(&Path) -> io::Result<File>,
     ) -> Result<LocalFile> {
-        let file = to_local_file(path, open(path))?;
+        let file = wrap_opened_file(path, open(path))?;
         if self.is_group_readable {
             let doing = failure_message("let the group read", path);
             disk::share_with_group(&file.file).doing(doing)?;
@@ -102,7 +102,7 @@ impl Local {
     }
 }
 
-fn to_local_file(path: &Path, file: io::Result<File>) -> Result<LocalFile> {
+fn wrap_opened_file(path: &Path, file: io::Result<File>) -> Result<LocalFile> {
     let file = file.doing(failure_message("open", path))?;
     Ok(LocalFile {
         file,
@@ -153,7 +153,10 @@ impl Storage for Local {
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
         let path = self.path(key);
-        Ok(Box::new(to_local_file(&path, disk::open_regular(&path))?))
+        Ok(Box::new(wrap_opened_file(
+            &path,
+            disk::open_regular(&path),
+        )?))
     }
 
     fn exists(&self, key: &str) -> Result<bool> {
@@ -298,7 +301,7 @@ fn rename_without_replacing(from: &Path, to: &Path) -> Result<()> {
     }
 }
 
-/// The start of an error message about `path`, which is only built if the call fails.
+/// Returns a closure that builds the message "cannot `what` `path`", so that it is only built if a call fails.
 fn failure_message(what: &str, path: &Path) -> impl Fn() -> String + Copy {
     move || format!("cannot {what} `{}`", path.display())
 }

@@ -24,7 +24,7 @@ mod staging;
 
 pub use destination::{Destination, hurried, is_remote, open, open_for_group};
 pub(crate) use destination::{
-    OpenStorageCache, StorageWriteOptions, old_revisions, open_for_backup,
+    OpenStorageCache, StorageWriteOptions, open_for_backup, open_revision_pruner,
     open_without_append_only_guard,
 };
 pub use hooked::{Call, Hooked};
@@ -39,7 +39,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, Kind, Result};
 
-/// A place for archives.
+/// Stores the files of archives under keys, in a local folder or in an object store. Keys are relative paths with `/`.
 pub trait Storage: Send + Sync {
     /// Creates the folder `key` and its parents. The empty key is the destination itself.
     fn make_folder(&self, key: &str) -> Result<()>;
@@ -48,7 +48,8 @@ pub trait Storage: Send + Sync {
     /// or its new content. Content and name are durable on return.
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()>;
 
-    /// Writes a whole object, unless there is one. True if the object now has these bytes, so the call may be repeated.
+    /// Writes a whole object, unless one with this key exists. Returns true if the object now has these bytes, so the
+    /// call may be repeated.
     fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
         match self.read_whole(key, bytes.len() as u64) {
             Err(error) if error.kind() == Kind::NotFound => self.put(key, bytes).map(|()| true),
@@ -68,10 +69,11 @@ pub trait Storage: Send + Sync {
         false
     }
 
-    /// Puts a whole object only if the present one is `from`, or if there is none and `from` is `None`. Of several runs that
-    /// change the same value at once exactly one succeeds. May be repeated: a value that is `to` already is [`Swapped::Yes`].
+    /// Writes `to` as the object `key` only if its present content is `from`, or if it is missing and `from` is `None`.
+    /// Of several runs that change the same value at once, exactly one succeeds. May be repeated: if the content is
+    /// already `to`, the result is [`Swapped::Yes`].
     ///
-    /// Folders have no conditional writes: network file systems do not keep such a promise.
+    /// Local folders have no conditional writes: network file systems do not keep such a promise.
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
         let _ = (key, from, to);
         Ok(Swapped::Unsupported)
@@ -81,8 +83,8 @@ pub trait Storage: Send + Sync {
     /// [`Storage::sync_folder`]. A crash before that may leave a part of the object.
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>>;
 
-    /// The same storage for a caller that can make its objects smaller. If an upload is cut or times out,
-    /// [`Storage::write`] returns that error and does not retry. `None` if there are no uploads.
+    /// Returns a copy of this storage whose [`Storage::write`] does not retry an upload that is cut or times out, but
+    /// returns the error. This suits a caller that can make its objects smaller. `None` if the storage uploads nothing.
     fn impatient(&self) -> Option<Arc<dyn Storage>> {
         None
     }
@@ -125,7 +127,7 @@ pub trait Storage: Send + Sync {
     /// The entries of a folder, sorted by name, with their lengths in bytes; empty if the folder does not exist.
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>>;
 
-    /// Those entries of the destination itself whose names start with `start`.
+    /// Lists the top-level entries of the destination whose names start with `start`, with their lengths in bytes.
     fn list_starting(&self, start: &str) -> Result<Vec<(String, u64)>> {
         let mut entries = self.list("")?;
         entries.retain(|(name, _)| name.starts_with(start));
@@ -168,7 +170,8 @@ pub trait Storage: Send + Sync {
     /// if there is one.
     fn check_writable(&self) -> Result<Option<String>>;
 
-    /// Like [`Storage::check_writable`], but writes nothing.
+    /// Checks access to the destination without writing anything, unlike [`Storage::check_writable`]. A local folder
+    /// must permit writing, and a bucket must permit a listing.
     fn check_permitted(&self) -> Result<()>;
 
     /// The number of bytes that can still be written; `u64::MAX` without a limit.
@@ -197,7 +200,7 @@ pub enum Swapped {
     Unsupported,
 }
 
-/// An open object. Offsets count from the start of the object.
+/// A stored object that is open for reading at any offset. Offsets count from the start of the object.
 pub trait Handle: Send + Sync {
     /// Fills `buffer` with the bytes at `offset`. If the object ends before that, the error has the kind
     /// `Difference`.
@@ -228,7 +231,7 @@ pub trait Written: Send {
     fn sync(&self) -> Result<()>;
 }
 
-/// An object that is durable already.
+/// The [`Written`] result of a write that is already durable, so its `sync` does nothing.
 struct AlreadyDurable;
 
 impl Written for AlreadyDurable {
@@ -240,7 +243,8 @@ impl Written for AlreadyDurable {
 /// The maximum size of a text file that is read into memory, in bytes.
 const MAX_TEXT_FILE_BYTES: u64 = 64 << 20;
 
-/// Reads a small file of the user. Fails if it is too long or endless.
+/// Reads a local file that the user named into memory. Fails if it is longer than 64 MiB, so that an endless file such
+/// as a device cannot fill the memory.
 pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
@@ -262,7 +266,8 @@ pub fn read_small_text(path: &Path) -> io::Result<String> {
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8"))
 }
 
-/// The lines of a file of any length. Only a small one may be UTF-16 or have lines that end with a carriage return.
+/// Opens a text file of any length and returns its lines. UTF-16, and lines that end with a carriage return alone, are
+/// supported only in a file smaller than [`MAX_TEXT_FILE_BYTES`].
 pub(crate) fn text_lines(path: &Path) -> io::Result<io::Lines<impl io::BufRead + use<>>> {
     let mut file = std::fs::File::open(path)?;
     let mut start = Vec::new();
@@ -281,7 +286,8 @@ pub(crate) fn text_lines(path: &Path) -> io::Result<io::Lines<impl io::BufRead +
     Ok(io::BufRead::lines(text))
 }
 
-/// The text of a small file, as [`read_small_text`] returns it; `None` if the bytes are no text.
+/// Decodes the bytes of a text file as [`read_small_text`] does; `None` unless they are UTF-8, or UTF-16 with a byte
+/// order mark.
 pub(crate) fn decode_text(bytes: &[u8]) -> Option<String> {
     let wide = |unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks();

@@ -9,16 +9,16 @@ use std::sync::Arc;
 use super::{Storage, Swapped, is_locked};
 use crate::error::{Error, Kind, Result};
 
-const FOLDER: &str = ".revisions";
+const REVISIONS_FOLDER: &str = ".revisions";
 const REVISION_EXTENSION: &str = ".rev";
 
-/// The maximum size of a revision that is read, in bytes. No file beside the archives is longer.
-const MAX_FILE_BYTES: u64 = 256 << 20;
+/// The maximum size of a revision that is read, in bytes. None of the hidden files beside the archives is longer.
+const MAX_REVISION_BYTES: u64 = 256 << 20;
 
 /// The maximum number of attempts to read or change a file that other runs keep changing.
 const MAX_ATTEMPTS: u32 = 20;
 
-/// All contents that the file `key` has had.
+/// Reads and changes the file `key` on append-only storage, where each new content is stored as a numbered revision.
 pub(super) struct FileRevisions<'a> {
     pub storage: &'a dyn Storage,
     pub key: &'a str,
@@ -34,13 +34,19 @@ impl FileRevisions<'_> {
     fn key_of(&self, number: u64) -> String {
         match number {
             0 => self.key.to_owned(),
-            number => format!("{FOLDER}/{}/{number:08}{REVISION_EXTENSION}", self.key),
+            number => format!(
+                "{REVISIONS_FOLDER}/{}/{number:08}{REVISION_EXTENSION}",
+                self.key
+            ),
         }
     }
 
-    /// The revisions after the first content, oldest first.
+    /// Lists the file's revisions in `.revisions`, oldest first. The first content, which is the object `key` itself,
+    /// is not among them.
     fn list_after_first(&self) -> Result<Vec<Revision>> {
-        let files = self.storage.list(&format!("{FOLDER}/{}", self.key))?;
+        let files = self
+            .storage
+            .list(&format!("{REVISIONS_FOLDER}/{}", self.key))?;
         let revision = |(name, length): (String, u64)| {
             let number: u32 = name.strip_suffix(REVISION_EXTENSION)?.parse().ok()?;
             (number > 0).then_some(Revision {
@@ -60,7 +66,8 @@ impl FileRevisions<'_> {
         }
     }
 
-    /// The number of the next revision, and what `read` returns for the present one, if the file exists.
+    /// Calls `read` with the key of the file's current revision. Returns the number that the next revision must have,
+    /// and the result of `read`, which is `None` if the file does not exist.
     pub fn read_current<T>(&self, read: impl Fn(&str) -> Result<T>) -> Result<(u64, Option<T>)> {
         for _ in 0..MAX_ATTEMPTS {
             let number = match self.list_after_first()?.last() {
@@ -88,7 +95,7 @@ impl FileRevisions<'_> {
     ) -> Result<Swapped> {
         for _ in 0..MAX_ATTEMPTS {
             let (next, present) =
-                self.read_current(|key| self.storage.read_whole(key, MAX_FILE_BYTES))?;
+                self.read_current(|key| self.storage.read_whole(key, MAX_REVISION_BYTES))?;
             if present.as_deref() == to {
                 return Ok(Swapped::Yes);
             }
@@ -98,7 +105,7 @@ impl FileRevisions<'_> {
             let bytes = to.unwrap_or_default();
             if next > 0 {
                 self.storage
-                    .make_folder(&format!("{FOLDER}/{}", self.key))?;
+                    .make_folder(&format!("{REVISIONS_FOLDER}/{}", self.key))?;
             }
             if !self.storage.create(&self.key_of(next), bytes)? {
                 continue;
@@ -138,13 +145,13 @@ impl FileRevisions<'_> {
     }
 }
 
-/// The revisions at a destination that no longer count, for a prune that may delete them.
-pub(crate) struct OldRevisions(pub(super) Arc<dyn Storage>);
+/// Lets a prune find and delete the superseded revisions at an append-only destination.
+pub(crate) struct RevisionPruner(pub(super) Arc<dyn Storage>);
 
-impl OldRevisions {
+impl RevisionPruner {
     /// The files and folders at the destination that have revisions.
     pub fn names_with_revisions(&self) -> Result<Vec<String>> {
-        let entries = self.0.list(FOLDER)?.into_iter();
+        let entries = self.0.list(REVISIONS_FOLDER)?.into_iter();
         Ok(entries.map(|(name, _)| name).collect())
     }
 
@@ -152,7 +159,7 @@ impl OldRevisions {
     /// prune.
     pub fn remove(&self, key: &str) -> Result<()> {
         let storage = &*self.0;
-        let folder = format!("{FOLDER}/{key}");
+        let folder = format!("{REVISIONS_FOLDER}/{key}");
         match (FileRevisions { storage, key }).delete_superseded() {
             Err(error) if is_locked(&error) => return Ok(()),
             compacted => compacted?,

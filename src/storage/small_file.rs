@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 
-/// The largest size, in bytes, that is read of a file with a fixed number of members.
+/// The size limit, in bytes, for reading a small JSON file whose number of members is fixed.
 pub(crate) const MAX_SMALL_FILE_BYTES: u64 = 64 << 10;
 
 /// Reads a file. Returns `None` if it does not exist, and an empty vector if it is longer than `limit`.

@@ -18,11 +18,11 @@ pub const UNFINISHED_MARKER_FILE: &str = "_UNFINISHED";
 /// The file name of the manifest, which makes a folder an archive.
 pub(crate) const MANIFEST: &str = "manifest.json";
 
-/// The content of the marker file.
+/// The text of the file [`UNFINISHED_MARKER_FILE`], for a person who finds it.
 const MARKER_TEXT: &[u8] =
     b"This backup is unfinished. The program that writes it removes this file at the end.\n";
 
-/// The unfinished archive `name` at a destination.
+/// Manages one archive at a destination while it is written: marks it as unfinished, then publishes or discards it.
 pub struct Staging<'a> {
     storage: &'a dyn Storage,
     name: &'a str,
@@ -34,7 +34,8 @@ impl<'a> Staging<'a> {
         Staging { storage, name }
     }
 
-    /// The key of the archive until it is published.
+    /// The key under which the archive is written until it is published: a hidden `.partial` name, or its final name if
+    /// the storage cannot rename.
     pub fn key(&self) -> String {
         if self.storage.can_rename() {
             hidden_name(self.name, "partial")
@@ -84,7 +85,7 @@ impl<'a> Staging<'a> {
         self.storage.has_file(&self.marker_key())
     }
 
-    /// True if a folder has the final name, and no manifest.
+    /// True if a folder with the archive's final name exists, but has no manifest.
     pub(crate) fn lacks_manifest(&self) -> Result<bool> {
         let manifest = format!("{}/{MANIFEST}", self.name);
         Ok(self.storage.is_folder(self.name)? && !self.storage.exists(&manifest)?)
@@ -107,7 +108,8 @@ impl<'a> Staging<'a> {
         Ok(has_name && (self.storage.can_rename() || !self.is_unfinished()?))
     }
 
-    /// True if a folder with these entries is published for certain. If not, [`Staging::is_unfinished`] decides.
+    /// True if the `entries` of the archive's folder prove that it is published: the storage can rename, or they
+    /// include no marker file. If not, [`Staging::is_unfinished`] decides.
     pub fn is_published_with(&self, entries: &[(String, u64)]) -> bool {
         self.storage.can_rename()
             || entries
@@ -124,7 +126,8 @@ impl<'a> Staging<'a> {
         }
     }
 
-    /// Removes the unfinished archive, if there is one. A published archive is kept, and so is any on append-only storage.
+    /// Removes the unfinished archive, if there is one. Never removes a published archive, or anything on append-only
+    /// storage.
     pub fn discard(&self) -> Result<()> {
         if self.storage.can_rename() {
             return self.storage.remove(&self.key());
@@ -148,7 +151,8 @@ pub(super) fn is_key_of_unfinished_archive(key: &str) -> bool {
     name.is_some_and(|name| name.ends_with(".partial"))
 }
 
-/// The names of archives at a destination that may be unfinished, by their names alone.
+/// Lists the archives at a destination that may be unfinished, without opening them. These are the ones with a hidden
+/// `.partial` name or, if the storage cannot rename, all entries.
 pub fn maybe_unfinished(storage: &dyn Storage) -> Result<Vec<String>> {
     let entries = storage.list("")?.into_iter();
     let name = |(entry, _): (String, u64)| {

@@ -17,7 +17,7 @@ use crate::weaviate::api::schema_comparison::{definition_holds, definitions_matc
 use crate::weaviate::api::tenant_states;
 use crate::weaviate::http::reply::{Reply, parse_retry_after};
 use crate::weaviate::read::list_page::RestPage;
-use crate::weaviate::read::search_page::{Scratch, SearchPage};
+use crate::weaviate::read::search_page::{PropertyBuffers, SearchPage};
 use crate::weaviate::references::with_name;
 use crate::weaviate::wire::protobuf::WriteProtobufFields;
 use crate::weaviate::write::outcomes::{outcomes_from_grpc_reply, outcomes_from_rest_reply};
@@ -157,7 +157,7 @@ fn read_message(input: &[u8]) -> bool {
         return other;
     };
     let walked = write(|visit| {
-        let mut scratch = Scratch::default();
+        let mut scratch = PropertyBuffers::default();
         (0..page.len()).try_for_each(|index| {
             visit.object(page.key(index), page.times(index))?;
             page.walk_properties(index, &mut scratch, visit)?;

@@ -49,7 +49,7 @@ fn max_reply_size(limit: Option<u64>) -> usize {
     limit.clamp(MIN_MESSAGE_LIMIT, MAX_MESSAGE_BYTES) as usize
 }
 
-/// A connection to the server's gRPC port, created after its health was checked.
+/// A client for the server's gRPC port, with separate connections for reads and for writes.
 pub(super) struct GrpcClient {
     address: String,
     reads: ConnectionPool,
@@ -155,7 +155,8 @@ impl GrpcClient {
         })
     }
 
-    /// ` through the proxy …` with the reason if it failed; empty without a proxy.
+    /// The part of an error message that names the proxy, with the reason if the tunnel has failed; empty without a
+    /// proxy.
     fn proxy_note(&self) -> String {
         let Some(proxy) = &self.proxy else {
             return String::new();

@@ -9,5 +9,5 @@ pub(crate) const KEY_HINT: &str = "pass a valid key with --api-key-file or WEAVI
 pub(crate) const PASS_GRPC_URL_HINT: &str = "with --grpc-url";
 /// The hint for a gRPC address that does not work.
 pub(crate) const CHECK_GRPC_URL_HINT: &str = "check --grpc-url";
-/// The flag for a token in a hint.
+/// The words with which a hint suggests passing a token.
 pub(crate) const TOKEN_FILE_HINT: &str = "a token with --token-file";

@@ -33,7 +33,7 @@ pub use api::incarnation::{Incarnation, Recognise};
 pub use api::properties::PropertyRules;
 pub use api::quantization::declining_quantization;
 pub(crate) use api::restrictions::reserved_suffix;
-pub(crate) use api::schema::{Creatable, creation_requests_with_final_settings};
+pub(crate) use api::schema::{CreationRequests, creation_requests_with_final_settings};
 pub use api::schema::{
     automation, creatable, dropped_vectors, unindexed_vectors, with_automation,
     without_default_vectorizer,
@@ -52,7 +52,7 @@ pub use http::client::{Client, Role};
 pub use http::connection::{Connection, Transport};
 pub use http::secret::{usable_header_value, usable_key};
 pub(crate) use index::doubts::Doubts;
-pub(crate) use index::kinds::{Index, VectorAndGeoIndexes, VectorIndex};
+pub(crate) use index::kinds::{CollectionIndexSettings, Index, VectorIndex};
 pub(crate) use index::outages::Uptime;
 pub(crate) use index::points::{Embedding, ObjectEmbeddings};
 pub(crate) use index::quantizers::TrainableQuantizers;

@@ -69,15 +69,15 @@ struct TrackedTenants {
 }
 
 impl TenantListCache {
-    /// Adds these tenants to those that the job works on (the [`TrackedTenants`]), and creates the focus if the collection
-    /// has none.
+    /// Adds these tenants to those that the job works on. Starts tracking the collection's tenants if they are not
+    /// tracked yet; see [`TrackedTenants`].
     pub fn track_tenants(&self, name: &CollectionName, tenants: impl Iterator<Item = String>) {
         let mut lists = self.0.lock();
         let list = lists.entry(name.clone()).or_default();
         list.focus.get_or_insert_default().tenants.extend(tenants);
     }
 
-    /// Adds tenants that the client creates, deletes or changes to the focus, if the collection has one.
+    /// Adds tenants that the client creates, deletes or changes to the [`TrackedTenants`], if the collection has any.
     pub fn extend_tracked_tenants<'t>(
         &self,
         name: &CollectionName,
@@ -88,7 +88,8 @@ impl TenantListCache {
         }
     }
 
-    /// The tenants in the focus of a collection and those last seen active; `None` if it has no focus.
+    /// The tenants that the job works on, and those that were last seen active. `None` if the collection's tenants are
+    /// not tracked, or were not listed yet.
     pub fn tracked_and_active_tenants(&self, name: &CollectionName) -> Option<BTreeSet<String>> {
         let lists = self.0.lock();
         let focus = lists.get(name)?.focus.as_ref()?;
@@ -161,7 +162,8 @@ impl TenantListCache {
         lists.entry(name.clone()).or_default().ignores_shard_names = true;
     }
 
-    /// The number of shards that the nodes show unless they are asked for one by its name; 0 if they ignore names.
+    /// The number of shards that a request for one shard by its name saves the nodes from listing; 0 if they ignore the
+    /// name.
     pub fn shards_avoided_by_filter(&self, name: &CollectionName) -> usize {
         let lists = self.0.lock();
         let list = lists.get(name).filter(|it| !it.ignores_shard_names);

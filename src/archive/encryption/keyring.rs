@@ -98,10 +98,11 @@ pub(crate) fn find_by_public_key(public: &str) -> Option<PrivateKey> {
 /// Decrypts an age file with the user's secrets, the index keys or the keys of opened archives; `None` if none fits.
 pub(crate) fn decrypt_with_any_key(stored: &[u8]) -> Option<Vec<u8>> {
     let others = KEYRING.lock().others.clone();
-    decrypt_with_extra_keys(stored, &others)
+    decrypt_with_user_secrets_and_keys(stored, &others)
 }
 
-fn decrypt_with_extra_keys(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u8>> {
+/// Decrypts an age file with the user's keys and passphrases, or with one of `others`; `None` if none fits.
+fn decrypt_with_user_secrets_and_keys(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u8>> {
     let (keys, passphrases) = {
         let keyring = KEYRING.lock();
         (
@@ -132,7 +133,7 @@ pub(in crate::archive) fn unlock_archive_key(
         return Ok(key);
     }
     for (_, file) in key_files()? {
-        let plain = decrypt_with_extra_keys(&file, &[]).unwrap_or_default();
+        let plain = decrypt_with_user_secrets_and_keys(&file, &[]).unwrap_or_default();
         let found = String::from_utf8_lossy(&plain)
             .lines()
             .find_map(PrivateKey::parse);

@@ -25,7 +25,7 @@ use crate::sync::Mutex;
 /// The ending of an encrypted file.
 pub(crate) const ENCRYPTED_EXTENSION: &str = ".age";
 
-/// The key file that an archive is written with.
+/// The name of the key file that an encrypted archive gets when it is created.
 const KEY_FILE: &str = "key.age";
 
 /// The work of scrypt as a power of two, as in the `age` program: about a second and 256 MB.

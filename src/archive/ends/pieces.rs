@@ -14,7 +14,7 @@ use crate::pipe::{Budget, Pace, Page, Portion, Reject, TimeOuts};
 /// The size in bytes up to which a part is never divided. If the upload of a smaller part fails, its size is not the
 /// cause.
 pub(super) const MAX_UNDIVIDED_PART_BYTES: usize = 64 << 10;
-/// The maximum memory of the objects of a piece.
+/// The maximum memory, in bytes, of the objects in one piece of a part that is divided for its upload.
 const MAX_PIECE_MEMORY_BYTES: usize = 4 << 20;
 const KIB: usize = 1 << 10;
 
@@ -66,7 +66,7 @@ impl UploadSizeLimit {
     }
 }
 
-/// The objects of a part that are not in a smaller part yet.
+/// Divides the objects of a part that is too large to upload into smaller parts.
 pub(super) struct PartSplitter {
     pub reader: Box<dyn UnitReader>,
     pub objects: usize,
@@ -76,7 +76,7 @@ pub(super) struct PartSplitter {
 }
 
 impl PartSplitter {
-    /// The next objects, for a part of about `most` bytes or fewer.
+    /// Takes the next objects as a page whose part will have about `most` stored bytes or fewer.
     pub fn take(&mut self, most: usize) -> Result<Page> {
         let pieces = (self.objects * self.object_bytes).div_ceil(most).max(1);
         let wanted = self.objects.div_ceil(pieces);

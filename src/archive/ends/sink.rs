@@ -19,7 +19,7 @@ use crate::model::{Definition, Key, Times};
 use crate::pipe::{Appetite, Applied, Page, Reject, Sink, TimeOuts, Vector, Visit};
 use crate::sync::Mutex;
 
-/// How a sink works. May change between runs, except for the digest.
+/// The options for writing objects to an archive. They may change between the runs of a job, except for `with_digest`.
 #[derive(Clone)]
 pub struct SinkOptions {
     /// Whether receipts get a digest per tenant. All runs of a job must agree.
@@ -215,9 +215,9 @@ impl ArchiveSink {
         let is_usual = stored.len() <= MAX_REUSED_ENCODER_BYTES;
         let bytes = stored.len();
         let began = Instant::now();
-        let placed = match self.writer.uploads() {
+        let placed = match self.writer.uploader() {
             Some(uploads) if batch.is_divisible && bytes > MAX_UNDIVIDED_PART_BYTES => {
-                uploads.offer(batch.lane, batch.seq, stored)
+                uploads.try_upload(batch.lane, batch.seq, stored)
             }
             _ => self.writer.place(batch.lane, batch.seq, stored),
         };
@@ -323,7 +323,7 @@ impl Sink for ArchiveSink {
         if batch.count <= 1 {
             return Ok(None);
         }
-        let Some(uploads) = self.writer.uploads() else {
+        let Some(uploads) = self.writer.uploader() else {
             return Ok(None);
         };
         self.check_no_earlier_failure(batch)?;
@@ -347,7 +347,7 @@ impl Sink for ArchiveSink {
     }
 
     fn origin(&self) -> Option<u64> {
-        self.writer.origin()
+        self.writer.next_offset()
     }
 
     fn barrier(&self) -> Result<()> {

@@ -37,9 +37,9 @@ impl Archive {
         /// The bytes that are assumed for a unit of unknown size. A differential has several parts open, and a file of
         /// another program has no table of contents.
         const ASSUMED_UNIT_BYTES: u64 = 6 << 20;
-        const PAGE: u64 = 4 << 20;
+        const DECODED_PAGE_BYTES: u64 = 4 << 20;
         if self.summary_readable_without_key().features.base.is_some() {
-            return ASSUMED_UNIT_BYTES + PAGE;
+            return ASSUMED_UNIT_BYTES + DECODED_PAGE_BYTES;
         }
         let trailer = self.trailer();
         let frames = trailer.into_iter().flat_map(|it| &it.integrity.frames);
@@ -48,12 +48,12 @@ impl Archive {
         };
         let with_page = |it: &Frame| {
             it.length
-                .saturating_add(if is_shared(it) { 0 } else { PAGE })
+                .saturating_add(if is_shared(it) { 0 } else { DECODED_PAGE_BYTES })
         };
         frames
             .map(with_page)
             .max()
-            .unwrap_or(ASSUMED_UNIT_BYTES + PAGE)
+            .unwrap_or(ASSUMED_UNIT_BYTES + DECODED_PAGE_BYTES)
     }
 
     /// True for a document of this program that holds vectors.
@@ -62,7 +62,7 @@ impl Archive {
         self.header().options.vectors && first.is_some_and(|it| it.path.is_empty())
     }
 
-    /// The archive as a source, with new lanes.
+    /// Creates a source that reads the objects of the archive. Each source has its own read positions.
     pub fn source(&self) -> ArchiveSource {
         let stamps = match self.foreign() {
             // Each column of such a file is meant to be a property.
@@ -172,7 +172,7 @@ impl ArchiveSource {
             ordinal: next_ordinal,
         };
         let mut page = taken.into_page(end, next_index >= to);
-        if let Some(shown) = self.archive.units.shown(index) {
+        if let Some(shown) = self.archive.units.supplied_tenants(index) {
             page = shown.of(page)?;
             page.unselected.clear();
         }
@@ -206,7 +206,7 @@ impl ArchiveSource {
     }
 }
 
-/// A page without objects, before the unit `next`.
+/// A page without objects, whose cursor points to the start of the unit `next`.
 fn empty_page(next: u64, is_last: bool) -> Page {
     let nothing = UnitPage {
         keys: Vec::new(),

@@ -35,7 +35,7 @@ impl PartFormat for EncryptedPartFormat {
         self.plain.extension() + ENCRYPTED_EXTENSION
     }
 
-    fn plain(&self) -> Option<&dyn PartFormat> {
+    fn unencrypted_format(&self) -> Option<&dyn PartFormat> {
         Some(&*self.plain)
     }
 

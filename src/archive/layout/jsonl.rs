@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::format::Codec;
 use crate::pipe::{Buffer, Buffers};
 
-/// Lines compressed with this codec.
+/// The format of parts that hold one JSON object per line, compressed with this codec.
 pub(crate) struct JsonLinesPartFormat(pub Codec);
 
 impl PartFormat for JsonLinesPartFormat {

@@ -15,7 +15,7 @@ use crate::pipe::{Budget, Buffer, Buffers, Reject, Vector, Visit};
 /// Lines are compressed in pieces of this size, while they are in the CPU's cache.
 const COMPRESSION_CHUNK_BYTES: usize = 256 << 10;
 
-/// When a unit is full.
+/// The size at which a unit is full, measured before or after compression.
 #[derive(Clone, Copy)]
 pub(super) enum UnitSizeLimit {
     /// A unit is full at this number of bytes of text.
@@ -52,12 +52,12 @@ impl LineEncoder {
         })
     }
 
-    /// The line format of a document.
+    /// Creates the writer for the objects of a document: elements of a JSON array, with vectors as decimal numbers.
     pub fn json_array_writer(class: &str) -> LineWriter {
         LineWriter::new(class, Vectors::Decimal, Framing::Array)
     }
 
-    /// The line format of a part.
+    /// Creates the writer for the objects of a part: one JSON object per line, with vectors in base64.
     pub fn json_lines_writer(class: &str) -> LineWriter {
         LineWriter::new(class, Vectors::Base64, Framing::Lines)
     }
@@ -133,7 +133,7 @@ pub(super) struct LineReader {
 }
 
 impl LineReader {
-    /// Reads `stored` from the byte `start`.
+    /// Creates a reader for the lines in `stored`, beginning at the byte `start`.
     pub fn new(codec: Codec, stored: Buffer, start: usize, buffers: &Buffers) -> Result<Self> {
         let mut stored = Bytes::new(stored);
         stored.set_position(start as u64);

@@ -110,7 +110,8 @@ pub(crate) trait Layout: Send + Sync {
     /// Writes the header, durably, and opens the archive for its first units.
     fn begin(&self, at: &Location, header: &Header) -> Result<Box<dyn UnitWriter>>;
 
-    /// False if a crash interrupted [`Layout::begin`], so that nobody can tell whose archive it is.
+    /// True if [`Layout::begin`] has written enough to tell whose archive this is. False if a crash interrupted it
+    /// before that.
     fn is_begun(&self, at: &Location) -> Result<bool>;
 
     /// Opens the archive for further units after those of `receipts`. Other units are removed or overwritten. A missing
@@ -128,7 +129,7 @@ pub(crate) trait Layout: Send + Sync {
 
     /// Opens a complete archive of this layout and checks its header and table of contents. Units are checked when they
     /// are read.
-    fn open(&self, at: &Location) -> Result<LayoutContents>;
+    fn open(&self, at: &Location) -> Result<ArchiveContents>;
 }
 
 /// What a layout needs to write the end of an archive.
@@ -139,7 +140,8 @@ pub(crate) struct SealInputs<'a> {
     pub has_digest: bool,
 }
 
-/// A complete archive that does not have its final name yet.
+/// The result of sealing an archive: its seal, its number of objects and its size. The archive does not have its final
+/// name yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sealed {
     /// The seal, hexadecimal.
@@ -161,7 +163,7 @@ pub(crate) trait UnitWriter: Send + Sync {
     fn place(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement>;
 
     /// The writer's interface for uploads; `None` unless units are uploaded.
-    fn uploads(&self) -> Option<&dyn UnitUploader> {
+    fn uploader(&self) -> Option<&dyn UnitUploader> {
         None
     }
 
@@ -175,8 +177,9 @@ pub(crate) trait UnitWriter: Send + Sync {
         Ok(())
     }
 
-    /// The offset of the next unit, if receipts have offsets and must be committed in that order.
-    fn origin(&self) -> Option<u64> {
+    /// The offset at which the next unit will be written, if receipts have offsets and must be committed in that order;
+    /// otherwise `None`.
+    fn next_offset(&self) -> Option<u64> {
         None
     }
 
@@ -184,12 +187,12 @@ pub(crate) trait UnitWriter: Send + Sync {
     fn sync(&self) -> Result<()>;
 }
 
-/// Uploads units that can be replaced by smaller ones.
+/// Uploads units to an object store in such a way that the caller can divide a unit whose upload fails.
 pub(crate) trait UnitUploader {
     /// Like [`UnitWriter::place`], but an upload that is cut or times out is not repeated.
-    fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement>;
+    fn try_upload(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement>;
 
-    /// Reads the objects of an encoder back.
+    /// Creates a reader for the objects that `encoder` holds, so that they can be divided into smaller units.
     fn read_back(&self, encoder: &mut dyn Encoder) -> Result<Box<dyn UnitReader>>;
 }
 
@@ -220,8 +223,8 @@ pub(crate) trait Encoder: Visit + Send {
     fn restart(&mut self);
 }
 
-/// The result of [`Layout::open`].
-pub(crate) struct LayoutContents {
+/// What opening an archive yields in any layout: its header, its table of contents, and access to its units.
+pub(crate) struct ArchiveContents {
     pub header: Header,
     /// `None` for documents of other programs.
     pub trailer: Option<Arc<Trailer>>,
@@ -250,7 +253,7 @@ pub(crate) trait ArchiveUnits: Send + Sync {
 
     /// Reinterprets a file of another program with the definitions and names of these options, without reading it
     /// again. `None` for our own archives.
-    fn defined_by(&self, _: &foreign::ForeignFileOptions) -> Option<Result<LayoutContents>> {
+    fn reinterpret(&self, _: &foreign::ForeignFileOptions) -> Option<Result<ArchiveContents>> {
         None
     }
 
@@ -259,32 +262,34 @@ pub(crate) trait ArchiveUnits: Send + Sync {
         None
     }
 
-    /// Why a file of another program is not restored whole even if its objects are not wanted.
+    /// Why the tenants or aliases of another program's file may be restored incompletely. This also applies to a
+    /// restore without objects.
     fn doubt_beside_objects(&self) -> Option<&str> {
         None
     }
 
     /// The tenants that a unit of a restore point supplies; `None` if all its objects count.
-    fn shown(&self, _index: u64) -> Option<&Arc<Selection>> {
+    fn supplied_tenants(&self, _index: u64) -> Option<&Arc<Selection>> {
         None
     }
 
     /// The names of the older archives in a restore point.
-    fn holder_names(&self) -> Vec<&str> {
+    fn older_archive_names(&self) -> Vec<&str> {
         Vec::new()
     }
 
     /// The names of those older archives in which a read has found damage.
-    fn damaged_holder_names(&self) -> Vec<String> {
+    fn damaged_older_archive_names(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// What an archive of version 2.0 shows without a key.
+    /// The [`LockedArchive`](folder::version_2::LockedArchive) that these units belong to; `None` before version 2.0.
     fn envelope(&self) -> Option<&Arc<folder::version_2::LockedArchive>> {
         None
     }
 
-    /// False if only the envelope was opened.
+    /// True if the objects can be read. False if only the parts of the archive that need no key and no base were
+    /// opened.
     fn is_readable(&self) -> bool {
         true
     }
@@ -302,7 +307,7 @@ pub(crate) trait UnitReader: Send {
     fn skip(&mut self, count: u64) -> Result<()>;
 }
 
-/// Some objects of a unit.
+/// The objects that one read of a unit returns, with their keys.
 pub(crate) struct UnitPage {
     pub keys: Vec<Key>,
     /// The objects of `keys`.

@@ -43,7 +43,7 @@ impl ChecksummedUnits {
         })
     }
 
-    /// The stored bytes of a frame, with a correct hash.
+    /// Reads the stored bytes of unit `index`. Fails if their hash differs from the table of contents.
     fn checked_bytes(&self, index: u64) -> Result<Buffer> {
         let frame = self.frame(index)?;
         let stored = self.read_stored_bytes(frame)?;

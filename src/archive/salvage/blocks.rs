@@ -10,7 +10,8 @@ use crate::error::{IoContext as _, Result};
 use crate::format::{Codec, SEPARATOR};
 use crate::storage::Stream;
 
-/// The size of a block of plain text.
+/// The minimum size, in bytes, of the blocks into which a salvage splits an uncompressed document. The last block may
+/// be smaller.
 const PLAIN_TEXT_BLOCK_BYTES: usize = 2 << 20;
 
 pub(super) struct DocumentBlockSplitter {

@@ -7,13 +7,14 @@ use crate::archive::formats::{envelope_of_base, read_envelope};
 use crate::archive::layout::differential::{BaseAndDifferentialFiles, ReadDamagedPart};
 use crate::archive::layout::folder::manifest::FolderHeader;
 use crate::archive::layout::folder::version_2::UnlockedArchive;
-use crate::archive::layout::{LayoutContents, Location, UnitPage, UnitReader, page_from_lines};
+use crate::archive::layout::{ArchiveContents, Location, UnitPage, UnitReader, page_from_lines};
 use crate::error::{Error, Kind, Result};
 use crate::format::Lines;
 use crate::pipe::Budget;
 use crate::sync::Mutex;
 
-/// What the damaged files that were read so far leave in doubt.
+/// Counts, during the salvage of a differential, the objects that were saved without a checksum and the changes that
+/// were lost.
 #[derive(Clone, Copy, Default)]
 pub(super) struct DamageCounts {
     /// The saved objects that no checksum covers.
@@ -22,12 +23,13 @@ pub(super) struct DamageCounts {
     pub lost_changes: u64,
 }
 
-/// Opens a folder of version 2.0, whatever files it lacks.
+/// Opens a folder of version 2.0 for a salvage, even if it lacks files. For a differential, reads rescue what is left
+/// of damaged parts, and count the damage in `doubts`.
 pub(super) fn open(
     at: &Location,
     head: FolderHeader,
     doubts: &Arc<Mutex<DamageCounts>>,
-) -> Result<LayoutContents> {
+) -> Result<ArchiveContents> {
     let own = read_envelope(at, head)?;
     let base = own.outline.features.base.clone();
     let own = own.unlock()?;

@@ -32,7 +32,7 @@ const OBJECT_MEMBER_NAMES: [&str; 8] = [
     "lastUpdateTimeUnix",
 ];
 
-/// The objects of a block.
+/// The objects that a salvage has recovered from one block of a damaged archive.
 #[derive(Default)]
 pub(super) struct RecoveredBlock {
     pub objects: Vec<UnitPage>,
@@ -97,7 +97,8 @@ impl DamagedBlockReader {
         block_without_damaged_objects(&self.recover_objects(stored)?)
     }
 
-    /// Like [`Self::read`], in the order of keys. A key outside of the range of the block is damaged.
+    /// Like [`Self::read`], but sorts the objects by key. Drops objects whose key is outside the range of `frame`,
+    /// because that key is damaged.
     pub fn read_sorted(&mut self, stored: &[u8], frame: &Frame) -> Result<RecoveredBlock> {
         let mut found = self.recover_objects(stored)?;
         let range = frame.first.as_ref().zip(frame.last.as_ref());
@@ -148,8 +149,8 @@ impl DamagedBlockReader {
         }
     }
 
-    /// The object in a line; `None` if the line is damaged. Damage in the name of a member would silently leave its value
-    /// out.
+    /// Parses a line as an object; `None` if the line is damaged. An unknown member name counts as damage, because its
+    /// value would otherwise be dropped silently.
     fn parse_intact_object(&mut self, line: &str, is_checked: bool) -> Option<RecoveredObject> {
         if !line.starts_with("{\"") {
             return None;
@@ -206,8 +207,9 @@ impl DamagedBlockReader {
     }
 }
 
-/// All objects that were found, without those whose property names are damaged. A property that was added during the
-/// backup may be missing in the definition, but it occurs more than once.
+/// Builds a block from the objects that were `found`. Leaves out repeated keys, and objects without a checksum that
+/// have an undeclared property name that occurs only once. Such a name is damaged: a property that was added during the
+/// backup may also be undeclared, but it occurs more than once.
 fn block_without_damaged_objects(found: &[RecoveredObject]) -> Result<RecoveredBlock> {
     let mut uses: BTreeMap<&str, usize> = BTreeMap::new();
     for name in found.iter().flat_map(|object| &object.undefined) {

@@ -5,7 +5,7 @@ use crate::archive::features::Features;
 use crate::archive::header::Header;
 use crate::archive::layout::Location;
 use crate::archive::layout::folder::manifest::read_archive_file;
-use crate::archive::layout::folder::version_2::{Opening, read_key_files};
+use crate::archive::layout::folder::version_2::{OpeningFiles, read_key_files};
 use crate::error::Result;
 use crate::format::Codec;
 use crate::model::Definition;
@@ -35,7 +35,7 @@ impl ArchiveKeys {
         Definition::parse(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// The content of a file up to its first damage.
+    /// Decrypts a stored file as far as possible, and returns the plain bytes before its first damage.
     pub fn decrypt_until_damage(&self, stored: &[u8]) -> Vec<u8> {
         let mut plain = Vec::new();
         // The caller counts the objects that are missing.
@@ -43,16 +43,17 @@ impl ArchiveKeys {
         plain
     }
 
-    /// The start of an archive that the same keys open.
+    /// Prepares the first files of a new encrypted archive, which the same keys can decrypt. `spelling` is its format
+    /// and compression.
     pub fn opening_with_same_keys(
         &self,
         header: &Header,
         spelling: (&str, Codec),
-    ) -> Result<Opening> {
+    ) -> Result<OpeningFiles> {
         let features = Features {
             encryption: Some(self.encryption.clone()),
             ..Features::default()
         };
-        Opening::new(header, spelling, features, self.key_files.clone())
+        OpeningFiles::new(header, spelling, features, self.key_files.clone())
     }
 }

@@ -170,7 +170,7 @@ impl Folders {
             };
             let plain = unfinished(storage.clone(), Format::Jsonl, Codec::None);
             let opening =
-                Opening::new(plain.header(), ("jsonl", Codec::None), features, Vec::new());
+                OpeningFiles::new(plain.header(), ("jsonl", Codec::None), features, Vec::new());
             workspace.save("created", &true).unwrap();
             let archive = UnfinishedArchive::new_version_2(
                 storage.clone(),

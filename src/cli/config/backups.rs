@@ -94,8 +94,8 @@ impl ValueType {
     }
 }
 
-/// The flag of a key, without its hyphens.
-pub(crate) fn flag_of(key: &str) -> String {
+/// The name of the flag for a key of the backup table, without the leading `--`.
+pub(crate) fn flag_name_for_key(key: &str) -> String {
     match key {
         "keep_tags" => "keep-tag".to_owned(),
         "keep_jobs" => "older-than".to_owned(),
@@ -152,7 +152,7 @@ impl BackupTable {
     pub fn rows(&self, profile: &str, environment: &Environment) -> Vec<[String; 3]> {
         let row = |key: &str| {
             let own = self.0.get(key)?;
-            let variable = variable_name_for_flag(&flag_of(key));
+            let variable = variable_name_for_flag(&flag_name_for_key(key));
             let from_variable = if key == "collections" {
                 None
             } else {

@@ -145,7 +145,8 @@ impl Settings {
         Some(self.grpc_url.value.clone()).filter(|it| !it.is_empty())
     }
 
-    /// Refuses what the profile or the origin of the address does not allow.
+    /// Fails if a command with this `purpose` is not allowed: a write with a read-only profile, or a deletion or
+    /// overwrite at an address from weaviate-cli's settings.
     pub fn allow(&self, purpose: Purpose) -> Result<()> {
         if purpose != Purpose::Read && self.access == Access::Read {
             let name = self

@@ -13,7 +13,7 @@ pub fn config_file(environment: &Environment) -> Option<PathBuf> {
         .map(|(folder, _)| folder.join("elysiactl/config.toml"))
 }
 
-/// The settings of weaviate-cli, which ignores the XDG variables.
+/// The path of weaviate-cli's settings file in the home folder. weaviate-cli ignores the XDG variables.
 pub fn weaviate_cli_file(environment: &Environment) -> Option<PathBuf> {
     home(environment).map(|home| home.join(".config/weaviate/config.json"))
 }

@@ -227,7 +227,7 @@ impl ConfigFileParser<'_> {
             return Ok(());
         };
         let profile = path.get(1).unwrap_or(&"NAME");
-        let hint = match suggestions::nearest(key, known.iter().copied()) {
+        let hint = match suggestions::nearest_name(key, known.iter().copied()) {
             _ if key == "api_key" => "write the key into a file and set `api_key_file`".to_owned(),
             _ if path.len() != 2 && KEYS.contains(&key.as_str()) => {
                 "write it directly below `[profile.NAME]`".to_owned()
@@ -256,7 +256,7 @@ impl ConfigFileParser<'_> {
         ))
     }
 
-    /// " (line 5)" for a key of the table at `path`.
+    /// The text " (line 5)" with the line of `key` in the table at `path`, for the end of an error message.
     fn line_number_suffix(&self, path: &[&str], key: &str) -> String {
         let span = toml_edit::Document::parse(self.text)
             .ok()

@@ -8,7 +8,8 @@ use super::{Origin, Purpose, Sourced};
 use crate::cli::flags::Environment;
 use crate::cli::flags::globals::ConnectionArgs;
 
-/// Everything that the settings depend on.
+/// The inputs from which the connection settings are resolved: the flags, the environment, the command's purpose, and a
+/// resumed job.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
     /// The flags.
@@ -23,7 +24,7 @@ pub struct Request<'a> {
     pub job: Option<&'a OfJob>,
 }
 
-/// What a resumed or cancelled job has recorded.
+/// What the resolution of connection settings needs to know about a job that is resumed or cancelled.
 #[derive(Clone, Debug)]
 pub struct OfJob {
     /// The id of the job.

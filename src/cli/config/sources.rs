@@ -280,7 +280,7 @@ impl<'a> SettingSources<'a> {
             }));
         }
         if let Some(chosen) = self.profile_if_same_server() {
-            let value = credential_of(chosen)?;
+            let value = profile_credential(chosen)?;
             return Ok(value.map(|value| Sourced {
                 value,
                 origin: chosen.origin(),
@@ -414,7 +414,7 @@ impl<'a> SettingSources<'a> {
     }
 }
 
-fn credential_of(chosen: &ChosenProfile) -> Result<Option<Credential>> {
+fn profile_credential(chosen: &ChosenProfile) -> Result<Option<Credential>> {
     let ProfileSettings {
         api_key_file,
         api_key_command,

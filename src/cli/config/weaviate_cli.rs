@@ -21,7 +21,7 @@ pub(super) struct WeaviateCliSettings {
     pub(super) warning: Option<String>,
 }
 
-/// Reads the file; `None` if it does not exist or has no host.
+/// Reads weaviate-cli's settings file; `None` if it does not exist or has no host.
 pub(super) fn read(path: &Path) -> Result<Option<WeaviateCliSettings>> {
     let text = match read_small_text(path) {
         Ok(text) => text,

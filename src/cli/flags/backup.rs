@@ -127,7 +127,7 @@ pub(crate) struct BackupArgs {
     pub job: JobFlags,
 }
 
-/// Where and how the archives are written.
+/// The flags that say where and how a backup writes its archives.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Archive")]
 pub(crate) struct ArchiveFlags {
@@ -169,7 +169,7 @@ pub(crate) struct ArchiveFlags {
     pub append_only: bool,
 }
 
-/// Whether only changes are stored.
+/// The flags for differential backups, which store only the changes since a full backup.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Differential archives")]
 pub(crate) struct DifferentialFlags {
@@ -181,11 +181,11 @@ pub(crate) struct DifferentialFlags {
     pub full_every: Option<Duration>,
     /// How changed objects are found [default: time]
     #[arg(long, value_enum, value_name = "WHAT", requires = "differential")]
-    pub compare: Option<Compare>,
+    pub compare: Option<ChangeDetection>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Compare {
+pub(crate) enum ChangeDetection {
     /// List the ids, and read the objects whose update time differs
     Time,
     /// Read every object; also finds changes without a new update time
@@ -193,7 +193,8 @@ pub(crate) enum Compare {
 }
 
 impl ArchiveFlags {
-    /// The format: as typed, otherwise json, or jsonl in an object store, which cannot append to a file.
+    /// The format of the archives: that of `--format`, or else json. In an object store the default is jsonl, because
+    /// such a store cannot append to a file.
     pub fn chosen_format(&self) -> Format {
         let output = Destination::parse(&self.output);
         let usual = if output.is_ok_and(|output| output.is_remote()) {

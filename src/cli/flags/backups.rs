@@ -39,7 +39,7 @@ pub(crate) enum BackupsCommand {
     Rekey(RekeyArgs),
 }
 
-/// The archives that are meant.
+/// The arguments that select archives: by collection, destination and cluster.
 #[derive(Args, Clone, Debug)]
 pub struct ScopeArgs {
     /// Only archives of these collections: names, a comma list, a glob, or @FILE
@@ -53,7 +53,7 @@ pub struct ScopeArgs {
     pub cluster_label: Option<String>,
 }
 
-/// How a deletion of archives is confirmed.
+/// The flags that preview or confirm a deletion of archives.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DeletionFlags {
     /// Print what would be deleted and change nothing
@@ -64,7 +64,7 @@ pub(crate) struct DeletionFlags {
     pub force: bool,
 }
 
-/// `backups ls`.
+/// The arguments of `backups ls`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct BackupsLsArgs {
     #[command(flatten)]
@@ -80,7 +80,7 @@ pub(crate) struct BackupsLsArgs {
     pub runs: bool,
 }
 
-/// `backups show`.
+/// The arguments of `backups show`.
 #[derive(Args, Clone, Debug)]
 pub struct BackupsShowArgs {
     /// Id as `backups ls` shows it, path, file name, `latest`, or `latest:COLLECTION`
@@ -261,7 +261,7 @@ pub(crate) struct RekeyArgs {
     pub keys: EncryptFlags,
 }
 
-/// The path or address of a destination with archives.
+/// Parses the value of `--from` into the path or address of the folder with the archives.
 pub fn destination(from: &str) -> Result<PathBuf> {
     Destination::parse(from)?.into_folder()
 }

@@ -50,7 +50,7 @@ pub(crate) enum ColCommand {
     Check(CheckArgs),
 }
 
-/// `col ls`.
+/// The arguments of `col ls`.
 #[derive(Args, Clone, Debug, Default)]
 pub struct LsArgs {
     /// Only these collections: names, a comma list, a glob, or @FILE
@@ -58,7 +58,7 @@ pub struct LsArgs {
     pub names: Vec<String>,
 }
 
-/// `col show`.
+/// The arguments of `col show`.
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
     /// Collections: names, a comma list, or @FILE
@@ -66,7 +66,7 @@ pub struct ShowArgs {
     pub names: Vec<String>,
 }
 
-/// `col create`.
+/// The arguments of `col create`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CreateArgs {
     /// A schema file, or an archive: its path, its id, `latest` or `latest:COLLECTION`
@@ -100,7 +100,7 @@ pub(crate) struct CreateArgs {
     pub keys: DecryptFlags,
 }
 
-/// `col rm`.
+/// The arguments of `col rm`.
 #[derive(Args, Clone, Debug)]
 pub struct RmArgs {
     /// Collections: names, a comma list, or @FILE

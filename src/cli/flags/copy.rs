@@ -79,7 +79,7 @@ pub(crate) struct CopyArgs {
     #[arg(long, help_heading = "Inactive tenants")]
     pub skip_inactive: bool,
     #[command(flatten)]
-    pub changes: ChangeFlags,
+    pub changes: LiveCopyFlags,
     #[command(flatten)]
     pub server: TargetArgs,
     #[command(flatten)]
@@ -101,10 +101,11 @@ pub(crate) struct CopyArgs {
     pub target_headers: Vec<HeaderArg>,
 }
 
-/// How the target follows a source that changes.
+/// The flags for copying a collection while applications write to it: catching up, blocking writes, switching an alias,
+/// and syncing a standby.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "While applications write")]
-pub(crate) struct ChangeFlags {
+pub(crate) struct LiveCopyFlags {
     /// Afterwards copy what applications have changed in the source, until few changes remain
     #[arg(long)]
     pub catch_up: bool,

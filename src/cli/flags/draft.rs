@@ -117,7 +117,8 @@ impl<'a> DraftCommandLine<'a> {
         }
     }
 
-    /// Adds values to those that are typed and to that of the variable, for a flag of which more values protect more.
+    /// Adds the profile's `values` for a list flag such as `--keep-tag`, and keeps the typed values and that of the
+    /// flag's variable. It is for flags whose every value protects more data.
     pub fn append_flag_values(&mut self, flag: &str, values: &[String]) {
         let Some(arg) = self
             .find_flag_definition(flag)

@@ -78,7 +78,7 @@ pub(crate) fn restart_with_env_file(
         variables.push((OVERRIDDEN.to_owned(), shown.to_string()));
     }
     variables.extend(
-        describe_ignored_server_variable(&variables)
+        ignored_server_variable_value(&variables)
             .map(|it| (IGNORED_SERVER_VARIABLE.to_owned(), it)),
     );
     let is_new = |name: &str| std::env::var_os(name).is_none_or(|value| value.is_empty());
@@ -96,7 +96,8 @@ pub(crate) fn restart_with_env_file(
     Err(failed).doing(doing)
 }
 
-/// The value of a variable, unless the file that this run has read gives it the same one.
+/// The value of the variable `name` as the shell has set it. `None` if it is unset, or if the file of `--env-file`
+/// gives it the same value.
 pub(crate) fn variable_from_shell<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
     let value = environment.get(name)?;
     let text = environment
@@ -125,7 +126,7 @@ fn environment_overrides_file_server(
 
 /// The value of [`IGNORED_SERVER_VARIABLE`] for a file with Dify's settings, or with those of Elysia for a
 /// custom connection.
-fn describe_ignored_server_variable(variables: &[(String, String)]) -> Option<String> {
+fn ignored_server_variable_value(variables: &[(String, String)]) -> Option<String> {
     let file = Environment::of(variables.iter().map(|(name, value)| (&**name, &**value)));
     let is_true = |name: &str| {
         file.get(name)
@@ -290,7 +291,7 @@ mod tests {
             ),
             ("WEAVIATE_ENDPOINT=", None),
         ] {
-            let found = describe_ignored_server_variable(&parse(file).unwrap());
+            let found = ignored_server_variable_value(&parse(file).unwrap());
             assert_eq!(found.as_deref(), expected, "{file}");
         }
     }

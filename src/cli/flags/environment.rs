@@ -22,8 +22,9 @@ use crate::error::{Error, Kind};
 use crate::storage::read_small_text;
 use crate::sync::Mutex;
 
-/// Flags that confirm a question or override a refusal: a forgotten variable in a shell must not do that.
-pub(super) const COMMAND_LINE_ONLY: &[&str] = &[
+/// The flags that no environment variable can set. They confirm a question or override a refusal, and a forgotten
+/// variable in a shell must not do that.
+pub(super) const COMMAND_LINE_ONLY_FLAGS: &[&str] = &[
     "force",
     "repair",
     "replace",
@@ -132,7 +133,7 @@ impl Environment {
             ))
             .with_hint("set a value in UTF-8, or unset the variable"));
         }
-        for flag in COMMAND_LINE_ONLY {
+        for flag in COMMAND_LINE_ONLY_FLAGS {
             let variable = variable_name_for_flag(flag);
             // A variable may turn such a flag off, for example against a profile.
             if self.get(&variable).is_some_and(|it| !is_false(it)) {
@@ -304,7 +305,8 @@ fn negative_value_error(command: &Command, words: &[OsString]) -> Option<clap::E
     (error.kind() == ErrorKind::ValueValidation).then_some(error)
 }
 
-/// Names the variable of a flag that the error is about.
+/// Turns clap's error into a refusal. If a variable has set the flag that the error is about, the hint names that
+/// variable.
 fn refusal_naming_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> Refusal {
     let about = [ContextKind::InvalidArg, ContextKind::PriorArg]
         .map(|kind| error_context_text(error, kind));
@@ -386,7 +388,7 @@ fn find_variable_for_flag<'a>(
 ) -> Option<(&'a str, String, &'a str)> {
     let flag = arg
         .get_long()
-        .filter(|it| !COMMAND_LINE_ONLY.contains(it))?;
+        .filter(|it| !COMMAND_LINE_ONLY_FLAGS.contains(it))?;
     let variable = variable_name_for_flag(flag);
     let value = environment.get(&variable)?;
     Some((flag, variable, value))

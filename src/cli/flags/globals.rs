@@ -28,7 +28,8 @@ const GLOBALS_IN_COMMAND_HELP: [&str; 7] = [
 
 const GLOBAL_OPTIONS_HEADING: &str = "Global options (`elysiactl --help` lists all)";
 
-/// Gives every subcommand one short section of global options, and leaves the program's own `-h` to its commands.
+/// Gives every subcommand one short section of global options, and hides those options in the program's own `-h`, which
+/// then lists only the commands.
 pub(super) fn shorten_global_options(command: Command) -> Command {
     let globals: Vec<Arg> = command
         .get_arguments()
@@ -47,7 +48,7 @@ pub(super) fn shorten_global_options(command: Command) -> Command {
         .mut_args(|flag| flag.hide_short_help(true))
 }
 
-/// The output of a run.
+/// The global flags that control output, the log and questions.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Output")]
 pub struct OutputArgs {

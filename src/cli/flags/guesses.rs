@@ -4,7 +4,7 @@ use clap::Command;
 
 use super::suggestions::is_safe_to_suggest;
 
-/// Commands of other programs, and what does the same here.
+/// Command names that users know from other programs, each with the command or flag that does the same in elysiactl.
 const UNKNOWN_COMMAND_HINTS: [(&str, &str); 8] = [
     ("completion", "completions"),
     ("snapshots snapshot archives", "backups ls"),

@@ -47,7 +47,7 @@ const SHORT_FLAG_DESCRIPTIONS: [(&str, &str); 13] = [
     ("retry-for", "Retry this long without progress"),
 ];
 
-/// The usual flags for which the `-h` of a restore has no room.
+/// The flags of [`SHORT_HELP_FLAGS`] that the `-h` of a restore hides for lack of room.
 const HIDDEN_IN_RESTORE_SHORT_HELP: [&str; 3] = ["backup-to", "run", "activate-tenants"];
 
 /// The flags that only the `-h` of a restore shows.

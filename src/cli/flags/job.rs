@@ -25,7 +25,7 @@ pub(crate) struct JobFlags {
     pub replicas: ReplicaFlags,
 }
 
-/// What may change between the runs of a job.
+/// The flags for the limits, the report and the monitoring of a job. They may change between its runs.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Tuning")]
 pub struct TuningArgs {
@@ -58,7 +58,7 @@ pub struct TuningArgs {
     pub monitoring: MonitoringArgs,
 }
 
-/// Who else learns about a job.
+/// The flags for monitoring a job: metrics, hooks and the ping.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Monitoring")]
 pub struct MonitoringArgs {
@@ -96,7 +96,7 @@ pub enum ReportFormat {
 }
 
 impl TuningArgs {
-    /// The settings that a job records.
+    /// The batch size, workers, rates and memory limit from these flags, in the form that a job records.
     pub fn tuning(&self) -> Tuning {
         let objects = self.rate.iter().filter_map(|rate| match rate {
             Rate::Objects(objects) => Some(*objects),
@@ -122,7 +122,7 @@ impl TuningArgs {
     }
 }
 
-/// Whether to continue an unfinished job.
+/// The flags that say whether an unfinished job is continued or restarted.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Resume")]
 pub struct ResumeArgs {

@@ -38,7 +38,7 @@ pub(crate) enum JobsCommand {
     Finish(Box<FinishArgs>),
 }
 
-/// `jobs ls`.
+/// The arguments of `jobs ls`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsLsArgs {
     /// Only unfinished jobs
@@ -48,7 +48,7 @@ pub(crate) struct JobsLsArgs {
     pub place: CheckpointFlags,
 }
 
-/// `jobs watch`.
+/// The arguments of `jobs watch`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsWatchArgs {
     /// Id of the job, as `jobs ls` shows it [default: the only running job]
@@ -61,7 +61,7 @@ pub(crate) struct JobsWatchArgs {
     pub run_id: Option<String>,
 }
 
-/// A job.
+/// The arguments of `jobs show`: the id of a job, and where the job is kept.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobArgs {
     /// Id of the job, as `jobs ls` shows it; at a terminal, the default is the only unfinished job, or the last job if none is unfinished
@@ -98,7 +98,7 @@ impl ResumeWithoutNames {
     }
 }
 
-/// `jobs resume`.
+/// The arguments of `jobs resume`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsResumeArgs {
     /// Id of the job, as `jobs ls` shows it; at a terminal, the default is the only unfinished job for the server, unless it is a clear
@@ -119,7 +119,7 @@ pub(crate) struct JobsResumeArgs {
     #[arg(skip)]
     pub bare: ResumeWithoutNames,
     #[command(flatten)]
-    pub later: LaterRunFlags,
+    pub later: ContinueJobFlags,
     /// Like --node-url, for the target server of a copy
     #[arg(
         long,
@@ -147,12 +147,12 @@ pub(crate) struct FinishArgs {
     #[arg(long, value_name = "ID", value_parser = machines::parse_run_id)]
     pub run_id: String,
     #[command(flatten)]
-    pub later: LaterRunFlags,
+    pub later: ContinueJobFlags,
 }
 
-/// What a later run may add to the recorded request.
+/// The flags of `jobs resume` and `jobs finish` that add to the request which the job has recorded.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct LaterRunFlags {
+pub(crate) struct ContinueJobFlags {
     /// Continue although the server has another address or is not recognised; you confirm that it is the same collection
     #[arg(long)]
     pub moved: bool,
@@ -165,7 +165,7 @@ pub(crate) struct LaterRunFlags {
     pub job: JobFlags,
 }
 
-/// `jobs cancel`.
+/// The arguments of `jobs cancel`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsCancelArgs {
     /// Id of the job, as `jobs ls` shows it
@@ -184,7 +184,7 @@ pub(crate) struct JobsCancelArgs {
     pub place: CheckpointFlags,
 }
 
-/// `jobs prune`.
+/// The arguments of `jobs prune`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsPruneArgs {
     /// Only jobs that started longer ago than this

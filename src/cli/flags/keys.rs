@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-/// The secrets that open archives.
+/// The flags that name the secrets which decrypt archives.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Encryption")]
 pub(crate) struct DecryptFlags {

@@ -10,7 +10,7 @@ use crate::error::Result;
 /// The maximum number of partitions of a job, which is more than a scheduler starts for one job.
 const MAX_PARTITIONS: u32 = 10_000;
 
-/// Where a job is kept.
+/// The flags that keep a job at a checkpoint instead of in the state directory, and name the index key.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Many machines")]
 pub(crate) struct CheckpointFlags {
@@ -22,7 +22,7 @@ pub(crate) struct CheckpointFlags {
     pub index_key: Option<PathBuf>,
 }
 
-/// The share of one task.
+/// The flags that divide a job among several processes, and choose the share of this one.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Many machines")]
 pub(crate) struct PartitionFlags {

@@ -121,8 +121,8 @@ impl CommandLine {
         })
     }
 
-    /// The words of a flag, by the name of its member (`max_memory`), if it was typed or set by its variable. A job
-    /// records these words, and the structs cannot tell them from a default.
+    /// The raw values of a flag that was typed or set by its variable; `id` is the name of its struct field
+    /// (`max_memory`). A job records these values, because the parsed structs cannot tell them from a default.
     pub fn given_values(&self, id: &str) -> Option<Vec<OsString>> {
         let mut matches = &self.matches;
         while let Some((_, below)) = matches.subcommand() {
@@ -192,12 +192,13 @@ fn message_and_hint(error: &clap::Error) -> (String, Option<String>) {
 /// needed or what can take its place.
 fn missing_argument_message_and_hint(error: &clap::Error) -> (String, Option<String>) {
     let missing = error_context_text(error, ContextKind::InvalidArg);
-    let hint = advice_for_missing(error).map_or_else(|| usage_line(error), str::to_owned);
+    let hint = hint_for_missing_argument(error).map_or_else(|| usage_line(error), str::to_owned);
     (format!("missing argument: {missing}"), Some(hint))
 }
 
-/// The hint for a missing argument that has one of its own.
-fn advice_for_missing(error: &clap::Error) -> Option<&'static str> {
+/// A specific hint for the missing argument that `error` is about; `None` if there is none for this command and
+/// argument.
+fn hint_for_missing_argument(error: &clap::Error) -> Option<&'static str> {
     let command = command_path_of_error(error);
     let missing = error_context_text(error, ContextKind::InvalidArg);
     match (command.trim_start_matches("elysiactl "), missing.as_str()) {
@@ -262,7 +263,7 @@ fn unknown_command_message_and_hint(error: &clap::Error) -> (String, Option<Stri
     let may_list = suggestions::is_safe_to_suggest(&typed)
         && error.get(ContextKind::SuggestedSubcommand).is_none();
     let hint = if hint.is_none() && may_list {
-        list_of_commands(&command, &command_path_of_error(error))
+        hint_listing_commands(&command, &command_path_of_error(error))
     } else {
         hint
     };
@@ -270,7 +271,7 @@ fn unknown_command_message_and_hint(error: &clap::Error) -> (String, Option<Stri
 }
 
 /// The hint that lists the commands of `group`, such as `elysiactl jobs`.
-fn list_of_commands(program: &clap::Command, group: &str) -> Option<String> {
+fn hint_listing_commands(program: &clap::Command, group: &str) -> Option<String> {
     let mut path = group.split(' ').skip(1);
     let found = path.try_fold(program, |command, name| command.find_subcommand(name))?;
     let shown = found.get_subcommands().filter(|it| !it.is_hide_set());

@@ -33,7 +33,7 @@ impl From<OnConflict> for ConflictPolicy {
     }
 }
 
-/// How the objects are written.
+/// The flags that say how a restore or a copy writes objects to its target.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Target")]
 pub(crate) struct WriteFlags {
@@ -48,7 +48,7 @@ pub(crate) struct WriteFlags {
     pub no_wait_for_index: bool,
 }
 
-/// How the schema may differ from the original.
+/// The flags that change the schema with which a restore or a copy creates its target.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Schema")]
 pub(crate) struct DefinitionFlags {
@@ -72,7 +72,7 @@ pub(crate) struct DefinitionFlags {
     pub force_schema: bool,
 }
 
-/// Whether roles and users come along.
+/// The flags that restore or copy roles and users together with the collections.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Roles and users")]
 pub(crate) struct AccessFlags {

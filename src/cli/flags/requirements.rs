@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 
-use super::advice_for_missing;
+use super::hint_for_missing_argument;
 use crate::error::{Error, Kind};
 
 /// The error for the first flag among the `words` that needs a flag which they lack; `None` if there is no such flag.
@@ -17,7 +17,7 @@ pub(super) fn missing_prerequisite_flag_error(
     let parsed = command.try_get_matches_from_mut(words);
     let mut missing = missing_arguments(&parsed);
     missing.retain(|it| it.starts_with("--") || it.starts_with("<--"));
-    if missing.is_empty() || advice_for_missing(&parsed.err()?).is_some() {
+    if missing.is_empty() || hint_for_missing_argument(&parsed.err()?).is_some() {
         return None;
     }
     // clap does not tell what a flag requires, so the words are added one by one until the need arises.

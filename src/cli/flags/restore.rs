@@ -13,7 +13,7 @@ use super::machines::PartitionFlags;
 use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
 use super::subset::SelectionFlags;
 use super::values;
-use crate::archive::{ColumnOptions, VectorType};
+use crate::archive::{ColumnMappingOptions, VectorType};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
@@ -58,7 +58,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     pub verify: bool,
     #[command(flatten)]
-    pub choice: ChoiceFlags,
+    pub choice: ArchiveChoiceFlags,
     #[command(flatten)]
     pub selection: SelectionFlags,
     /// Restore the schema only
@@ -119,10 +119,10 @@ pub(crate) struct RestoreArgs {
     pub job: JobFlags,
 }
 
-/// Chooses archives at a destination.
+/// The flags with which a restore chooses its archives at a destination.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Selection")]
-pub(crate) struct ChoiceFlags {
+pub(crate) struct ArchiveChoiceFlags {
     /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER [default: ./backups]
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
@@ -151,14 +151,14 @@ pub(crate) struct ChoiceFlags {
     pub cluster_label: Option<String>,
 }
 
-impl ChoiceFlags {
+impl ArchiveChoiceFlags {
     /// True if the command names collections, and not archives.
     pub fn selects_by_collection_name(&self) -> bool {
         self.all || self.latest || self.run.is_some() || self.at.is_some()
     }
 }
 
-/// What a file of another program leaves open.
+/// The flags that say how to read a file that another program has written, such as which column has the ids.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Files of other programs")]
 pub struct ForeignArgs {
@@ -183,7 +183,8 @@ pub struct ForeignArgs {
 }
 
 impl RestoreArgs {
-    /// True for `--resume` without archives or collections.
+    /// True if the command names no archives, no collections and no job for `--retry-rejects`, as with `--resume`
+    /// alone.
     pub fn has_no_archive_selection(&self) -> bool {
         self.files.is_empty()
             && !self.choice.selects_by_collection_name()
@@ -226,11 +227,12 @@ impl RestoreArgs {
     }
 
     /// True if the restore may change what applications see of an existing collection.
-    pub fn changes_existing(&self) -> bool {
+    pub fn may_change_existing_collection(&self) -> bool {
         self.write.merge || self.is_all_or_nothing()
     }
 
-    /// Refuses new names that do not fit the archives, and a comparison that must fail.
+    /// Refuses values of `--name` that do not fit the number of archives. Also refuses `--verify` with `--merge` and
+    /// `--skip-references`, because that comparison must fail.
     pub fn check_names(&self, archives: usize) -> Result<()> {
         check_verifiable(self.write.merge && self.skip_references, self.verify)?;
         check_renames(&self.names, archives).map_err(|error| {
@@ -254,7 +256,7 @@ impl RestoreArgs {
         })
     }
 
-    pub fn columns(&self) -> Result<ColumnOptions> {
+    pub fn columns(&self) -> Result<ColumnMappingOptions> {
         let mut renames = std::collections::BTreeMap::new();
         for pair in &self.column {
             let wrong = |what: &str| Error::new(Kind::Usage, format!("--column: `{pair}` {what}"));
@@ -275,7 +277,7 @@ impl RestoreArgs {
             "i8" => VectorType::I8,
             _ => VectorType::F32,
         });
-        Ok(ColumnOptions {
+        Ok(ColumnMappingOptions {
             renames,
             properties_from: self.properties_from.clone(),
             vector_type,
@@ -326,7 +328,8 @@ pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
     Ok(())
 }
 
-/// The archives that are named: paths, and with `from` also ids, which are resolved later.
+/// Expands the archive arguments of a command into paths. With `from`, ids and names are kept as they are, and resolved
+/// later.
 pub(super) fn expand_archives(typed: &[String], from: Option<&str>) -> Result<Vec<String>> {
     let Some(from) = from else {
         let files = values::expand_files(typed)?;
@@ -349,14 +352,14 @@ pub(crate) fn is_latest(word: &str) -> bool {
     word.split(':').next() == Some("latest")
 }
 
-/// Sets a missing `--from` if the words can only name archives at a destination.
+/// Sets a missing `--from` to `./backups` if all `words` can only name archives at a destination, and not files.
 pub(super) fn default_to_usual_folder(from: &mut Option<String>, words: &[String]) {
     if words.iter().all(|it| may_name_default_folder_archive(it)) {
         from.get_or_insert_with(|| DEFAULT_ARCHIVE_FOLDER.to_owned());
     }
 }
 
-/// True for a word that is no file, and may name an archive in the usual folder.
+/// True if `word` is an id, `latest` or the name of a file in `./backups`, and is neither a path nor an existing file.
 fn may_name_default_folder_archive(word: &str) -> bool {
     let is_id = word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
     let is_archive =
@@ -386,7 +389,7 @@ pub(crate) fn split_archive_path(word: &str, from: &str) -> Result<Option<(PathB
         .map(|name| (folder, name.display().to_string())))
 }
 
-/// The path of an archive.
+/// Parses the typed path or address of one archive.
 fn parse_archive_path(typed: &str) -> Result<String> {
     let parsed = Destination::parse(typed)?;
     Ok(parsed.path().display().to_string())

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::values::positive_duration;
 
-/// The time for which archives are kept. A bare `m` counts as months.
+/// Parses the time for which archives are kept. A bare `m` counts as months.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     positive_duration(text)?;
     // A valid time can fail as months only because it is too long.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-/// How the replicas of a collection are read.
+/// The flags that say how the replicas of a collection are read.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Clusters")]
 pub(crate) struct ReplicaFlags {
@@ -26,7 +26,7 @@ pub(crate) enum ConsistencyLevel {
     All,
 }
 
-/// The server of the second end, if it is not that of the first.
+/// The `--target-…` flags: the server of the second side of a copy or a comparison, if it is not that of the first.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Server of B")]
 pub struct TargetArgs {
@@ -51,7 +51,7 @@ pub struct TargetArgs {
 }
 
 impl TargetArgs {
-    /// The first flag that was given.
+    /// The name of the first `--target-…` flag that was given; `None` if there is none.
     pub fn given(&self) -> Option<&'static str> {
         let flags = [
             ("--target-url", self.target_url.is_some()),

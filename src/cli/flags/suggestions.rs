@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::{Arg, Command};
 
 use super::Environment;
-use super::environment::{COMMAND_LINE_ONLY, variable_name_for_flag};
+use super::environment::{COMMAND_LINE_ONLY_FLAGS, variable_name_for_flag};
 
 /// The commands, aliases and flags that are never suggested, because they can delete something.
 const DESTRUCTIVE_WORDS: &str =
@@ -25,7 +25,7 @@ pub(super) fn is_safe_to_suggest(word: &str) -> bool {
 }
 
 /// The known setting that `typed` probably means, as a misspelling or as the first words of its name.
-pub(crate) fn nearest<'a>(
+pub(crate) fn nearest_name<'a>(
     typed: &str,
     known: impl IntoIterator<Item = &'a str>,
 ) -> Option<&'a str> {
@@ -57,10 +57,10 @@ pub(crate) fn misspelt_variable_warnings(environment: &Environment) -> Vec<Strin
     }
     let name_of = |flag: &&str| variable_name_for_flag(flag).split_off(VARIABLE_PREFIX.len());
     let known: BTreeSet<String> = flags.iter().map(name_of).collect();
-    flags.retain(|flag| is_safe_to_suggest(flag) && !COMMAND_LINE_ONLY.contains(flag));
+    flags.retain(|flag| is_safe_to_suggest(flag) && !COMMAND_LINE_ONLY_FLAGS.contains(flag));
     let offered: Vec<String> = flags.iter().map(name_of).collect();
     let warning = |name: &str| {
-        let meant = nearest(
+        let meant = nearest_name(
             &name.to_ascii_uppercase(),
             offered.iter().map(String::as_str),
         )?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::collections::ColCommand;
 use super::environment::{
-    COMMAND_LINE_ONLY, FLAGS_FAILING_WITHOUT_PREREQUISITES, IGNORED_VARIABLES_BY_COMMAND,
+    COMMAND_LINE_ONLY_FLAGS, FLAGS_FAILING_WITHOUT_PREREQUISITES, IGNORED_VARIABLES_BY_COMMAND,
     ignores_variable, variable_name_for_flag,
 };
 use super::requirements::missing_arguments;
@@ -166,7 +166,7 @@ fn a_command_that_gets_the_flag_of_another_one_shares_its_variable_only_on_purpo
                     .any(|it| it.strip_prefix("--") == Some(flag))
             };
             let is_decided = SHARED.contains(&flag)
-                || COMMAND_LINE_ONLY.contains(&flag)
+                || COMMAND_LINE_ONLY_FLAGS.contains(&flag)
                 || ignores_variable(&path, flag);
             assert!(
                 has(&own) || !has(released) || is_decided,

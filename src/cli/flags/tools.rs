@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-/// `completions`.
+/// The arguments of `completions`.
 #[derive(Args, Clone, Debug)]
 pub struct CompletionsArgs {
     /// The shell
@@ -12,7 +12,7 @@ pub struct CompletionsArgs {
     pub shell: clap_complete::Shell,
 }
 
-/// `man`.
+/// The arguments of `man`.
 #[derive(Args, Clone, Debug)]
 pub struct ManArgs {
     /// Command, such as `col backup` [default: elysiactl itself]
@@ -23,7 +23,7 @@ pub struct ManArgs {
     pub output_dir: Option<PathBuf>,
 }
 
-/// `sandbox`.
+/// The arguments of `sandbox`.
 #[derive(Args, Clone, Debug)]
 pub struct SandboxArgs {
     /// REST port on 127.0.0.1; 0 takes a free one
@@ -40,7 +40,7 @@ pub struct SandboxArgs {
     pub dims: usize,
 }
 
-/// `demo`.
+/// The arguments of `demo`.
 #[derive(Args, Clone, Debug)]
 pub struct DemoArgs {
     /// Objects in the sample collection; a debug build halves the default

@@ -6,7 +6,7 @@ use super::backups::BackupsCommand;
 use super::collections::ColCommand;
 use super::globals::{ConnectionArgs, OutputArgs};
 use super::job::{JobFlags, MonitoringArgs, TuningArgs};
-use super::job_commands::{JobsCommand, LaterRunFlags, ResumeWithoutNames};
+use super::job_commands::{ContinueJobFlags, JobsCommand, ResumeWithoutNames};
 use super::keys::{EncryptionKeySettings, KeyCommand};
 use super::machines::CheckpointFlags;
 use super::setup::{ConfigCommand, StatusArgs};
@@ -48,7 +48,7 @@ pub(crate) struct Cli {
     pub output: OutputArgs,
 }
 
-/// What to do.
+/// The top-level commands of the program.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum Command {
     /// Back up, restore, copy, clear, compare and list collections
@@ -124,7 +124,8 @@ impl Command {
         }
     }
 
-    /// The kind of job that a command of `col` means if it has `--resume` and names nothing.
+    /// The kind of job that a `col` command resumes if it has `--resume` and names no collection or archive; `None` for
+    /// any other command.
     pub fn kind_to_resume(&self) -> Option<JobKind> {
         match self {
             Self::Col(ColCommand::Backup(args)) if args.names_nothing => Some(JobKind::Backup),
@@ -153,7 +154,7 @@ impl Command {
     }
 
     /// The flags of a command that continues a recorded request.
-    pub fn resume_or_finish_flags(&self) -> Option<&LaterRunFlags> {
+    pub fn resume_or_finish_flags(&self) -> Option<&ContinueJobFlags> {
         match self {
             Self::Jobs(JobsCommand::Resume(args)) => Some(&args.later),
             Self::Jobs(JobsCommand::Finish(args)) => Some(&args.later),
@@ -188,7 +189,7 @@ impl Command {
         }
     }
 
-    /// Where the jobs of the command are kept.
+    /// The flags that say where the command's jobs are kept; `None` if the command has no such flags.
     pub fn checkpoint_flags(&self) -> Option<&CheckpointFlags> {
         Some(match self {
             Self::Jobs(JobsCommand::Ls(args)) => &args.place,

@@ -40,7 +40,8 @@ const VERB_PARTICIPLES: &[(&str, &str)] = &[
     ("write", "writing"),
 ];
 
-/// "checking the archive" for "check the archive", and "deleting and re-creating it" for "delete and re-create it".
+/// Turns the name of a stage into its -ing form: "check the archive" becomes "checking the archive", and "delete and
+/// re-create it" becomes "deleting and re-creating it".
 pub(crate) fn to_ing_form(stage: &str) -> String {
     // The released names of stages call a schema a definition.
     let stage = &*stage.replace(" definition", " schema");

@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::listeners::shapes::{
-    Difference, ErrorBody, Field, JobReport, Line, PlanBody, RejectBody, RetryBody, SummaryBody,
-    build_status_body, collection_summary, seconds,
+    DifferenceBody, ErrorBody, JobReport, LineEnvelope, PlanBody, PlanField, RejectBody, RetryBody,
+    SummaryBody, build_status_body, collection_summary, seconds,
 };
 use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
 use crate::cli::output::{Clock, Out};
@@ -144,7 +144,7 @@ struct JsonOutputState {
     jobs: Vec<JobReport>,
     rejects: u64,
     warnings: Vec<String>,
-    differences: Vec<Difference>,
+    differences: Vec<DifferenceBody>,
 }
 
 impl JsonLines {
@@ -182,7 +182,7 @@ impl JsonLines {
         let fields = plan
             .fields
             .iter()
-            .map(|(name, value)| Field { name, value })
+            .map(|(name, value)| PlanField { name, value })
             .collect();
         self.write(
             "plan",
@@ -254,7 +254,7 @@ fn format_json_line(
     let mut body = serde_json::to_value(body).map_err(failed)?;
     let released = LEGACY_MEMBERS.iter().filter(|names| names.kind == kind);
     released.for_each(|names| names.add_to(&mut body));
-    let line = Line {
+    let line = LineEnvelope {
         schema: LINE_FORMAT_VERSION,
         kind,
         time: clock.time().to_string(),
@@ -264,7 +264,7 @@ fn format_json_line(
     serde_json::to_string(&line).map_err(failed)
 }
 
-/// The line about the progress of a run.
+/// The JSON `status` line with the progress of a run.
 pub(super) fn status_line(run: &RunState, clock: &Clock) -> Result<String> {
     let job = run.job.as_ref().map(|job| job.as_str());
     format_json_line(
@@ -292,7 +292,7 @@ impl JsonOutputState {
             Event::Differences(differences) => {
                 self.differences = differences
                     .iter()
-                    .map(|(name, then, now)| Difference::new(name, then, now))
+                    .map(|(name, then, now)| DifferenceBody::new(name, then, now))
                     .collect()
             }
             _ => {}
@@ -374,10 +374,10 @@ mod tests {
     use super::*;
     use crate::cli::exit::ExitCode;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::{Captured, ManualClock, failing};
+    use crate::cli::output::testing::{CapturedOutput, ManualClock, failing};
 
-    fn machine() -> (JsonLines, Captured, ManualClock) {
-        let captured = Captured::default();
+    fn machine() -> (JsonLines, CapturedOutput, ManualClock) {
+        let captured = CapturedOutput::default();
         let hands = ManualClock::default();
         (
             JsonLines::new(captured.out(), hands.clock()),
@@ -386,7 +386,7 @@ mod tests {
         )
     }
 
-    fn lines(captured: &Captured) -> Vec<Value> {
+    fn lines(captured: &CapturedOutput) -> Vec<Value> {
         captured
             .text()
             .lines()
@@ -394,7 +394,7 @@ mod tests {
             .collect()
     }
 
-    fn types(captured: &Captured) -> Vec<String> {
+    fn types(captured: &CapturedOutput) -> Vec<String> {
         lines(captured)
             .iter()
             .map(|line| line["type"].as_str().unwrap().to_owned())

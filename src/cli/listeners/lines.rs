@@ -226,11 +226,11 @@ impl Listener for Lines {
 mod tests {
     use super::*;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::{Captured, ManualClock};
+    use crate::cli::output::testing::{CapturedOutput, ManualClock};
     use crate::error::{Error, Kind};
 
-    fn lines(verbosity: u8) -> (Lines, Captured, ManualClock) {
-        let captured = Captured::default();
+    fn lines(verbosity: u8) -> (Lines, CapturedOutput, ManualClock) {
+        let captured = CapturedOutput::default();
         let hands = ManualClock::default();
         (
             Lines::new(captured.out(), hands.clock(), verbosity, true),
@@ -406,7 +406,7 @@ mod tests {
 
     #[test]
     fn without_progress_only_problems_are_printed() {
-        let captured = Captured::default();
+        let captured = CapturedOutput::default();
         let lines = Lines::new(captured.out(), ManualClock::default().clock(), 0, false);
         start(&lines, Some(100), 0);
         lines.event(&Event::Stage {

@@ -46,7 +46,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// Appends to the file at `path`, which is created with mode 0600; its folder must exist.
+    /// Opens a log that appends to the file at `path`. The file is created with mode 0600; its folder must exist.
     pub fn open(path: &Path, format: LogFormat, verbosity: u8, clock: Clock) -> Result<Self> {
         // A new file gets the right owner. An existing one may also be a link or a device.
         let _ = crate::disk::new_file(path);
@@ -379,7 +379,7 @@ mod tests {
 
     #[test]
     fn events_of_other_crates_are_not_logged() {
-        let captured = crate::cli::output::testing::Captured::default();
+        let captured = crate::cli::output::testing::CapturedOutput::default();
         let log = Log::new(
             captured.clone(),
             LogFormat::Text,
@@ -397,7 +397,7 @@ mod tests {
     fn texts_of_a_server_cannot_add_lines_or_control_characters_to_the_log() {
         let evil = "no\n2026-02-01T10:30:00.000Z ERROR forged\u{1b}[2J\u{9b}H\u{202e}\u{2028}\rend";
         for format in [LogFormat::Text, LogFormat::Json] {
-            let captured = crate::cli::output::testing::Captured::default();
+            let captured = crate::cli::output::testing::CapturedOutput::default();
             let log = Log::new(captured.clone(), format, 0, ManualClock::default().clock());
             let error = Error::new(Kind::Failed, evil)
                 .with_hint(evil)

@@ -14,7 +14,7 @@ use crate::event::{Event, Notice, Reporter};
 use crate::journal::StateDir;
 use crate::sync::Mutex;
 
-/// The time between two writes.
+/// The time between two writes of a job's progress file.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A listener that writes the progress into the folder of the job.

@@ -109,11 +109,11 @@ impl Listener for Quiet {
 mod tests {
     use super::*;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::{Captured, ManualClock};
+    use crate::cli::output::testing::{CapturedOutput, ManualClock};
     use crate::error::{Error, Kind};
 
-    fn quiet() -> (Quiet, Captured) {
-        let captured = Captured::default();
+    fn quiet() -> (Quiet, CapturedOutput) {
+        let captured = CapturedOutput::default();
         (
             Quiet::new(captured.out(), ManualClock::default().clock()),
             captured,

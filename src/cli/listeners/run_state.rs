@@ -21,7 +21,7 @@ const SPEED_WINDOW: Duration = Duration::from_secs(30);
 const INITIAL_SPEED_WINDOW: Duration = Duration::from_secs(10);
 /// The largest factor by which the estimate of the remaining time expects a write to slow down.
 const MAX_SLOWDOWN_FACTOR: f64 = 1.4;
-/// No speed is shown before this time.
+/// The minimum time that the samples must cover before a speed is shown.
 const MIN_SPEED_WINDOW: Duration = Duration::from_millis(500);
 /// The minimum time between two speed samples. Closer samples replace each other.
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
@@ -270,7 +270,8 @@ impl RunState {
         }
     }
 
-    /// Records whether requests fail now.
+    /// Records that the job has started or stopped waiting for the server because requests fail. After a long wait, the
+    /// measurement of the speed restarts.
     pub(crate) fn set_waiting_for_server(&mut self, is_waiting: bool, now: Duration) {
         if is_waiting {
             self.waits_since
@@ -309,7 +310,8 @@ impl RunState {
         }
     }
 
-    /// How long the job has been waiting for an outage or a silence to end. One that still moves does not wait.
+    /// How long the job has waited for a server that fails or is silent, counted from its last progress at the
+    /// earliest. `None` if it does not wait, or only briefly.
     pub(super) fn outage_wait_time(&self, now: Duration) -> Option<Duration> {
         let moved = self
             .stage_or_job_state()
@@ -396,7 +398,8 @@ impl RunState {
         }
     }
 
-    /// What people call the job. To delete a collection is a job of the kind `clear`, and drills and repairs are restores.
+    /// The noun for the job in messages. It may differ from `kind`: the deletion of a collection has the kind `clear`,
+    /// and drills and repairs have the kind `restore`.
     pub(super) fn job_noun(&self, kind: JobKind) -> String {
         if kind == JobKind::Clear && self.deletes_collection {
             "deletion".to_owned()

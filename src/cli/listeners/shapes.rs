@@ -12,7 +12,7 @@ use crate::commands::run::CollectionResult;
 use crate::error::Error;
 
 #[derive(Serialize)]
-pub(super) struct Line<'a, Body> {
+pub(super) struct LineEnvelope<'a, Body> {
     pub(super) schema: u32,
     #[serde(rename = "type")]
     pub(super) kind: &'a str,
@@ -26,13 +26,13 @@ pub(super) struct Line<'a, Body> {
 pub(super) struct PlanBody<'a> {
     pub(super) title: &'a str,
     /// The plan as text.
-    pub(super) fields: Vec<Field<'a>>,
+    pub(super) fields: Vec<PlanField<'a>>,
     #[serde(flatten)]
     pub(super) members: &'a serde_json::Map<String, serde_json::Value>,
 }
 
 #[derive(Serialize)]
-pub(super) struct Field<'a> {
+pub(super) struct PlanField<'a> {
     pub(super) name: &'a str,
     pub(super) value: &'a str,
 }
@@ -82,11 +82,11 @@ pub(super) struct ErrorBody<'a> {
     causes: Vec<String>,
     /// The settings in which a resume differs from its job; empty for other errors.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    differences: &'a [Difference],
+    differences: &'a [DifferenceBody],
 }
 
 impl<'a> ErrorBody<'a> {
-    pub(super) fn of(error: &'a Error, differences: &'a [Difference]) -> Self {
+    pub(super) fn of(error: &'a Error, differences: &'a [DifferenceBody]) -> Self {
         ErrorBody {
             exit_code: ExitCode::from(error).0,
             message: error.message(),
@@ -110,17 +110,17 @@ pub(super) fn collection_summary(result: &CollectionResult) -> Value {
     })
 }
 
-/// A setting of the first run that differs from this run's.
+/// A setting whose value in this run differs from that of the unfinished job, as the JSON output shows it.
 #[derive(Serialize)]
-pub(super) struct Difference {
+pub(super) struct DifferenceBody {
     name: String,
     then: String,
     now: String,
 }
 
-impl Difference {
+impl DifferenceBody {
     pub(super) fn new(name: &str, then: &str, now: &str) -> Self {
-        Difference {
+        DifferenceBody {
             name: name.to_owned(),
             then: then.to_owned(),
             now: now.to_owned(),

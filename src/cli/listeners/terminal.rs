@@ -93,7 +93,8 @@ impl Terminal {
         *drawn = Some(bar);
     }
 
-    /// Updates the progress bar. With `is_work`, it creates the bar if there is none yet, as before a job.
+    /// Updates the length and the position of the progress bar. If there is no bar yet, as before a job starts, it
+    /// creates one only with `is_work`.
     fn update_bar(&self, is_work: bool) {
         let (done, total) = {
             let run = self.run.lock();

@@ -13,7 +13,7 @@ use crate::cli::report::{News, account};
 use crate::count::{self, counted, counted_of, grouped};
 use crate::event::Event;
 
-/// The amount of output.
+/// How the lines for people are written: their verbosity and their colours.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Detail {
     /// The number of `-v`: 1 adds plans, every stage and splits, 2 adds every batch.

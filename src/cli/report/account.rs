@@ -58,7 +58,7 @@ pub fn notable_stage_durations(history: &History) -> Vec<[String; 2]> {
         .collect()
 }
 
-/// What is worth saying in the line about a job, such as "3 attempts", "1 outage", "10 retries" and "verified".
+/// The remarks for the summary line of a job, such as "3 attempts", "1 outage", "10 retries" and "verified".
 ///
 /// A comparison excuses the objects that its job has reported, so a target is "verified" only if the job is complete.
 /// For a backup, the word is the mark of its archive.

@@ -18,7 +18,8 @@ use crate::printed;
 /// The maximum number of notes that `jobs show` prints. The report has all notes of a job.
 const MAX_SHOWN_NOTES: usize = 10;
 
-/// Replaces the lines in the description of a job, and adds the members of its history.
+/// Rewrites the fields of `plan`, the description of a job, into the overview of `jobs show`: the result, unfinished
+/// work, notes, history and settings.
 pub fn build_job_overview(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     let Ok(state) = &listed.state else {
         return;
@@ -110,8 +111,9 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
     }
 }
 
-/// Adds the progress of each collection, and the unfinished changes. Without a readable journal, a created collection
-/// is only called incomplete.
+/// Adds to a job's overview the progress of each collection, and the changes that the job has not finished. A
+/// collection that the job has created is listed as such a change only if there is no `progress`, as without a readable
+/// journal.
 fn add_unfinished_work(plan: &mut Plan, jobs: &StateDir, state: &State, progress: &[String]) {
     for line in progress {
         plan.words("written", line);

@@ -64,7 +64,7 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
     Ok(beside.unwrap_or(path).display().to_string())
 }
 
-/// The whole page.
+/// Renders the whole HTML report of a job.
 pub fn render(facts: &ReportData<'_>) -> String {
     let state = facts.state;
     let history = facts.history;
@@ -219,7 +219,8 @@ fn render_list_section(title: &str, sentences: Vec<String>) -> Markup {
     }
 }
 
-/// What the job did not bring back. `report.json` repeats the notes there, which the page has already.
+/// Renders the report's section "What cannot be restored". It skips the entries that `report.json` also lists as notes,
+/// because the page shows those already.
 fn render_not_restored_section(report: &Value) -> Markup {
     let notes = report["notes"].as_array();
     let is_new = |text: &&Value| !notes.is_some_and(|notes| notes.contains(text));

@@ -23,9 +23,9 @@ const GAP_BETWEEN_RUNS: f64 = 10.0;
 const MIN_RUN_WIDTH: f64 = 3.0;
 /// The width of one bin, which shows one value of the plot.
 const BIN_WIDTH: f64 = 4.0;
-/// The room for a time of day below the axis.
+/// The width that the label with a time of day needs below the time axis.
 const TIME_LABEL_WIDTH: f64 = 66.0;
-/// The width of a letter of a stage.
+/// The width of one letter in the label of a stage.
 const LETTER_WIDTH: f64 = 6.4;
 
 /// The top and the height of the panel with the objects per second.
@@ -41,7 +41,7 @@ const TICK_STEPS_MILLIS: [i64; 15] = [
     7_200_000, 21_600_000, 43_200_000, 86_400_000,
 ];
 
-/// A run with its place on the time axis.
+/// An attempt of a job with its position and width on the time axis.
 struct AttemptSpan<'a> {
     run: &'a AttemptRecord,
     left: f64,
@@ -156,7 +156,8 @@ fn step_area_path(span: &AttemptSpan<'_>, values: &[f64], top: f64, y: f64, heig
     path + &format!("V{bottom:.1}Z")
 }
 
-/// One part of the plot: its values for each run, with the highest one as a round number.
+/// One chart of the plot, such as speed or memory: its position, its values for each attempt, and the format of its
+/// labels.
 struct Panel {
     class: &'static str,
     place: (f64, f64),
@@ -185,7 +186,7 @@ impl Panel {
     }
 }
 
-/// The figure with its legend.
+/// Renders the plot of a job's speed, memory and stages over time, with its legend.
 pub fn timeline(history: &History) -> Markup {
     if history.runs.is_empty() {
         return html! {
@@ -243,7 +244,7 @@ fn render_outages(span: &AttemptSpan<'_>) -> Markup {
     }
 }
 
-/// What the run did, as a strip below the plot.
+/// Renders the stages of an attempt as a strip below the plot.
 fn render_stage_strip(span: &AttemptSpan<'_>) -> Markup {
     let stages = &span.run.stages;
     let ends = stages.iter().skip(1).map(|(at, _)| *at);
@@ -272,7 +273,7 @@ fn render_time_axis(spans: &[AttemptSpan<'_>]) -> Markup {
     let mut day = None;
     for span in spans {
         let run = span.run;
-        let step = time_between_marks(span);
+        let step = tick_interval_millis(span);
         let first = run.started - run.started.rem_euclid(step) + step;
         let round = (0..).map(|count| first + count * step);
         let round = round.take_while(|at| *at < run.last);
@@ -306,8 +307,8 @@ fn render_time_axis(spans: &[AttemptSpan<'_>]) -> Markup {
     }
 }
 
-/// The time between two marks, so that their labels have room.
-fn time_between_marks(span: &AttemptSpan<'_>) -> i64 {
+/// The time between two marks of the time axis in milliseconds, chosen so that their labels have room.
+fn tick_interval_millis(span: &AttemptSpan<'_>) -> i64 {
     let least = span.run.duration_millis() as f64 * (TIME_LABEL_WIDTH + 10.0) / span.width;
     let step = TICK_STEPS_MILLIS
         .into_iter()

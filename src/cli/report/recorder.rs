@@ -20,7 +20,8 @@ const MAX_SAMPLES_IN_CHECKPOINT: usize = 60;
 /// A first retry within this time is not announced: one lost connection is routine, and the result counts it.
 const SILENT_RETRY_WINDOW: Duration = Duration::from_secs(1);
 
-/// How many milliseconds the cleanup retries after a job has given up. So short a wait is not announced.
+/// How long the cleanup retries after a job has given up, in milliseconds. So short a wait is not announced as a
+/// further outage.
 const CLEANUP_RETRY_MILLIS: i64 = 30_000;
 
 /// An event in a job's history that the user is told at once. Times are in milliseconds.
@@ -53,7 +54,8 @@ pub struct JobHistoryRecorder {
     news: Vec<News>,
 }
 
-/// The attempts of jobs that follow each other.
+/// The attempts that have not ended in one slot, whose jobs run one after the other or inside each other, and the plans
+/// of its next job.
 #[derive(Default)]
 struct OpenAttemptStack {
     /// The attempts that have not ended. Events belong to the last one; an earlier one waits for it, as a clear does
@@ -85,8 +87,8 @@ struct AnnouncedOutage {
 }
 
 impl AnnouncedOutage {
-    /// True if the `present` state needs a line of its own: the limit that was told has passed and the job waits on, or
-    /// REST has returned without gRPC.
+    /// True if the outage must be announced again in its `present` state: the announced time limit has passed and the
+    /// job still waits, or REST is back while gRPC is not.
     fn is_outdated_by(self, present: AnnouncedOutage, now: i64) -> bool {
         let has_passed = self.gives_up.is_some_and(|it| it <= now);
         let waits_on = present
@@ -106,7 +108,8 @@ impl Attempt {
         }
     }
 
-    /// The end of the outage, once no further retry could belong to it.
+    /// Returns the news that an announced outage is over, once no further retry could belong to it. Returns it only
+    /// once.
     fn take_outage_recovery_news(&mut self, now: i64) -> Option<News> {
         let last = self
             .run
@@ -164,7 +167,8 @@ impl OpenAttemptStack {
         Some(self.open.remove(at))
     }
 
-    /// Makes the attempt of this job the current one. What has happened before any job was known belongs to it.
+    /// Makes the attempt of `job` the current one, and starts it if there is none. The events from before any job was
+    /// known become part of a new attempt.
     fn switch_to_job(&mut self, jobs: Option<&StateDir>, job: &JobId, now: i64) -> &mut Attempt {
         let attempt = self.take_attempt_of_job(Some(job)).unwrap_or_else(|| {
             let mut attempt = self
@@ -202,7 +206,8 @@ impl JobHistoryRecorder {
         }
     }
 
-    /// The time of the history. It is monotonic while an attempt is open, because durations are its differences.
+    /// The current time for the history, in milliseconds. It follows jumps of the system clock only while no attempt is
+    /// open, because durations are differences of these times.
     fn now(&mut self) -> i64 {
         if self.slots.all().iter().all(|it| it.open.is_empty()) {
             self.earlier_jump += self.clock_jump();
@@ -219,7 +224,7 @@ impl JobHistoryRecorder {
         self.clock.time().as_millisecond() - self.steady_time()
     }
 
-    /// The news since the last call.
+    /// Removes and returns the [`News`] that were recorded since the last call.
     pub fn take_news(&mut self) -> Vec<News> {
         std::mem::take(&mut self.news)
     }
@@ -440,7 +445,8 @@ impl JobHistoryRecorder {
     }
 }
 
-/// True if the error refuses the command itself. Before the job has started, such a command is no attempt.
+/// True if the error refuses the command itself: a usage error, a mismatch or a declined question. If that happens
+/// before the job has started, the history records no attempt.
 fn is_refusal(error: &Error) -> bool {
     matches!(error.kind(), Kind::Usage | Kind::Mismatch | Kind::Declined)
 }

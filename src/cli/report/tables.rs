@@ -12,9 +12,9 @@ use crate::cli::report::account::{self, duration_text, ending_text};
 use crate::count::{counted, grouped};
 use crate::journal::history::{AttemptRecord, History, Outage};
 
-/// The most rows of a table.
+/// The maximum number of rows in a table of the HTML report.
 const MAX_ROWS: usize = 50;
-/// The most characters of a value, such as a list of tenants.
+/// The maximum number of characters that the HTML report shows of a value, such as a list of tenants.
 const MAX_VALUE_CHARS: usize = 500;
 
 /// A table with a title and a row of column headings. The columns in `numbers` are right-aligned.
@@ -131,7 +131,7 @@ pub fn render_attempts_table(history: &History) -> Markup {
     .render()
 }
 
-/// The time of each stage, over all attempts.
+/// Renders a table with the time that each stage has taken, over all attempts.
 pub fn stages(history: &History) -> Markup {
     let rows = account::notable_stage_durations(history)
         .into_iter()
@@ -146,7 +146,7 @@ pub fn stages(history: &History) -> Markup {
     .render()
 }
 
-/// The times in which requests failed, the longest first.
+/// Renders the table of outages, the times in which requests failed, the longest first.
 pub fn outages(history: &History) -> Markup {
     let mut all: Vec<&Outage> = history.outages().collect();
     all.sort_by_key(|outage| Reverse(outage.to - outage.from));
@@ -170,7 +170,7 @@ pub fn outages(history: &History) -> Markup {
     .render()
 }
 
-/// The collections of a restore that has several.
+/// Renders the table of the collections of a restore that has several.
 pub fn collections(collections: &Value) -> Markup {
     let mut all = Vec::from_iter(collections.as_array().into_iter().flatten());
     all.sort_by_key(|one| {
@@ -200,7 +200,7 @@ pub fn collections(collections: &Value) -> Markup {
     .render()
 }
 
-/// The tenants: those with rejected objects first, then the largest.
+/// Renders the table of tenants: those with rejected objects first, then the largest.
 pub fn tenants(tenants: &Value) -> Markup {
     let mut all = Vec::from_iter(tenants.as_array().into_iter().flatten());
     all.sort_by_key(|one| {

@@ -16,7 +16,7 @@ use crate::job::Verdict;
 use crate::printed::PrintedCommand;
 
 impl AccessFlags {
-    /// The options of a restore or a copy; `None` without `--with-access`.
+    /// The options for adding roles and users in a restore or a copy; `None` without `--with-access`.
     pub(super) fn options(&self) -> Result<Option<AccessOptions>> {
         let path = self.new_keys_to.as_ref();
         if path.is_some_and(|it| it.as_os_str() == "-") {

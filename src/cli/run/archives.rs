@@ -10,7 +10,7 @@ use crate::cli::flags::Command;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::restore::{
-    ChoiceFlags, DEFAULT_ARCHIVE_FOLDER, RestoreArgs, is_latest, is_path,
+    ArchiveChoiceFlags, DEFAULT_ARCHIVE_FOLDER, RestoreArgs, is_latest, is_path,
 };
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
@@ -141,7 +141,8 @@ impl CommandContext {
         has_only_names.then_some((first, hint))
     }
 
-    /// Begins the hint of an error about a collection without archives with what the user may have meant.
+    /// If `error` says that a collection has no archives, starts its hint with what the user may have meant: a similar
+    /// name, or `--name`.
     fn add_name_suggestion_to_hint(&self, error: Error) -> Error {
         let Some(Remedy::CorrectName { typed, similar }) = error.remedy() else {
             return error;
@@ -176,7 +177,7 @@ impl CommandContext {
     pub(super) async fn archive_choice(
         &self,
         names: &[String],
-        args: &ChoiceFlags,
+        args: &ArchiveChoiceFlags,
         from: &str,
     ) -> Result<ArchiveChoice> {
         Ok(ArchiveChoice {

@@ -8,7 +8,7 @@ use crate::archive::Format;
 use crate::cli::config::Purpose;
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::backup::{
-    ArchiveFlags, BackupArgs, Compare, Compression, DifferentialFlags, Format as FormatArg,
+    ArchiveFlags, BackupArgs, ChangeDetection, Compression, DifferentialFlags, Format as FormatArg,
 };
 use crate::cli::run::access::refuse_access_flag_with_pipe;
 use crate::cli::run::request::Connections;
@@ -219,7 +219,8 @@ fn apply_flags(
     }
 }
 
-/// Tags alone are no rule of retention for a backup, so they are dropped with a warning.
+/// Drops the values of `--keep-tag` if the backup has no other retention rule, because tags alone are no rule for a
+/// backup. Warns unless a variable has set them.
 fn drop_unused_keep_tags(run: &CommandContext, archive: &mut ArchiveFlags) {
     if archive.keep_last.is_some() || run.from_profile.periods != KeptPeriods::default() {
         return;
@@ -251,7 +252,7 @@ fn differential_from_flags(flags: &DifferentialFlags) -> Option<Differential> {
         full_every: flags
             .full_every
             .unwrap_or(Differential::default().full_every),
-        compares_content: flags.compare == Some(Compare::Content),
+        compares_content: flags.compare == Some(ChangeDetection::Content),
     })
 }
 

@@ -9,7 +9,7 @@ use crate::cli::flags::job::ResumeArgs;
 use crate::cli::render::clean;
 use crate::cli::run::archives::looks_like_archive;
 use crate::cli::run::backup::inactive_tenant_policy;
-use crate::cli::run::replicas::replace_nodes;
+use crate::cli::run::replicas::override_node_addresses;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::choose_collections;
 use crate::cli::run::{CommandContext, CommandOutcome, unfinished_job_policy};
@@ -26,7 +26,7 @@ use crate::weaviate::Index;
 pub(super) async fn run(run: &CommandContext, args: &CheckArgs) -> Result<CommandOutcome> {
     let mut limits =
         Limits::default().retry_for((!args.retry_for.is_zero()).then_some(args.retry_for));
-    replace_nodes(&mut limits.replicas.node_urls, &args.node_url)?;
+    override_node_addresses(&mut limits.replicas.node_urls, &args.node_url)?;
     let result = if args.repair {
         repair(run, args, limits).await
     } else {
@@ -132,7 +132,7 @@ async fn check(run: &CommandContext, args: &CheckArgs, limits: Limits) -> Result
     Ok(outcomes.into())
 }
 
-/// The options for each chosen collection, and the patterns that match none.
+/// The check options for each chosen collection, and the patterns that match no collection.
 async fn options_per_chosen_collection(
     session: &Session,
     ends: &Connections,

@@ -67,7 +67,8 @@ impl JobStateLocation {
         }
     }
 
-    /// As [`JobStateLocation::fetch_jobs_from_checkpoint`], before the command has its screen, whose settings the job may have recorded.
+    /// Like [`JobStateLocation::fetch_jobs_from_checkpoint`], with a temporary screen. The command's own screen is not
+    /// open yet, because the job may have recorded its settings.
     pub fn fetch_jobs_before_screen_opens(&self, line: &CommandLine) -> Result<Vec<Error>> {
         if self.0.is_none() {
             return Ok(Vec::new());
@@ -142,7 +143,8 @@ impl CommandContext {
         Ok(StateDir::look(&self.state_dir()?).with_checkpoint(self.place.0.clone()))
     }
 
-    /// The jobs, each partitioned one with what its shares have done.
+    /// Opens the state directory for reading. With a checkpoint, it first adds up the progress of the shares of each
+    /// partitioned job.
     pub(super) fn state_dir_with_partition_progress(&self) -> Result<StateDir> {
         if let Some(checkpoint) = &self.place.0 {
             commands::sum_up_share_progress(checkpoint, None, Duration::ZERO)?;

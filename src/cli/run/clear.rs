@@ -17,7 +17,7 @@ use crate::error::{Kind, Result};
 use crate::model::{CollectionName, is_pattern};
 use crate::printed;
 
-/// The backup of `--backup-to`.
+/// The settings for the backup that `--backup-to` makes before a command deletes data.
 pub(super) struct BackupBeforeDeletion {
     pub backup_to: Option<PathBuf>,
     pub encrypt_to: Option<EncryptTo>,

@@ -26,7 +26,7 @@ pub(super) async fn run(run: &CommandContext, command: &ColCommand) -> Result<Co
         ColCommand::Rm(args) => clear::remove(run, args).await,
         ColCommand::Backup(args) => backup::run(run, args).await,
         ColCommand::Restore(args) => {
-            let done = if args.choice.all && !args.changes_existing() {
+            let done = if args.choice.all && !args.may_change_existing_collection() {
                 restore_all::run(run, args).await
             } else {
                 restore::run(run, args).await
@@ -142,7 +142,7 @@ async fn show(run: &CommandContext, args: &ShowArgs) -> Result<CommandOutcome> {
     Ok(CommandOutcome::default())
 }
 
-/// A definition without properties.
+/// Builds the schema for `col create` from its flags alone. The schema has no properties.
 fn definition_from_flags(name: &CollectionName, args: &CreateArgs) -> Result<Definition> {
     let mut definition =
         json!({"class": name.as_str(), "vectorizer": args.vectorizer.as_deref().unwrap_or("none")});

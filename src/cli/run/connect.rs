@@ -45,7 +45,7 @@ impl ResolvedConnection {
             .insert(CHECK_GRPC_URL_HINT, format!("check {setting}"));
     }
 
-    /// Lets hints name the flags for the second end of a command.
+    /// Makes the hints of connection errors name the `--target-…` flags, for the second server of a command.
     fn point_hints_to_target_flags(&mut self) {
         let hints = [
             (KEY_HINT, "pass a valid key with --target-api-key-file"),
@@ -108,7 +108,8 @@ pub(super) fn connect_without_prompting(
         .map(|found| found.connection)
 }
 
-/// Names the place from which these settings take a key. A key in any other place would be ignored.
+/// The hint that says where to correct or set the API key: the place from which these settings take it. A key in any
+/// other place would be ignored.
 fn key_hint(settings: &Settings, environment: &Environment) -> String {
     let reads_variable =
         || KeyScope::at(environment, &settings.url.value).is_ok_and(|it| it.environment);
@@ -144,8 +145,9 @@ fn connect_with_settings(
     })
 }
 
-/// The connection to one of two ends. If a profile is given in front of the name, or `--target-url`, it
-/// decides the server and its key; other flags and the environment are about another server and are ignored.
+/// The settings that choose the server for one side of a copy or a comparison. A profile in front of the name, or
+/// `--target-url`, decides the server and its key; other flags and the environment are then about another server and
+/// are ignored.
 pub(super) struct ServerChoice<'a> {
     /// The profile in front of the name.
     pub profile: Option<&'a str>,
@@ -307,7 +309,8 @@ pub(super) fn chosen_state_dir(
         .then(|| std::path::absolute(&found.value).unwrap_or(found.value))
 }
 
-/// `ELYSIACTL_JOURNAL_STORE=file` selects another journal format, in case sled fails.
+/// The journal format that `ELYSIACTL_JOURNAL_STORE` selects, or the default. The value `file` is a fallback in case
+/// sled fails.
 pub(super) fn journal_store(environment: &Environment) -> Result<StoreKind> {
     environment
         .get("ELYSIACTL_JOURNAL_STORE")

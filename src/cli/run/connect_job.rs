@@ -19,7 +19,7 @@ use crate::commands::Endpoint;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{KeyFrom, Reached};
 
-/// Flags whose values the job has recorded.
+/// The connection flags whose values a resumed job takes from its record, and not from environment variables.
 const RECORDED_FLAGS: [&str; 9] = [
     "url",
     "grpc-url",

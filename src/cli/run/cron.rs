@@ -20,7 +20,7 @@ const PROXY_VARIABLES: &str =
     "HTTP_PROXY http_proxy HTTPS_PROXY https_proxy ALL_PROXY all_proxy NO_PROXY no_proxy";
 
 /// The maximum length of a command in a crontab. Vixie cron and its descendants refuse or cut a longer command.
-const LONGEST_COMMAND: usize = 998;
+const MAX_COMMAND_LENGTH: usize = 998;
 
 /// The crontab lines for the status check and the backup. Both commands are silent when all is well, so cron sends mail
 /// only about problems.
@@ -50,7 +50,7 @@ pub(super) fn build_crontab_lines(
         format!("{variables}{program} col backup{flags} -q > /dev/null"),
     ]
     .map(|it| it.replace('%', "\\%"));
-    if status.len() > LONGEST_COMMAND {
+    if status.len() > MAX_COMMAND_LENGTH {
         run.screen.warn(
             "the line is too long for cron; put each of its variables on a line of its own above it",
         );
@@ -105,7 +105,7 @@ fn variable_assignments(run: &CommandContext, profile: &ProfileSettings) -> Stri
     all.into_iter().map(assignment).collect()
 }
 
-/// The paths of a list with colons, each once.
+/// Splits a colon-separated list of paths, makes each path absolute, and drops duplicates.
 fn split_into_absolute_paths(list: &str) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for path in list.split(':').flat_map(std::path::absolute) {

@@ -146,13 +146,13 @@ impl CommandContext {
             optional: &[0],
             wanted_name: usize::MAX,
         };
-        let rows = results.iter().map(cells).collect();
+        let rows = results.iter().map(drill_row_cells).collect();
         let width = self.screen.table_width().unwrap_or(usize::MAX);
         self.screen.table(&table.render(&heading, rows, width))
     }
 }
 
-fn cells(DrillResult { mark, objects, .. }: &DrillResult) -> Vec<String> {
+fn drill_row_cells(DrillResult { mark, objects, .. }: &DrillResult) -> Vec<String> {
     let took = mark.restore_seconds;
     let took = took.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let dash = || "-".to_owned();
@@ -185,7 +185,7 @@ fn result_label(mark: &DrillMark) -> &'static str {
     }
 }
 
-/// A drill in the JSON of any command.
+/// The record of a drill as JSON, in the form that all commands print.
 pub(super) fn drill_record_as_json(mark: Option<&DrillMark>) -> Value {
     let members = |mark: &DrillMark| {
         json!({
@@ -199,7 +199,7 @@ pub(super) fn drill_record_as_json(mark: Option<&DrillMark>) -> Value {
     mark.map_or(Value::Null, members)
 }
 
-/// A drill in the table of another command, such as `passed 2026-02-01`.
+/// The table cell that shows the result and the date of a drill, such as `passed 2026-02-01`.
 pub(super) fn drill_record_cell(mark: Option<&DrillMark>) -> String {
     let words = |it: &DrillMark| format!("{} {}", result_label(it), it.time.strftime("%Y-%m-%d"));
     mark.map_or("-".to_owned(), words)
@@ -215,7 +215,7 @@ impl DrillHistory {
         marks.rfind(|it| it.archive == entry.file && it.seal == entry.seal)
     }
 
-    fn last_of(&self, found: &CheckedCollection) -> Option<&DrillMark> {
+    fn last_of_collection(&self, found: &CheckedCollection) -> Option<&DrillMark> {
         let CheckedCollection {
             freshness,
             archived,
@@ -251,14 +251,14 @@ impl RecentDrillRequirement {
     pub fn last_drill_json_values(&self, found: &CheckedCollection) -> Vec<Value> {
         Vec::from_iter(
             self.max_age
-                .map(|_| drill_record_as_json(self.drills.last_of(found))),
+                .map(|_| drill_record_as_json(self.drills.last_of_collection(found))),
         )
     }
 
     pub fn last_drill_cells(&self, found: &CheckedCollection) -> Vec<String> {
         Vec::from_iter(
             self.max_age
-                .map(|_| drill_record_cell(self.drills.last_of(found))),
+                .map(|_| drill_record_cell(self.drills.last_of_collection(found))),
         )
     }
 
@@ -268,7 +268,7 @@ impl RecentDrillRequirement {
             return Ok(());
         };
         let fault = |found: &CheckedCollection| {
-            let why = match self.drills.last_of(found) {
+            let why = match self.drills.last_of_collection(found) {
                 None => "was never drilled".to_owned(),
                 Some(last) if !last.is_passed() => "has not passed its last drill".to_owned(),
                 Some(last) if now.duration_since(last.time).unsigned_abs() > max_age => {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::CommandContext;
 use crate::cli::config::address::Address;
-use crate::cli::config::backups::{BackupTable, RETENTION_KEYS, flag_of};
+use crate::cli::config::backups::{BackupTable, RETENTION_KEYS, flag_name_for_key};
 use crate::cli::config::profile::ProfileSettings;
 use crate::cli::config::{find_named_or_default_profile, places, require_profile_if_named};
 use crate::cli::flags::backups::destination;
@@ -255,7 +255,8 @@ impl CommandContext {
     }
 }
 
-/// Adds how a backup treats inactive tenants. In the table, `activate_every` wins over the two older keys.
+/// Adds the flags for inactive tenants from the backup table. In the table, `activate_every` wins over the older keys
+/// `activate_tenants` and `skip_inactive`.
 fn add_inactive_tenant_flags(draft: &mut DraftCommandLine<'_>, table: &BackupTable) {
     add_flags_from_table(draft, table, "activate_every");
     if draft.typed_or_environment_value("activate-every").is_some()
@@ -270,7 +271,8 @@ fn add_inactive_tenant_flags(draft: &mut DraftCommandLine<'_>, table: &BackupTab
     add_flags_from_table(draft, table, "skip_inactive");
 }
 
-/// Completes a command that looks for archives.
+/// Adds `--from` from the backup table to a command that looks for archives. Depending on the command, it also adds the
+/// cluster label, the age limits, the retention rules and the collections.
 fn add_archive_command_flags(draft: &mut DraftCommandLine<'_>, table: &BackupTable) {
     draft.add_flag_unless_overridden("from", table.values_of("output"));
     match draft.path.as_str() {
@@ -293,12 +295,16 @@ fn add_archive_command_flags(draft: &mut DraftCommandLine<'_>, table: &BackupTab
 }
 
 fn add_flags_from_table(draft: &mut DraftCommandLine<'_>, table: &BackupTable, keys: &str) {
-    keys.split(' ')
-        .for_each(|key| draft.add_flag_unless_overridden(&flag_of(key), table.values_of(key)));
+    keys.split(' ').for_each(|key| {
+        draft.add_flag_unless_overridden(&flag_name_for_key(key), table.values_of(key))
+    });
 }
 
 fn add_kept_tags(draft: &mut DraftCommandLine<'_>, table: &BackupTable) {
-    draft.append_flag_values(&flag_of("keep_tags"), table.values_of("keep_tags"));
+    draft.append_flag_values(
+        &flag_name_for_key("keep_tags"),
+        table.values_of("keep_tags"),
+    );
 }
 
 fn chooses_archives_by_collection(draft: &DraftCommandLine<'_>) -> bool {
@@ -316,7 +322,7 @@ fn has_latest_argument(draft: &DraftCommandLine<'_>) -> bool {
         .any(|it| it.starts_with("latest:"))
 }
 
-/// True if none of the archives can be meant as a file.
+/// True if the command has positional arguments, and none of them is a path, a glob, `@FILE`, `-` or an existing file.
 fn has_only_non_file_arguments(draft: &DraftCommandLine<'_>) -> bool {
     let is_file = |word: &String| {
         is_path(word) || word == "-" || word.contains(['*', '?', '@']) || Path::new(word).exists()
@@ -386,7 +392,7 @@ fn setting_text<'a>(
     environment: &'a Environment,
 ) -> Option<&'a str> {
     environment
-        .get(&variable_name_for_flag(&flag_of(key)))
+        .get(&variable_name_for_flag(&flag_name_for_key(key)))
         .or(table.text(key))
 }
 
@@ -397,7 +403,7 @@ fn parse_setting<T, E>(
     environment: &Environment,
     parse: fn(&str) -> Result<T, E>,
 ) -> Result<Option<T>> {
-    let variable = variable_name_for_flag(&flag_of(key));
+    let variable = variable_name_for_flag(&flag_name_for_key(key));
     let text = setting_text(table, key, environment);
     let invalid = |text| {
         Error::new(

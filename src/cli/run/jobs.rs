@@ -11,14 +11,14 @@ use super::{CommandContext, CommandOutcome, connect, connect_job};
 use crate::api::{Limits, Request};
 use crate::cli::flags::job::ResumeArgs;
 use crate::cli::flags::job_commands::{
-    FinishArgs, JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs, JobsResumeArgs,
-    LaterRunFlags,
+    ContinueJobFlags, FinishArgs, JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs,
+    JobsResumeArgs,
 };
 use crate::cli::flags::restore::{RestoreArgs, check_verifiable, is_path};
 use crate::cli::numbers::{duration, format_to_minute};
 use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::report::{account, overview};
-use crate::cli::run::replicas::replace_nodes;
+use crate::cli::run::replicas::override_node_addresses;
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus, named};
 use crate::commands::request::{Task, Work};
@@ -57,7 +57,7 @@ fn list(run: &CommandContext, args: &JobsLsArgs) -> Result<CommandOutcome> {
         return Ok(CommandOutcome::default());
     }
     let terminal = run.screen.table_width();
-    let is_narrow = terminal.is_some_and(|it| it < WIDE_TERMINAL);
+    let is_narrow = terminal.is_some_and(|it| it < WIDE_TERMINAL_COLUMNS);
     // A run stands in front of its first job.
     let mut rows = Vec::new();
     for job in jobs {
@@ -86,8 +86,8 @@ fn list(run: &CommandContext, args: &JobsLsArgs) -> Result<CommandOutcome> {
 /// In a pipe, the names of collections are shortened as for a terminal of this width.
 const PIPED_WIDTH: usize = 80;
 
-/// A narrower terminal shows the progress of an unfinished job as a percentage.
-const WIDE_TERMINAL: usize = 100;
+/// The terminal width in columns below which `jobs ls` shows the progress of an unfinished job only as a percentage.
+const WIDE_TERMINAL_COLUMNS: usize = 100;
 
 const HEADING: [&str; 8] = [
     "job",
@@ -255,7 +255,7 @@ fn reconnect_for(run: &CommandContext, recorded: &RecordedCommand) -> Result<Con
 
 fn session_to_resume_or_restart(
     run: &CommandContext,
-    flags: &LaterRunFlags,
+    flags: &ContinueJobFlags,
     restart: bool,
 ) -> Result<Session> {
     let wish = ResumeArgs {
@@ -269,7 +269,7 @@ fn session_to_resume_or_restart(
 /// Carries out a recorded request with the limits of this command line.
 async fn run_recorded_command(
     run: &CommandContext,
-    flags: &LaterRunFlags,
+    flags: &ContinueJobFlags,
     session: &Session,
     ends: &Connections,
     mut recorded: RecordedCommand,
@@ -333,7 +333,7 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
         add_verify(&mut request.work)?;
     }
     request.limits.skips_index_wait |= args.no_wait_for_index;
-    replace_nodes(&mut request.limits.target_node_urls, &args.target_node_url)?;
+    override_node_addresses(&mut request.limits.target_node_urls, &args.target_node_url)?;
     // The first command has not confirmed what a restart deletes.
     request.is_forced = args.force || request.is_forced && recorded.is_trusted && !args.restart;
     let may_be_bare = matches!(request.work, Work::Restore(_) | Work::Backup(_));
@@ -376,7 +376,7 @@ fn with_restart_command(error: Error, command: &PrintedCommand) -> Error {
     error.with_hint(hint)
 }
 
-/// `jobs finish`, with the request and the connection that the tasks have recorded.
+/// Runs `jobs finish`, with the request and the connection that the tasks of the partitioned job have recorded.
 async fn finish_partitioned_job(run: &CommandContext, args: &FinishArgs) -> Result<CommandOutcome> {
     let session = session_to_resume_or_restart(run, &args.later, false)?;
     let Some(job) = named::newest(&session.state)? else {
@@ -399,7 +399,7 @@ async fn finish_partitioned_job(run: &CommandContext, args: &FinishArgs) -> Resu
     run_recorded_command(run, &args.later, &session, &ends, recorded).await
 }
 
-/// `col restore --retry-rejects`, with the connection that the earlier job has recorded.
+/// Runs `col restore --retry-rejects`, with the connection that the earlier job has recorded.
 pub(super) async fn retry_rejects(
     run: &CommandContext,
     args: &RestoreArgs,
@@ -419,7 +419,7 @@ pub(super) async fn retry_rejects(
 async fn cancel(run: &CommandContext, args: &JobsCancelArgs) -> Result<CommandOutcome> {
     // Without the check for free space: a full disk must not keep a collection blocked.
     let mut session =
-        run.plain_session(run.read_only_state_dir()?, Some(Duration::from_secs(20)))?;
+        run.base_session(run.read_only_state_dir()?, Some(Duration::from_secs(20)))?;
     session.is_moved = args.moved;
     let connect = async |job: &State| connect_to_cancel(run, &session, args, job).await;
     commands::cancel_by_id(&session, &args.id, args.remove_target, connect).await?;

@@ -142,7 +142,7 @@ pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<Comm
             ));
         }
     };
-    let outdated = outdated_key(&run.profile()?.keys, &settings, &recipients);
+    let outdated = outdated_profile_key(&run.profile()?.keys, &settings, &recipients);
     let session = run.read_only_session()?;
     let from = destination(&args.scope.from)?;
     let scope = Scope {
@@ -186,9 +186,10 @@ pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<Comm
     Ok(all.into())
 }
 
-/// A key that the profile encrypts for and that is not among the `new` ones, with the name of its setting. Recipients that
-/// cannot be read are left to the next backup to report.
-fn outdated_key(
+/// Finds a key or passphrase that the profile still encrypts for, although it is not among the `new` recipients of a
+/// rekey. Returns its description and the name of its setting. Recipients that cannot be read are left to the next
+/// backup to report.
+fn outdated_profile_key(
     profile: &EncryptionKeySettings,
     used: &EncryptionKeySettings,
     new: &Recipients,

@@ -17,8 +17,9 @@ pub(super) struct PendingCleanupReporter {
 }
 
 impl PendingCleanupReporter {
-    /// Adds a leftover to the hint of the `error` that ends the command, if that error is about its job. Otherwise warns
-    /// of it. A command that has failed names those of all jobs, because it may have been refused before it found its own.
+    /// Reports what jobs have left to clean up, such as blocked writes. It adds each leftover to the hint of the
+    /// `error` that ends the command if that error is about the same job, and otherwise warns. A command that has
+    /// failed reports the leftovers of all jobs, because it may have been refused before it found its own job.
     pub fn report(
         &self,
         screen: &Screen,

@@ -113,7 +113,9 @@ pub fn run() -> ExitCode {
         surroundings::apply_recorded_flags_and_environment(&words, line, &place, &mut environment)
     });
     let code = match recalled {
-        Ok((line, resumed)) => run_line(line, environment, from_profile, resumed, place.clone()),
+        Ok((line, resumed)) => {
+            run_command_line(line, environment, from_profile, resumed, place.clone())
+        }
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
             let settings = Settings {
@@ -141,7 +143,7 @@ fn print_text(text: &str, code: ExitCode) -> ExitCode {
     code
 }
 
-fn run_line(
+fn run_command_line(
     line: CommandLine,
     environment: Environment,
     from_profile: ProfileAdditions,
@@ -260,7 +262,8 @@ fn print_opening_warnings(
     }
 }
 
-/// The profile with the hooks and the settings for archives. A job continues with the profile of its first run.
+/// Reads the command's profile, which has the hooks and the settings for archives. A job continues with the profile of
+/// its first run.
 fn read_profile(
     line: &CommandLine,
     environment: &Environment,
@@ -274,7 +277,8 @@ fn read_profile(
     find_named_or_default_profile(name.as_deref(), environment).map(Option::unwrap_or_default)
 }
 
-/// One run of the program.
+/// What every command works with: its command line, the additions from the profile, the environment, the screen, and
+/// the location of its jobs.
 pub(super) struct CommandContext {
     line: CommandLine,
     from_profile: ProfileAdditions,
@@ -284,8 +288,8 @@ pub(super) struct CommandContext {
     place: JobStateLocation,
 }
 
-/// The time to finish after a signal, for commands without --grace.
-const GRACE: Duration = Duration::from_secs(20);
+/// How long a command without `--grace` may take to finish after a signal.
+const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 impl CommandContext {
     /// Runs the command until it ends, or until the grace period after a signal is over. Requests that take too long
@@ -297,7 +301,8 @@ impl CommandContext {
         }
     }
 
-    /// The jobs whose leftovers the exit names; `None` for a command that works on no job.
+    /// Creates the reporter that names, at the exit, what jobs have left to clean up; `None` for a command that works
+    /// on no job.
     fn pending_cleanup_reporter(&self) -> Option<PendingCleanupReporter> {
         let command = &self.line.command;
         let has_jobs = command.monitoring().is_some()
@@ -419,7 +424,7 @@ impl CommandContext {
 
     /// A session for jobs. Listens for signals.
     fn session_for_jobs(&self, tuning: &TuningArgs, resume: &ResumeArgs) -> Result<Session> {
-        let mut session = self.plain_session(self.open_state_dir()?, Some(tuning.grace))?;
+        let mut session = self.base_session(self.open_state_dir()?, Some(tuning.grace))?;
         if tuning.report.is_some() {
             self.screen.record(&session.state);
         }
@@ -430,27 +435,27 @@ impl CommandContext {
     }
 
     /// A session for comparisons, which may sort on disk.
-    fn comparing_session(&self) -> Result<Session> {
-        self.plain_session(StateDir::look(&self.state_dir()?), None)
+    fn session_for_comparison(&self) -> Result<Session> {
+        self.base_session(StateDir::look(&self.state_dir()?), None)
     }
 
     /// A session for commands that change nothing; a signal stops them at once.
     fn read_only_session(&self) -> Result<Session> {
         // Without a state directory there are no journals to read.
         let state = self.state_dir().unwrap_or_default();
-        let mut session = self.plain_session(StateDir::look(&state), None)?;
+        let mut session = self.base_session(StateDir::look(&state), None)?;
         session.policy.first_contact = Some(FIRST_LOOK);
         Ok(session)
     }
 
     /// A session for commands that change something, but have no job to resume.
     fn session_for_changes_without_job(&self) -> Result<Session> {
-        self.plain_session(self.open_state_dir()?, Some(GRACE))
+        self.base_session(self.open_state_dir()?, Some(DEFAULT_GRACE_PERIOD))
     }
 
     /// Creates the basic session that others build on. `grace` is `None` for a session that only reads, and so needs no
     /// time after a signal.
-    fn plain_session(&self, state: StateDir, grace: Option<Duration>) -> Result<Session> {
+    fn base_session(&self, state: StateDir, grace: Option<Duration>) -> Result<Session> {
         let stop = signals::register_stop_handle(grace)?;
         let mut session = Session::new(state, self.screen.clone(), stop);
         session.store = connect::journal_store(&self.environment)?;

@@ -101,7 +101,7 @@ impl CommandContext {
     }
 }
 
-/// Writes an archive to standard output.
+/// A delivery that writes the bytes of an archive to standard output.
 pub(super) fn delivery_to_stdout() -> Delivery {
     Delivery::by(|bytes| {
         let mut output = std::io::stdout().lock();

@@ -11,7 +11,7 @@ use crate::cli::exit::ExitCode;
 use crate::cli::flags::job::{JobFlags, TuningArgs};
 use crate::cli::protect::refuse_protected;
 use crate::cli::run::connect::ResolvedConnection;
-use crate::cli::run::surroundings::Surroundings;
+use crate::cli::run::surroundings::RecordedInvocation;
 use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::cli::screen::{Screen, Slot};
 use crate::commands::request::{Access, RequiredAccess};
@@ -127,14 +127,15 @@ impl CommandContext {
         self.conclude_request(session, &request, runner.run(&request).await)
     }
 
-    /// A runner that prints on the screen and asks at the terminal. Adds to the request what a resume needs.
+    /// Creates the runner of `request`, which prints on the screen and asks at the terminal. Also stores in the request
+    /// the flags that a resume needs, and records the planned work in the metrics.
     pub(super) fn runner(
         &self,
         session: &Session,
         ends: &Connections,
         request: &mut Request,
     ) -> Result<Runner> {
-        let surroundings = Surroundings::of(&self.line, &self.environment, &self.resumed)
+        let surroundings = RecordedInvocation::of(&self.line, &self.environment, &self.resumed)
             .keep_settings_safe_for(&self.place);
         request.caller = serde_json::to_value(surroundings).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the command line").with_cause(cause)
@@ -193,7 +194,7 @@ impl CommandContext {
         Ok(outcomes.into())
     }
 
-    /// Adds a collection to the summary that needs no job, because the earlier `job` has restored it.
+    /// Adds to the summary a collection that needs no new job, because the earlier `job` has restored it.
     pub(super) fn report_already_restored(
         &self,
         request: &RestoreOptions,

@@ -54,7 +54,7 @@ async fn restore_chosen_archives(
     run: &CommandContext,
     args: &RestoreArgs,
 ) -> Result<CommandOutcome> {
-    let asks = args.changes_existing();
+    let asks = args.may_change_existing_collection();
     let connect = || -> Result<(Connections, Session)> {
         let purpose = if asks {
             Purpose::Destroy
@@ -73,7 +73,7 @@ async fn restore_chosen_archives(
     if let Some((earlier, (ends, session))) = earlier.as_ref().zip(connected.as_ref())
         && args.resume.resume
     {
-        of_job = same_selection::archives_of_job(run, args, session, ends, earlier).await?;
+        of_job = same_selection::archives_of_resumed_job(run, args, session, ends, earlier).await?;
     }
     let is_continued = of_job.is_some();
     let options = options_from_flags(run, args)?;
@@ -124,7 +124,7 @@ async fn restore_chosen_archives(
     }
     run.warn_of_omitted_roles(&session, args, &opened.requests)
         .await?;
-    let creation = hint_to_create_first(args, &opened.requests);
+    let creation = hint_to_create_reference_targets(args, &opened.requests);
     let request = build_restore_request(run, args, opened.requests, opened.left_out)?;
     let mut done = run.run_new_request(&session, &ends, request).await?;
     if let Some(hint) = creation {
@@ -138,9 +138,13 @@ async fn restore_chosen_archives(
     Ok(done)
 }
 
-/// The hint for a missing target of references, if the file of `--schema` defines one for which the command has no objects.
-fn hint_to_create_first(args: &RestoreArgs, requests: &[RestoreOptions]) -> Option<String> {
-    if args.changes_existing() {
+/// The hint to create the collections of `--schema` first. `None` unless a restored collection refers to one that the
+/// file defines and this command does not restore.
+fn hint_to_create_reference_targets(
+    args: &RestoreArgs,
+    requests: &[RestoreOptions],
+) -> Option<String> {
+    if args.may_change_existing_collection() {
         return None;
     }
     let file = args.schema.as_ref()?;
@@ -192,7 +196,7 @@ fn announce_archive(run: &CommandContext, request: &RestoreOptions) {
     }
 }
 
-/// The options that depend on neither an archive nor the server.
+/// Builds the restore options that follow from the flags alone, and so depend on neither an archive nor the server.
 pub(super) fn options_from_flags(
     run: &CommandContext,
     args: &RestoreArgs,
@@ -220,7 +224,8 @@ pub(super) fn options_from_flags(
     })
 }
 
-/// The requests for the `chosen` archives, with the `options` of [`options_from_flags`].
+/// Opens the `chosen` archives and builds the restore options for each, starting from the `options` of
+/// [`options_from_flags`].
 pub(super) fn open_chosen_archives(
     run: &CommandContext,
     session: &Session,
@@ -276,7 +281,8 @@ fn backup_before_deletion_settings(
     BackupBeforeDeletion::of(run, folder, args.append_only)
 }
 
-/// The archives that are named one by one. Only `latest` and `--use-archive` mean a restore point.
+/// Finds the archives that the command names one by one. Only `latest` and those of `--use-archive` count as restore
+/// points.
 async fn named_archives(run: &CommandContext, args: &RestoreArgs) -> Result<ChosenArchives> {
     let words = &args.files;
     let flags = &args.choice;
@@ -331,7 +337,7 @@ async fn named_archives(run: &CommandContext, args: &RestoreArgs) -> Result<Chos
     .await
 }
 
-/// How a file of another program is to be read.
+/// Builds from the flags the options for reading a file that another program has written.
 fn foreign_file_options(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> {
     let renames = parse_renames(&args.names).into_iter();
     let named = renames.map(|(old, new)| CollectionName::parse(&old.unwrap_or(new)));

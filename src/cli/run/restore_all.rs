@@ -111,7 +111,8 @@ fn build_restore_all_request(
     })
 }
 
-/// The archives of the unfinished job. Only a damaged one is chosen again.
+/// The archives that the unfinished restore job has chosen. A damaged one is chosen again, and `--use-archive` replaces
+/// others.
 async fn archives_of_unfinished_job(
     run: &CommandContext,
     args: &RestoreArgs,

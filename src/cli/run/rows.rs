@@ -9,7 +9,8 @@ use crate::error::Result;
 use crate::event::Plan;
 
 impl CommandContext {
-    /// Prints names and values on standard output; with `--json`, one line of this type.
+    /// Prints the fields of `plan` on standard output as names and values; with `--json`, as one line of the type
+    /// `kind`.
     pub(super) fn print_plan(&self, kind: &str, plan: &Plan) -> Result<()> {
         let mut plan = plan.clone();
         self.screen.names.in_plan(&mut plan);

@@ -104,7 +104,8 @@ impl CommandContext {
         printed::set_server_address(&reached.url);
     }
 
-    /// The typed arguments. A restore gets --resume if there is a job that it may finish.
+    /// The arguments of this process without secrets, for a printed command that repeats it. A restore gets `--resume`
+    /// if a job is waiting for another archive.
     fn arguments_to_repeat(&self) -> Vec<String> {
         let typed = std::env::args_os().skip(1);
         let mut words = without_secrets(typed.map(|word| word.to_string_lossy().into_owned()));
@@ -151,7 +152,7 @@ impl CommandContext {
         Vec::from_iter(is_insecure.then_some(Flag::InsecureSkipVerify))
     }
 
-    /// The flags with which a printed command gets the settings of this one.
+    /// `--profile` and `--env-file` as this command has them, so that a printed command gets the same settings.
     pub(super) fn profile_flags(&self) -> Vec<Flag> {
         let profile = self.flags_to_repeat("profile").into_iter();
         profile.chain(env_file_flag(&self.environment)).collect()

@@ -7,7 +7,7 @@ use crate::catalog::split_collection_from_archive_name;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
-use crate::cli::run::surroundings::{Surroundings, selection_hash};
+use crate::cli::run::surroundings::{RecordedInvocation, selection_hash};
 use crate::cli::run::{CommandContext, unfinished};
 use crate::commands::request::LeftOut;
 use crate::commands::{
@@ -16,7 +16,8 @@ use crate::commands::{
 use crate::error::{Error, Result};
 use crate::event::Silent;
 
-/// Prepares `col restore --all --resume` for its `earlier` job. If that cannot continue, the `session` restarts it.
+/// Lets `col restore --all --resume` continue its `earlier` job. If that job cannot continue, sets up `session` to
+/// restart it.
 pub(super) async fn continue_or_restart_job(
     run: &CommandContext,
     args: &RestoreArgs,
@@ -44,8 +45,9 @@ pub(super) fn mention_job_without_archive(run: &CommandContext, error: Error) ->
     }
 }
 
-/// The archives of the `earlier` job and what it has left out, if `--resume` continues it.
-pub(super) async fn archives_of_job(
+/// The archives that the `earlier` restore job has chosen, and the collections that it has left out. `None` if this
+/// command does not continue that job.
+pub(super) async fn archives_of_resumed_job(
     run: &CommandContext,
     args: &RestoreArgs,
     session: &Session,
@@ -134,8 +136,8 @@ async fn mention_unused_newer_archives(
     }
 }
 
-/// The unfinished job that has the selection and the server of this command, if the command has `--resume` or
-/// `--restart`.
+/// Finds the unfinished restore job that chose its archives with the same arguments as this command, on the same
+/// server. `None` without `--resume` or `--restart`.
 pub(super) fn unfinished_job(
     run: &CommandContext,
     args: &RestoreArgs,
@@ -150,7 +152,7 @@ pub(super) fn unfinished_job(
     let jobs = run.read_only_state_dir()?;
     let server = unfinished::configured_server_address(&run.line, &run.environment)?;
     commands::find_restore_by_selection(&jobs, &selection, &server, |caller| {
-        serde_json::from_value::<Surroundings>(caller)
+        serde_json::from_value::<RecordedInvocation>(caller)
             .ok()?
             .selection
     })

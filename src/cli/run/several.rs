@@ -8,7 +8,7 @@ use crate::model::{CollectionName, Definition, Selector, is_meant, is_pattern};
 use crate::printed;
 use crate::weaviate::Connection;
 
-/// The result of a [`Selector`].
+/// The collections that a [`Selector`] matches on a server, and its patterns that match none.
 pub(super) struct ChosenCollections {
     pub names: Vec<CollectionName>,
     /// All collections of the server, if the choice needed their list.

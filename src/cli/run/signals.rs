@@ -28,10 +28,11 @@ use crate::sync::Mutex;
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(500);
 /// How long output may take after a second signal or the end of the grace period.
 const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The engine stops within --grace by itself; all other tasks are dropped this much later.
+/// The time after the end of `--grace` at which all remaining tasks are dropped. The engine stops within `--grace` by
+/// itself.
 const EXTRA_TIME_AFTER_GRACE: Duration = Duration::from_secs(1);
 
-/// What the signals of this process act on. A second signal keeps the lock until the process has exited.
+/// The state of this process's signal handler. A second signal keeps the lock until the process has exited.
 static SIGNALS: Mutex<SignalHandlerState> = Mutex::new(SignalHandlerState {
     is_listening: false,
     first: None,
@@ -41,8 +42,8 @@ static SIGNALS: Mutex<SignalHandlerState> = Mutex::new(SignalHandlerState {
     leftovers: None,
     hook: None,
 });
-/// Wakes the wait for the end of the grace period.
-static STOPPED: Notify = Notify::const_new();
+/// Notified when the first signal arrives, so that the wait for the end of the grace period begins.
+static GRACE_PERIOD_STARTED: Notify = Notify::const_new();
 /// Wakes the hook or the ping that is running when a first SIGINT or SIGTERM arrives.
 static INTERRUPTED: Notify = Notify::const_new();
 
@@ -60,7 +61,8 @@ struct SignalHandlerState {
 }
 
 impl SignalHandlerState {
-    /// Starts the thread, unless it runs. SIGHUP stays ignored if it was at the start, for example under `nohup`.
+    /// Starts the thread that receives signals, unless it is running. SIGHUP stays ignored if it was ignored at the
+    /// start, for example under `nohup`.
     fn listen(&mut self) -> Result<()> {
         if self.is_listening {
             return Ok(());
@@ -92,7 +94,7 @@ impl SignalHandlerState {
             screen.event(&Event::Stopping);
         }
         self.first = Some(Instant::now());
-        STOPPED.notify_one();
+        GRACE_PERIOD_STARTED.notify_one();
         if number != Number::HUP {
             INTERRUPTED.notify_waiters();
         }
@@ -180,7 +182,7 @@ pub(super) fn register_stop_handle(grace: Option<Duration>) -> Result<Stop> {
 
 /// Returns when a signal has arrived and the command has had its time to stop.
 pub(super) async fn wait_until_grace_expires() {
-    STOPPED.notified().await;
+    GRACE_PERIOD_STARTED.notified().await;
     let grace = SIGNALS.lock().grace;
     tokio::time::sleep(grace.saturating_add(EXTRA_TIME_AFTER_GRACE)).await;
 }

@@ -17,7 +17,7 @@ use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
-/// The number of problems, and of facts, that each topic has on the screen.
+/// The maximum number of problems, and of other findings, that `status` prints for each topic in its short output.
 const MAX_FINDINGS_PER_TOPIC: usize = 2;
 
 pub(super) async fn run(run: &CommandContext, args: &StatusArgs) -> Result<CommandOutcome> {
@@ -60,7 +60,7 @@ pub(super) async fn run(run: &CommandContext, args: &StatusArgs) -> Result<Comma
     }
 }
 
-/// True if the selection is not that of the profile.
+/// True if `selector` names or excludes other collections than the profile's backup table does.
 fn selection_differs_from_profile(run: &CommandContext, selector: &Selector) -> bool {
     let table = run.from_profile.table.clone().unwrap_or_default();
     selector.names != table.values_of("collections")
@@ -155,7 +155,8 @@ impl CommandContext {
     }
 }
 
-/// The words that stand for the remedy of `finding`, if one of the findings `above` it has shown the same.
+/// A text such as "the same as above" that replaces the remedy of `finding`, if one of the findings `above` it has the
+/// same remedy.
 fn reference_to_same_fix(finding: &Finding, above: &[Finding]) -> Option<String> {
     let has_same_fix = |it: &Finding| it.remedy.is_some() && it.remedy == finding.remedy;
     let first = above.iter().find(|it| has_same_fix(it))?;

@@ -23,7 +23,8 @@ use crate::commands::{JobOrRun, RecordedCommand, absolute_path};
 use crate::error::Result;
 use crate::journal::StateDir;
 
-/// The recorded flags about the connection, by the names of their members. The job's state has the others.
+/// The connection flags that a job records with its command line, by the names of their struct fields. The job's state
+/// has the other connection settings.
 const CONNECTION_FLAGS: [&str; 4] = ["timeout", "transport", "wait_for_server", INSECURE_FLAG];
 const INSECURE_FLAG: &str = "insecure_skip_verify";
 const LOG_FLAGS: [&str; 2] = ["log_file", "log_format"];
@@ -31,16 +32,18 @@ const LOG_FLAGS: [&str; 2] = ["log_file", "log_format"];
 const KEY_FILE_FLAGS: [&str; 3] = ["decrypt_with", "passphrase_file", "index_key"];
 const PATH_FLAGS: [&str; 2] = ["log_file", "metrics_file"];
 const HOOK_FLAGS: [&str; 2] = ["on_success", "on_failure"];
-/// With the paths of keys, the only flags that a checkpoint has. The request has the limits.
+/// The flags that a job records in a checkpoint, besides the paths of key files. The limits of the job are in its
+/// request.
 const FLAGS_RECORDED_IN_CHECKPOINT: [&str; 5] =
     ["timeout", "transport", "wait_for_server", "grace", "report"];
 /// The flag `--ping-url`, whose value is not recorded, because the path of the URL is a secret.
 const PING_FLAG: &str = "ping_url";
 
-/// The part of a command line that is no part of its request.
+/// What a job records about its invocation besides the request, so that `jobs resume` runs the same way: the flags for
+/// tuning, monitoring, the log, the connection and key files, the working directory, and the env file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Surroundings {
+pub(super) struct RecordedInvocation {
     /// The values of each flag that was typed or set by its variable.
     flags: BTreeMap<String, Vec<String>>,
     /// The variable of each flag that was set by one.
@@ -56,7 +59,7 @@ pub(super) struct Surroundings {
     pub selection: Option<String>,
 }
 
-/// What a command has learned from the job that it names. Empty for other commands.
+/// The settings that a command takes over from the job that it names. Empty if the command names no job.
 #[derive(Debug, Default)]
 pub(super) struct ResumedJobSettings {
     pub profile: Option<String>,
@@ -69,7 +72,7 @@ pub(super) struct ResumedJobSettings {
     pub warnings: Vec<String>,
 }
 
-impl Surroundings {
+impl RecordedInvocation {
     pub fn of(line: &CommandLine, environment: &Environment, resumed: &ResumedJobSettings) -> Self {
         let tuning = TuningArgs::augment_args(clap::Command::new(""));
         let of_tuning = tuning.get_arguments().map(|arg| arg.get_id().as_str());
@@ -105,7 +108,7 @@ impl Surroundings {
                 line.globals.variables.get(&flag_name_from_id(id))?.clone(),
             ))
         };
-        Surroundings {
+        RecordedInvocation {
             variables: flags.keys().filter_map(variable).collect(),
             flags,
             directory: resumed
@@ -131,17 +134,18 @@ impl Surroundings {
         let is_harmless =
             |id: &str| FLAGS_RECORDED_IN_CHECKPOINT.contains(&id) || KEY_FILE_FLAGS.contains(&id);
         self.flags.retain(|id, _| is_harmless(id));
-        Surroundings {
+        RecordedInvocation {
             flags: self.flags,
             has_ping: self.has_ping,
             selection: self.selection,
-            ..Surroundings::default()
+            ..RecordedInvocation::default()
         }
     }
 }
 
-/// The command line and the environment with what the named job has recorded. Starts the program again if that is an
-/// environment file. If the job cannot be read, nothing is added, and the command itself reports it.
+/// Adds to the command line and the environment the settings that the named job has recorded. Starts the program again
+/// if the job has recorded an `--env-file`. If the job cannot be read, nothing is added, and the command itself reports
+/// that.
 pub(super) fn apply_recorded_flags_and_environment(
     words: &[OsString],
     line: CommandLine,
@@ -157,7 +161,7 @@ pub(super) fn apply_recorded_flags_and_environment(
         is_parallel: recorded.request.limits.parallel_collections.get() > 1,
         ..ResumedJobSettings::default()
     };
-    let Ok(found) = serde_json::from_value::<Surroundings>(recorded.request.caller) else {
+    let Ok(found) = serde_json::from_value::<RecordedInvocation>(recorded.request.caller) else {
         return Ok((line, resumed));
     };
     let id = &recorded.main.id;

@@ -83,7 +83,10 @@ pub(super) fn fill_in_unfinished_job(
     if !line.output.quiet
         && let Some(job) = resumed
     {
-        Out::stderr(Paint::OFF).line(&clean(&format!("note: continuing {}", describe(&job))));
+        Out::stderr(Paint::OFF).line(&clean(&format!(
+            "note: continuing {}",
+            job_description(&job)
+        )));
     }
     (words, completed)
 }
@@ -137,8 +140,9 @@ fn explain_no_job_to_resume(why: NotContinued, kind: Option<JobKind>, server: &A
     }
 }
 
-/// Names the unfinished backups of this server that a backup with `--resume` has not continued, such as those into
-/// another folder. `failed_at` is its destination if it has failed: its error speaks for the jobs there.
+/// Prints a note for each unfinished backup of this server that a backup with `--resume` has not continued, such as one
+/// into another folder. If the backup has failed, `failed_at` is its destination. The jobs there get no note, because
+/// the error covers them.
 pub(super) fn mention_other_backups(
     run: &CommandContext,
     address: &str,
@@ -203,7 +207,7 @@ pub(super) fn configured_server_address(
     )
 }
 
-fn describe(job: &State) -> String {
+fn job_description(job: &State) -> String {
     let identity = &job.spec.identity;
     let mut text = format!(
         "job {}: {} of `{}`",
@@ -247,7 +251,7 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
         lines.push(match &listed.state {
             Ok(job) => format!(
                 "{}, {} done: `{}`",
-                describe(job),
+                job_description(job),
                 counted_of(job.tally.accepted, job.total, "object"),
                 PrintedCommand::of(verb, &job.job)
             ),

@@ -18,7 +18,9 @@ fn will_prompt(line: &CommandLine) -> bool {
         return false;
     };
     let needs_answer = match command {
-        ColCommand::Restore(it) => it.changes_existing() && !it.force && !it.resume.resume,
+        ColCommand::Restore(it) => {
+            it.may_change_existing_collection() && !it.force && !it.resume.resume
+        }
         ColCommand::Copy(it) => it.write.merge && !it.force && !it.resume.resume,
         ColCommand::Clear(it) => !it.force && !it.resume.resume,
         ColCommand::Check(it) => it.repair && !it.force && !it.resume,
@@ -28,7 +30,8 @@ fn will_prompt(line: &CommandLine) -> bool {
     needs_answer && !line.output.no_input && std::io::stdin().is_terminal()
 }
 
-/// The limits of the command's job, if they apply from its first request on.
+/// The tuning flags of the command, if they apply from its first request on. `None` for a dry run, and for a command
+/// that will ask for confirmation.
 pub(super) fn tuning_if_unattended(line: &CommandLine) -> Option<&TuningArgs> {
     let is_watched = line.command.is_dry_run() || will_prompt(line);
     if is_watched {
@@ -48,7 +51,7 @@ impl CommandContext {
         Ok(session)
     }
 
-    /// If a question will be asked, reports an unreachable server within seconds.
+    /// If the command will ask for confirmation, makes `session` give up on an unreachable server within seconds.
     pub(super) fn fail_fast_if_interactive(&self, session: &mut Session) {
         if will_prompt(&self.line) {
             session.policy.first_contact = Some(FIRST_LOOK);

@@ -10,8 +10,8 @@ use crate::sync::Mutex;
 
 const FRAMES_PER_SECOND: u8 = 20;
 
-/// The place where the progress bar of this process is drawn.
-pub(super) fn on_stderr() -> ProgressDrawTarget {
+/// The target that draws the progress bar on standard error, through the output queue if that stream has one.
+pub(super) fn stderr_draw_target() -> ProgressDrawTarget {
     let direct = ProgressDrawTarget::stderr();
     if direct.is_hidden() || BackgroundOutputQueue::of(stderr()).is_none() {
         return direct;
@@ -22,7 +22,8 @@ pub(super) fn on_stderr() -> ProgressDrawTarget {
     )
 }
 
-/// Collects one picture at a time: indicatif erases the last picture, writes the text of the next, and flushes.
+/// A terminal for indicatif that collects each drawing of the progress bar and queues it as one text. indicatif erases
+/// the last drawing, writes the text of the next, and flushes.
 #[derive(Debug, Default)]
 struct SpooledProgressTerminal(Mutex<ProgressBarFrame>);
 

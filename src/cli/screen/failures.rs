@@ -2,7 +2,8 @@
 
 use crate::error::{Error, Kind};
 
-/// The collections that have failed one after the other for one reason, and were not reported yet.
+/// Holds back the warnings about collections that fail one after the other for the same reason, to print them as one
+/// warning.
 #[derive(Default)]
 pub(super) struct FailureWarningGrouper {
     names: Vec<String>,
@@ -29,7 +30,8 @@ impl FailureWarningGrouper {
         earlier
     }
 
-    /// Like [`FailureWarningGrouper::take_grouped_warning`], for a command that has started no job. If it is refused, the `error` says it all.
+    /// Like [`FailureWarningGrouper::take_grouped_warning`], for a command that has started no job. Returns `None` if
+    /// `error` is a usage error that says the same as the warning.
     pub fn take_warning_unless_redundant(&mut self, error: Option<&Error>) -> Option<String> {
         let refusal = error.filter(|it| it.kind() == Kind::Usage);
         let is_said = self.is_repeated_by(refusal);

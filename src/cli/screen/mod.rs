@@ -32,16 +32,17 @@ use crate::job::{JobId, Summary};
 use crate::journal::StateDir;
 use crate::sync::{Heartbeat, Mutex};
 use failures::FailureWarningGrouper;
-use names::Names;
+use names::MessageRewriter;
 use plans::{is_shown_in_prompt, render_plans};
 pub use streams::{Settings, Streams};
 
 /// The time between two writes of a history.
 const HISTORY_WRITE_INTERVAL: Duration = Duration::from_secs(1);
-/// The types of data that are sentences, which a terminal shows broken between words.
+/// The types of output records whose text consists of sentences. On a terminal, that text is wrapped between words.
 const PROSE_DATA_TYPES: [&str; 5] = ["finding", "job", "run", "backup", "index_check"];
 
-/// All listeners of a run.
+/// The output of a run. It passes each event to all listeners, such as the terminal, the log and the JSON lines, and
+/// prints results.
 pub struct Screen {
     people: Box<dyn Listener>,
     log: Option<Log>,
@@ -69,7 +70,7 @@ pub struct Screen {
     /// The state directory of the jobs that get an HTML report; set by `--report`.
     reported: OnceLock<StateDir>,
     /// What is printed instead of the paths of some files.
-    pub names: Names,
+    pub names: MessageRewriter,
 }
 
 impl Screen {
@@ -114,7 +115,7 @@ impl Screen {
             is_asking: AtomicBool::new(false),
             recorder: Mutex::new(JobHistoryRecorder::new(clock)),
             reported: OnceLock::new(),
-            names: Names::default(),
+            names: MessageRewriter::default(),
         })
     }
 
@@ -146,7 +147,7 @@ impl Screen {
             .get_or_insert_with(|| state.clone());
     }
 
-    /// Records all later events for the reports of the jobs in `state`.
+    /// Records the history of the jobs in `state` from now on, and turns on their HTML reports.
     pub fn record(&self, state: &StateDir) {
         self.keep_history(state);
         self.reported.get_or_init(|| state.clone());
@@ -177,7 +178,8 @@ impl Screen {
         self.recorder.lock().record_forced_exit(code.0);
     }
 
-    /// Ends the attempts that are still open, and tells the end of their outage unless `error` says that it lasts.
+    /// Ends the attempts that are still open. Announces that their outage is over, unless `error` shows that it
+    /// continues.
     pub(crate) fn end_attempts(&self, error: Option<&Error>) {
         self.with_recorder(|it| it.end_open_attempts(error));
     }
@@ -227,7 +229,8 @@ impl Screen {
         origins.insert(field.to_owned(), origin.to_owned());
     }
 
-    /// The plan with the origin of its address.
+    /// A copy of `plan` for display: each server's address is followed by a field that says where it came from, and
+    /// temporary paths are replaced by their names.
     pub fn with_origin(&self, plan: &Plan) -> Plan {
         let mut plan = plan.clone();
         let origins = self.origins.lock();
@@ -261,7 +264,7 @@ impl Screen {
         self.is_asking.store(is_asking, Ordering::SeqCst);
     }
 
-    /// A job that is not finished, if any.
+    /// The id of a job that this process has started and not finished; `None` if there is no such job.
     pub fn job(&self) -> Option<String> {
         self.job.lock().all().iter().flatten().next().cloned()
     }
@@ -305,7 +308,8 @@ impl Screen {
         self.stdout.width().is_some()
     }
 
-    /// The heading of a table with the zone of its times, on a terminal. Scripts get the released heading.
+    /// The column headings of a table, with `started (UTC)` for `started` on a terminal. Scripts get the headings
+    /// unchanged, as earlier releases printed them.
     pub(crate) fn headings_with_time_zone<'a>(&self, heading: &[&'a str]) -> Vec<&'a str> {
         let is_time = |name| name == "started" && self.folds_tables();
         heading
@@ -355,7 +359,8 @@ impl Screen {
         self.recorder.lock().started.clone()
     }
 
-    /// Adds what has become of these collections to the summary. `run` is the run that they belong to.
+    /// Passes the result of each collection to the JSON output and to the listeners that print nothing, for the
+    /// summary. `run` is the id of the run that the collections belong to.
     pub(crate) fn add_results(&self, run: Option<&JobId>, mut results: Vec<CollectionResult>) {
         for result in &mut results {
             result.error = result.error.take().map(|it| self.names.in_error(it));

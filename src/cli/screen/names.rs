@@ -22,12 +22,12 @@ struct ServerHints {
 
 /// Rewrites messages: replaces temporary paths by names that the user knows, and adapts hints to their server.
 #[derive(Default)]
-pub struct Names {
+pub struct MessageRewriter {
     paths: Mutex<Vec<(String, String)>>,
     servers: Mutex<Vec<ServerHints>>,
 }
 
-impl Names {
+impl MessageRewriter {
     /// Prints `name` instead of `path` from now on.
     pub fn add(&self, path: &str, name: &str) {
         let mut names = self.paths.lock();
@@ -36,7 +36,8 @@ impl Names {
         names.push((path.to_owned(), name.to_owned()));
     }
 
-    /// Prints these words from now on in the hints about this server.
+    /// Registers replacements for the wording of hints. From now on they apply to the messages about the server of
+    /// `connection`.
     pub(crate) fn set_hints(&self, connection: &Connection, hints: &HintReplacements) {
         self.servers.lock().push(ServerHints {
             address: connection.address().unwrap_or_default(),

@@ -8,12 +8,12 @@ use crate::cli::render::{clean, render_plan};
 use crate::count::counted;
 use crate::event::Plan;
 
-/// Up to this number of plans are printed in full.
+/// The maximum number of plans that a dry run prints in full. If there are more, all of them are shortened.
 const MAX_FULL_PLANS: usize = 2;
 /// The plan field with the number of objects, which the one-line form of a plan shows.
 const OBJECTS_FIELD: &str = "objects";
 const SIZE_FIELD: &str = "size estimate";
-/// The fields that no decision depends on.
+/// The plan fields that a shortened plan leaves out, because no decision of the user depends on them.
 const DETAIL_FIELDS: [&str; 3] = ["properties", "vectors", "requests"];
 
 type Field = (String, String);

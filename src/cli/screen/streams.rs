@@ -59,7 +59,7 @@ impl Streams {
         Streams {
             stdout: Out::stdout(paint(std::io::stdout().is_terminal())),
             stderr: Out::stderr(paint(std::io::stderr().is_terminal())),
-            terminal: draws.then(super::canvas::on_stderr),
+            terminal: draws.then(super::canvas::stderr_draw_target),
             is_unicode: locale.is_some_and(|locale| is_utf8(&locale.to_string_lossy())),
             clock: Clock::system(),
         }

@@ -1,19 +1,19 @@
 //! Tests for what is printed on which stream.
 
 use super::*;
-use crate::cli::output::testing::{Captured, ManualClock, failing};
+use crate::cli::output::testing::{CapturedOutput, ManualClock, failing};
 use crate::error::Kind;
 use crate::job::{JobId, JobKind, Summary, Tally, Verdict};
 
 struct Run {
-    stdout: Captured,
-    stderr: Captured,
+    stdout: CapturedOutput,
+    stderr: CapturedOutput,
     screen: Screen,
 }
 
 fn run(settings: Settings) -> Run {
-    let stdout = Captured::default();
-    let stderr = Captured::default();
+    let stdout = CapturedOutput::default();
+    let stderr = CapturedOutput::default();
     let streams = Streams {
         stdout: stdout.out(),
         stderr: stderr.out(),
@@ -136,15 +136,15 @@ fn a_dry_run_prints_its_plan_as_data() {
 
 #[test]
 fn a_failure_before_the_start_is_reported_in_the_same_format() {
-    let streams = |stdout: &Captured, stderr: &Captured| Streams {
+    let streams = |stdout: &CapturedOutput, stderr: &CapturedOutput| Streams {
         stdout: stdout.out(),
         stderr: stderr.out(),
         terminal: None,
         is_unicode: false,
         clock: ManualClock::default().clock(),
     };
-    let stdout = Captured::default();
-    let stderr = Captured::default();
+    let stdout = CapturedOutput::default();
+    let stderr = CapturedOutput::default();
     let settings = Settings {
         json: true,
         log_file: Some("/nonexistent/x".into()),
@@ -168,7 +168,7 @@ fn a_failure_before_the_start_is_reported_in_the_same_format() {
 
 #[test]
 fn a_path_that_cannot_be_written_is_not_a_success() {
-    let stderr = Captured::default();
+    let stderr = CapturedOutput::default();
     let streams = Streams {
         stdout: failing(std::io::ErrorKind::StorageFull),
         stderr: stderr.out(),

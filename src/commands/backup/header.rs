@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::archive::encryption::Encryption;
 use crate::archive::{
-    Contents, Ending, Features, Format, Header, Opening, Options, QuantizerTrainingStates,
+    Contents, Ending, Features, Format, Header, OpeningFiles, Options, QuantizerTrainingStates,
     SinkOptions, SortedIndexEntries, UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff};
@@ -32,12 +32,12 @@ use crate::{disk, engine};
 /// archives within a second.
 const MOST_IN_A_SECOND: u32 = 10_000;
 
-/// The file in the job's workspace that holds the [`Opening`] of an archive of version 2.0.
+/// The file in the job's workspace that holds the [`OpeningFiles`] of an archive of version 2.0.
 const OPENING: &str = "opening";
 
 /// Refuses to continue an archive that the passphrase of this attempt would not open.
 pub(super) fn check_passphrase_unchanged(folder: &JobFolder) -> Result<()> {
-    let opening: Option<Opening> = archive_workspace_of_job(folder).load(OPENING)?;
+    let opening: Option<OpeningFiles> = archive_workspace_of_job(folder).load(OPENING)?;
     if !opening.is_some_and(|it| it.has_other_passphrase()) {
         return Ok(());
     }
@@ -109,7 +109,7 @@ impl Backup<'_> {
 
     /// Returns the header, the features and the keys with which an archive of version 2.0 begins. The first attempt
     /// creates and stores them, and later attempts read them from the job's workspace.
-    fn load_or_create_opening(&self, header: &Header) -> Result<Opening> {
+    fn load_or_create_opening(&self, header: &Header) -> Result<OpeningFiles> {
         let workspace = archive_workspace_of_job(&self.folder);
         let lineage = &self.lineage;
         if let Some(opening) = workspace.load(OPENING)? {
@@ -128,14 +128,14 @@ impl Backup<'_> {
             encryption,
         };
         let spelling = (self.request.format.name(), self.request.codec);
-        let mut opening = Opening::new(header, spelling, features, Vec::from_iter(key_file))?;
+        let mut opening = OpeningFiles::new(header, spelling, features, Vec::from_iter(key_file))?;
         opening.read_after = self.server_millis_at_start()?;
         workspace.save(OPENING, &opening)?;
         Ok(opening)
     }
 
     /// Returns the unfinished archive of version 2.0 that begins with the header, features and keys in `opening`.
-    fn unfinished_archive_from_opening(&self, opening: Opening) -> Result<UnfinishedArchive> {
+    fn unfinished_archive_from_opening(&self, opening: OpeningFiles) -> Result<UnfinishedArchive> {
         let workspace = Some(archive_workspace_of_job(&self.folder));
         UnfinishedArchive::new_version_2(self.storage.clone(), opening, workspace)
     }
@@ -212,14 +212,14 @@ impl Backup<'_> {
             let opening = archive_workspace_of_job(&self.folder).load_required(OPENING)?;
             return self
                 .unfinished_archive_from_opening(opening)?
-                .resume_as(&created.archive);
+                .resume_with_known_header(&created.archive);
         }
         UnfinishedArchive::resume(self.storage.clone(), &created.archive, &created.header)
     }
 
     pub(super) fn create_archive(&self) -> Result<Created> {
         let archive = self.draft_uniquely_named_archive()?;
-        let opening: Option<Opening> = archive_workspace_of_job(&self.folder).load(OPENING)?;
+        let opening: Option<OpeningFiles> = archive_workspace_of_job(&self.folder).load(OPENING)?;
         // Recorded before the file is created, so that a cancelled job can delete it.
         self.folder.update_state(|state| {
             if let Some(encryption) = opening.and_then(|it| it.features.encryption) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
-use crate::archive::{Archive, Outline, Selection, Trailer, UnfinishedArchive};
+use crate::archive::{Archive, FeatureOutline, Selection, Trailer, UnfinishedArchive};
 use crate::catalog::{REJECTS, REPORT};
 use crate::commands::backup::base_and_keys::Lineage;
 use crate::commands::backup::lease::{self, Lease};
@@ -206,7 +206,7 @@ impl FinishedBackup<'_> {
         }
         let sealed = SEALED_STATE.in_folder(self.folder).read()?;
         account.trailer = sealed.as_ref().or(account.trailer);
-        let Outline {
+        let FeatureOutline {
             features, changes, ..
         } = archive.summary_readable_without_key();
         if let Some((base, changes)) = features.base.zip(changes) {

@@ -116,7 +116,7 @@ impl Backup<'_> {
         }
         let has_listed_all = Box::pin(self.attempt_listed_all_ids(counted, read)).await?;
         let evidence = client.replica_evidence(name);
-        let misses_a_node = counted.is_some_and(|count| evidence.misses_a_node(read, count));
+        let misses_a_node = counted.is_some_and(|count| evidence.shows_omitted_node(read, count));
         let has_all_ids = !evidence.needs_count && has_listed_all && !misses_a_node;
         let is_old = self.request.block_writes.is_some()
             || self.resumed == 0 && evidence.newest < self.server_millis_at_start()?;

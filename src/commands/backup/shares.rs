@@ -39,7 +39,9 @@ impl Backup<'_> {
                         .live
                         .new_object_source(Fields::Keys, seen.chosen.clone())
                         .counted(counts);
-                    source.even_ranges(&seen.live.policy, numbers).await
+                    source
+                        .divide_into_even_ranges(&seen.live.policy, numbers)
+                        .await
                 });
                 self.session.stop.cuts_short(ranges).await?
             }

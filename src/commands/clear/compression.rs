@@ -8,12 +8,12 @@ use crate::commands::live::quantizers::{fetch_training_states, manual_training_h
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{
-    self, Creatable, TrainableQuantizers, creation_requests_with_final_settings,
+    self, CreationRequests, TrainableQuantizers, creation_requests_with_final_settings,
 };
 
 /// Returns the requests that re-create a collection with this schema. A collection with vector compression gets its
 /// settings for tenants in the first request, because applications may have written by the time of a later update.
-pub(super) fn requests_to_recreate_collection(definition: &Definition) -> Result<Creatable> {
+pub(super) fn requests_to_recreate_collection(definition: &Definition) -> Result<CreationRequests> {
     match TrainableQuantizers::of(definition)? {
         Some(_) => creation_requests_with_final_settings(definition),
         None => weaviate::creatable(definition),

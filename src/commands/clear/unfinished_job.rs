@@ -204,7 +204,7 @@ pub(super) async fn check_unchanged_since_plan(
         IsSameCollection::Unknown(doubt) => return Err(changed(&doubt.to_string())),
     }
     // The counts of single replicas are unreliable, so the comparison with the archive takes their place.
-    let is_count_useless = request.backup_to.is_some() && client.counts_one_replica(name);
+    let is_count_useless = request.backup_to.is_some() && client.counts_by_single_replica(name);
     if plan.tolerates_new_objects(request) || is_count_useless {
         return Ok(());
     }

@@ -34,8 +34,8 @@ use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
 use crate::printed::{self, Flag, PrintedCommand};
 use crate::weaviate::{
-    Client, Collection, CollectionEraser, CollectionSource, IdSource, TenantStatus,
-    VectorAndGeoIndexes,
+    Client, Collection, CollectionEraser, CollectionIndexSettings, CollectionSource, IdSource,
+    TenantStatus,
 };
 
 /// The number of inactive tenants whose objects go with the collection, and are missing from the job's count.
@@ -416,10 +416,10 @@ impl Clear<'_> {
     /// The note for a selection that has deleted most objects, but not all. Until the server's cleanup, searches reach
     /// the others through the deleted nodes of the graph, and a shard that is loaded again no longer allows that.
     fn thinned_index_note(&self, deleted: u64, left: ObjectsLeft) -> Option<String> {
-        let has_graph = |all: VectorAndGeoIndexes| all.vectors.iter().any(|it| it.is_graph);
+        let has_graph = |all: CollectionIndexSettings| all.vectors.iter().any(|it| it.is_graph);
         if !self.selection.selects_objects()
             || !(1..deleted).contains(&left.total?)
-            || !VectorAndGeoIndexes::of(&self.live.definition).is_ok_and(has_graph)
+            || !CollectionIndexSettings::of(&self.live.definition).is_ok_and(has_graph)
         {
             return None;
         }

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::archive::{Archive, Outline};
+use crate::archive::{Archive, FeatureOutline};
 use crate::catalog::{AliasesAndReferences, Entry, PointSummary, SUMMARY, TenantsOfArchive};
 use crate::commands::inventory::archived::{aliases_and_references, entry_from_archive};
 use crate::commands::inventory::record::storage_with_archive_permissions;
@@ -38,7 +38,7 @@ const SEAL_BYTES: u64 = 192;
 /// What a listing knows about one archive that could be opened.
 pub(super) struct Description {
     pub entry: Entry,
-    pub outline: Outline,
+    pub outline: FeatureOutline,
     pub origin: Origin,
 }
 
@@ -198,7 +198,7 @@ struct SummaryFile {
     /// The fingerprint of the archive at the time when the file was written.
     fingerprint: String,
     entry: Entry,
-    outline: Outline,
+    outline: FeatureOutline,
     traits: Vec<String>,
     largest_part: Option<String>,
     /// The end of the backup, in Unix seconds.

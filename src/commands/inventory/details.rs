@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::archive::{Archive, Outline};
+use crate::archive::{Archive, FeatureOutline};
 use crate::error::Result;
 use crate::storage::{self, hurried};
 
@@ -11,7 +11,7 @@ const PARTS: &str = "objects.parquet";
 /// The details of an archive of version 2.0 that can be read without its encryption key.
 #[derive(Default)]
 pub(crate) struct Details {
-    pub outline: Outline,
+    pub outline: FeatureOutline,
     /// The DuckDB query for all objects of a Parquet archive that is not encrypted.
     pub query: Option<String>,
 }
@@ -25,7 +25,7 @@ fn open_own_archive(path: &Path) -> Result<Option<Archive>> {
 }
 
 /// Opens the archive at `path` and returns its outline: the features and files that it shows without a key.
-pub(crate) fn read_archive_outline(path: &Path) -> Result<Outline> {
+pub(crate) fn read_archive_outline(path: &Path) -> Result<FeatureOutline> {
     Ok(open_own_archive(path)?
         .map(|it| it.summary_readable_without_key())
         .unwrap_or_default())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::archive::encryption::keyring;
-use crate::archive::{Outline, short_name};
+use crate::archive::{FeatureOutline, short_name};
 use crate::catalog::{self, DrillMark, Entry, HiddenFile, SUMMARY, Verification};
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::description::{Description, Origin};
@@ -47,7 +47,7 @@ pub struct Listing {
 }
 
 /// The outlines of the archives of version 2.0, by their names.
-pub(super) type Outlines = BTreeMap<String, Outline>;
+pub(super) type Outlines = BTreeMap<String, FeatureOutline>;
 
 impl Listing {
     /// Opens every archive at the destination.
@@ -118,7 +118,7 @@ impl Listing {
                     listing
                         .origins
                         .extend(origin.map(|it| (name.to_owned(), it)));
-                    if outline != Outline::default() {
+                    if outline != FeatureOutline::default() {
                         listing.outlines.insert(name.to_owned(), outline);
                     }
                     listing.archives.push(archived);
@@ -193,7 +193,7 @@ impl Listing {
     }
 
     /// The features and files that a listed archive shows without a key; empty if the listing has no outline of it.
-    pub(crate) fn outline_of_archive(&self, archived: &Archived) -> Outline {
+    pub(crate) fn outline_of_archive(&self, archived: &Archived) -> FeatureOutline {
         let outline = self.outlines.get(&archived.entry.file);
         outline.cloned().unwrap_or_default()
     }
@@ -321,7 +321,7 @@ impl Listing {
 
 /// What a listing learns about one name: the archive, its outline, and its origin unless the catalogue file had it.
 /// `None` stands for anything that is no finished archive of ours.
-type Listed = Option<(Archived, Outline, Option<Origin>)>;
+type Listed = Option<(Archived, FeatureOutline, Option<Origin>)>;
 
 /// Reads the archives of one listing.
 struct ArchiveReader<'a> {
@@ -415,7 +415,7 @@ impl ArchiveReader<'_> {
             .get(name)
             .filter(|it| entry_fits_file_length(it, length) && !is_deleted);
         let found = match known {
-            Some(entry) => Some(((*entry).clone(), Outline::default(), None)),
+            Some(entry) => Some(((*entry).clone(), FeatureOutline::default(), None)),
             None => Description::read(storage, name, self.has_summary_file(name))?.map(|mut it| {
                 it.origin.opened.take_if(|_| !stays_open);
                 (it.entry, it.outline, Some(it.origin))

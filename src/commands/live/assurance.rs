@@ -138,7 +138,7 @@ impl<'a> ReadCompletenessCheck<'a> {
         }
         let evidence = client.replica_evidence(name);
         if !evidence.needs_count && !evidence.is_unchecked {
-            let differs = |listed, count| evidence.misses_a_node(listed, count);
+            let differs = |listed, count| evidence.shows_omitted_node(listed, count);
             if evidence.deleted.is_some()
                 && let CountComparison::Differ(why) =
                     self.recount_and_compare(&evidence, differs).await?
@@ -380,7 +380,7 @@ impl<'a> StaleReplicaCheck<'a> {
                 let is_counted = evidence.needs_count && !client.are_writes_blocked(name);
                 if assurance == Some(ReplicaReadGuarantee::Proven)
                     && is_counted
-                    && !evidence.lists_nothing_new(self.began)
+                    && !evidence.all_objects_predate_count(self.began)
                 {
                     if !std::mem::replace(&mut self.has_repeated, true) {
                         return Ok(ControlFlow::Continue(()));

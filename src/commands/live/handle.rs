@@ -125,7 +125,7 @@ impl CollectionHandle {
             Vec::from_iter(tenants),
             self.choose_read_plan(fields),
         )
-        .defined_by(&self.definition)
+        .with_definition(&self.definition)
     }
 
     /// Reads the objects in `ranges` of a source of this collection page by page, with retries and within the rate

@@ -59,7 +59,7 @@ pub(crate) async fn fetch_training_states(
         return Ok(BTreeMap::new());
     };
     let mut shards = client
-        .shard_indexes_of(name, tenants)
+        .shard_index_states_of(name, tenants)
         .await?
         .unwrap_or_default();
     let unloaded = shards.iter().filter(|it| !it.is_loaded());
@@ -76,11 +76,11 @@ pub(crate) async fn fetch_training_states(
     }
     if !unloaded.is_empty() {
         shards = client
-            .shard_indexes_of(name, tenants)
+            .shard_index_states_of(name, tenants)
             .await?
             .unwrap_or_default();
     }
-    let states = quantizers.is_trained_by_tenant(&shards);
+    let states = quantizers.training_state_by_tenant(&shards);
     let state = |tenant: &Tenant| (tenant.clone(), states.get(tenant).copied());
     Ok(tenants.iter().map(state).collect())
 }

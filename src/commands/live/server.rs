@@ -68,9 +68,9 @@ retried! {
     "check the shards": shard_states(name: &CollectionName) -> Vec<ShardState>;
     "list shards": is_indexing(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> bool;
     "ask for the state of the indexes":
-        shard_indexes(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
+        shard_index_states(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
     "ask for the state of the indexes":
-        shard_indexes_of(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> Option<Vec<ShardIndexes>>;
+        shard_index_states_of(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> Option<Vec<ShardIndexes>>;
     "check the replicas": why_reads_are_unverifiable(name: &CollectionName) -> Option<String>;
     "ask for the version": meta() -> Meta;
     "read the server's time": server_time() -> Option<i64>;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::{Archive, ColumnOptions, ForeignFileOptions, Reading};
+use crate::archive::{Archive, ColumnMappingOptions, ForeignFileOptions, Reading};
 use crate::commands::inventory::points::TenantSources;
 use crate::commands::inventory::{OlderCopy, Shrinkage};
 use crate::commands::receiver::Reshape;
@@ -65,7 +65,7 @@ pub struct RestoreOptions {
     pub reading: Reading,
     /// The user's options, such as `--column`, for the columns of a file that another program wrote.
     #[serde(default)]
-    pub(crate) columns: ColumnOptions,
+    pub(crate) columns: ColumnMappingOptions,
     /// The archived aliases that belong to another collection by now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) moved_aliases: Vec<String>,
@@ -155,7 +155,7 @@ impl RestoreOptions {
             force_schema: false,
             reshape: Reshape::default(),
             reading: Reading::default(),
-            columns: ColumnOptions::default(),
+            columns: ColumnMappingOptions::default(),
             moved_aliases: Vec::new(),
             superseded_by: None,
             older_copy: None,

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::archive::{Archive, ColumnOptions, Reading, Selection};
+use crate::archive::{Archive, ColumnMappingOptions, Reading, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
@@ -290,7 +290,7 @@ fn setting_for_changed_schemas(
 /// setting.
 fn settings_for_foreign_files(
     reading: &Reading,
-    columns: &ColumnOptions,
+    columns: &ColumnMappingOptions,
 ) -> Result<Vec<(String, String)>> {
     let mut settings = Vec::new();
     if !reading.is_plain() {
@@ -298,7 +298,7 @@ fn settings_for_foreign_files(
             .map_err(|cause| Error::new(Kind::Failed, "cannot record the job").with_cause(cause))?;
         settings.push((READING.to_owned(), reading));
     }
-    if *columns != ColumnOptions::default() {
+    if *columns != ColumnMappingOptions::default() {
         settings.push((COLUMNS.to_owned(), json!(columns).to_string()));
     }
     Ok(settings)

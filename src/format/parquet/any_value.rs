@@ -20,7 +20,8 @@ use crate::model::write_json_string;
 
 pub(super) const NANOSECONDS_PER_DAY: i128 = 86_400_000_000_000;
 
-/// Appends the id in a row: text unchanged, 16 bytes as a UUID, a number as its digits.
+/// Appends the id in `row` as text: a string unchanged, 16 bytes of a fixed-size column as a UUID, other bytes as
+/// UTF-8, and a number as its digits.
 pub(super) fn write_id(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
     if let Some(texts) = column.as_string_opt::<i32>() {
         out.push_str(texts.value(row));
@@ -89,10 +90,10 @@ pub(super) fn write_value_as_json(column: &ArrayRef, row: usize, out: &mut Strin
         DataType::Decimal256(..) => write_decimal::<Decimal256Type>(column, row, out),
         DataType::Date32 => {
             let days = column.as_primitive::<Date32Type>().value(row);
-            write_time(i128::from(days) * NANOSECONDS_PER_DAY, out)?;
+            write_json_timestamp(i128::from(days) * NANOSECONDS_PER_DAY, out)?;
         }
         DataType::Timestamp(unit, _) => {
-            write_time(timestamp_in_nanoseconds(column, row, *unit)?, out)?
+            write_json_timestamp(timestamp_in_nanoseconds(column, row, *unit)?, out)?
         }
         DataType::List(_) => {
             let values = column.as_list::<i32>().value(row);
@@ -156,11 +157,12 @@ pub(super) fn timestamp_in_nanoseconds(
     })
 }
 
-pub(super) fn write_time(nanoseconds: i128, out: &mut String) -> Result<()> {
-    const SECOND: i128 = 1_000_000_000;
+pub(super) fn write_json_timestamp(nanoseconds: i128, out: &mut String) -> Result<()> {
+    const NANOSECONDS_PER_SECOND: i128 = 1_000_000_000;
     // A `Timestamp` ends before the last day of 9999, which databases use for "no end".
-    let seconds = i64::try_from(nanoseconds / SECOND).ok();
-    let since = seconds.map(|seconds| SignedDuration::new(seconds, (nanoseconds % SECOND) as i32));
+    let seconds = i64::try_from(nanoseconds / NANOSECONDS_PER_SECOND).ok();
+    let since = seconds
+        .map(|seconds| SignedDuration::new(seconds, (nanoseconds % NANOSECONDS_PER_SECOND) as i32));
     let time = since.and_then(|since| date(1970, 1, 1).at(0, 0, 0, 0).checked_add(since).ok());
     let time = time.filter(|time| time.year() >= 0).ok_or_else(|| {
         Error::new(
@@ -185,8 +187,9 @@ fn write_struct(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
     Ok(())
 }
 
-/// Appends the vector in a row, in the form used in documents. The column may hold lists of numbers of any type,
-/// lists of such lists, the bytes of little-endian f32, or JSON text. An empty vector counts as absent.
+/// Appends the vector in `row` as JSON: base64 of f32, with `dimensions` for a multi-vector. The column may hold lists
+/// of floats of any precision, lists of such lists, the bytes of little-endian f32, or JSON text, which is copied
+/// unchanged. An empty vector counts as absent.
 pub(super) fn write_vector(column: &ArrayRef, row: usize, out: &mut String) -> Result<()> {
     if let Some(texts) = column.as_string_opt::<i32>() {
         out.push_str(validated_json(texts.value(row))?);

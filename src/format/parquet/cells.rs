@@ -12,7 +12,8 @@ use arrow_schema::{DataType, FieldRef, TimeUnit};
 use base64_simd::STANDARD;
 
 use super::any_value::{
-    NANOSECONDS_PER_DAY, binary_value, timestamp_in_nanoseconds, write_time, write_value_as_json,
+    NANOSECONDS_PER_DAY, binary_value, timestamp_in_nanoseconds, write_json_timestamp,
+    write_value_as_json,
 };
 use crate::error::{Error, Kind, Result};
 use crate::model::write_json_string;
@@ -60,8 +61,9 @@ fn write_tagged_bytes(tag: &str, bytes: &[u8], out: &mut String) {
     out.push_str("\"}");
 }
 
-/// A column, and the same column read with nanoseconds if it has INT96 times. These overflow outside the years 1677 to
-/// 2262, so the column itself is read with microseconds, and only the last three digits come from the other.
+/// One column of a table in another program's Parquet file. A column with INT96 timestamps is read twice, because
+/// nanoseconds overflow outside the years 1677 to 2262. `values` has microseconds, and only the last three digits come
+/// from `fine`.
 #[derive(Clone)]
 pub(super) struct TableColumn {
     pub values: ArrayRef,
@@ -69,7 +71,8 @@ pub(super) struct TableColumn {
 }
 
 impl TableColumn {
-    /// Appends the value in a row. NaN becomes null, because programs write it for a missing number.
+    /// Appends the value in `row` as JSON, using the tagged forms of [`NonJsonValue`] where JSON has no type for it or
+    /// it is unreadable. NaN becomes null, because programs write it for a missing number.
     pub(super) fn write_cell_as_json(&self, row: usize, out: &mut String) {
         let start = out.len();
         let written = match self
@@ -114,7 +117,7 @@ impl TableColumn {
         match column.data_type() {
             DataType::Date32 => {
                 let mut time = String::new();
-                write_time(
+                write_json_timestamp(
                     i128::from(column.as_primitive::<Date32Type>().value(row))
                         * NANOSECONDS_PER_DAY,
                     &mut time,
@@ -134,7 +137,7 @@ impl TableColumn {
                     let wrapped = timestamp_in_nanoseconds(fine, row, TimeUnit::Nanosecond)? as i64;
                     time += i128::from(wrapped.wrapping_sub(time as i64) % 1_000);
                 }
-                write_time(time, out)?;
+                write_json_timestamp(time, out)?;
             }
             DataType::Time32(TimeUnit::Millisecond) => write_time_of_day(
                 i128::from(column.as_primitive::<Time32MillisecondType>().value(row)) * 1_000_000,
@@ -200,7 +203,7 @@ fn float_value(column: &ArrayRef, row: usize) -> Option<f64> {
 /// Appends a time of day as text.
 fn write_time_of_day(nanoseconds: i128, out: &mut String) -> Result<()> {
     let mut time = String::new();
-    write_time(nanoseconds, &mut time)?;
+    write_json_timestamp(nanoseconds, &mut time)?;
     let clock = time
         .strip_prefix("\"1970-01-01T")
         .and_then(|it| it.strip_suffix("Z\""));
@@ -210,7 +213,8 @@ fn write_time_of_day(nanoseconds: i128, out: &mut String) -> Result<()> {
     Ok(())
 }
 
-/// Appends a list of floats as tagged bytes. Returns false and writes nothing if the list has a null or another type.
+/// Appends a list of floats as `{"$f32":…}` or `{"$f64":…}`, with their bytes in base64. Returns false and writes
+/// nothing if the list has a null or another type.
 fn try_write_tagged_floats(values: &ArrayRef, out: &mut String) -> bool {
     match values.data_type() {
         _ if values.null_count() > 0 => return false,

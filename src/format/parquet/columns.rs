@@ -19,38 +19,40 @@ use crate::error::Result;
 use crate::format::Codec;
 use crate::model::{Definition, PropertyType};
 
-/// The type of the column for a property.
+/// How a property is stored in its Parquet column: as one typed value, as a list of them, or as JSON text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ColumnType {
+pub(super) enum PropertyColumnType {
     One(ScalarType),
     List(ScalarType),
     Json,
 }
 
-impl ColumnType {
+impl PropertyColumnType {
     fn of(property: &PropertyType) -> Self {
         match ScalarType::of(&property.data_type) {
-            Some(scalar) if property.is_list => ColumnType::List(scalar),
-            Some(scalar) => ColumnType::One(scalar),
-            None => ColumnType::Json,
+            Some(scalar) if property.is_list => PropertyColumnType::List(scalar),
+            Some(scalar) => PropertyColumnType::One(scalar),
+            None => PropertyColumnType::Json,
         }
     }
 
-    fn arrow(self) -> DataType {
+    fn arrow_type(self) -> DataType {
         match self {
-            ColumnType::One(scalar) => scalar.arrow(),
-            ColumnType::List(scalar) => DataType::List(list_element_field(scalar.arrow())),
-            ColumnType::Json => DataType::Utf8,
+            PropertyColumnType::One(scalar) => scalar.arrow_type(),
+            PropertyColumnType::List(scalar) => {
+                DataType::List(list_element_field(scalar.arrow_type()))
+            }
+            PropertyColumnType::Json => DataType::Utf8,
         }
     }
 }
 
-/// The element type of a list. Elements are never null: a list with a null is stored as JSON.
+/// The Arrow field for the elements of a list column. Elements are never null: a list with a null is stored as JSON.
 pub(super) fn list_element_field(data_type: DataType) -> FieldRef {
     Arc::new(Field::new("element", data_type, false))
 }
 
-/// The type of a column with vectors, or with lists of vectors.
+/// The Arrow type of a vector column: `list<float32>`, or a list of such lists if `is_multi` is true.
 pub(super) fn vector_data_type(is_multi: bool) -> DataType {
     let single = DataType::List(list_element_field(DataType::Float32));
     if is_multi {
@@ -63,7 +65,7 @@ pub(super) fn vector_data_type(is_multi: bool) -> DataType {
 /// The columns of all parts of an archive and their storage settings. Created once and shared by all writers.
 pub struct Columns {
     pub(super) schema: SchemaRef,
-    pub(super) properties: Vec<ColumnType>,
+    pub(super) properties: Vec<PropertyColumnType>,
     /// True for each column with lists of vectors. The first entry is the unnamed vector.
     pub(super) vectors: Vec<bool>,
     pub(super) property_places: HashMap<String, usize>,
@@ -88,13 +90,13 @@ impl Columns {
             if columns.property_places.contains_key(&property.name) {
                 continue;
             }
-            let column_type = ColumnType::of(&property);
+            let column_type = PropertyColumnType::of(&property);
             fields.push(Field::new(
                 property_column_name(&property.name),
-                column_type.arrow(),
+                column_type.arrow_type(),
                 true,
             ));
-            if column_type != ColumnType::Json {
+            if column_type != PropertyColumnType::Json {
                 let name = format!("{EXACT_JSON_PREFIX}{}", property.name);
                 exact.push(Field::new(name, DataType::Utf8, true));
             }
@@ -111,7 +113,7 @@ impl Columns {
         fields.append(&mut exact);
         fields.push(Field::new(UNDECLARED_VALUES_COLUMN, DataType::Utf8, true));
         columns.schema = Arc::new(Schema::new(fields));
-        columns.settings = settings(&columns.schema, codec)?;
+        columns.settings = writer_properties(&columns.schema, codec)?;
         Ok(Arc::new(columns))
     }
 }
@@ -127,8 +129,8 @@ fn fixed_fields() -> Vec<Field> {
     ]
 }
 
-/// The column name for a property. Names that differ only in case count as equal, because several programs do not
-/// distinguish them.
+/// The column name for a property: its own name, or `property:NAME` if that has a colon or is the name of a fixed
+/// column. Names that differ only in case count as equal, because several programs do not distinguish them.
 fn property_column_name(name: &str) -> String {
     let is_taken = FIXED_COLUMNS
         .iter()
@@ -144,15 +146,15 @@ fn property_column_name(name: &str) -> String {
 /// than this compress worse.
 const PAGE_BYTES: usize = 128 << 10;
 
-/// The storage settings of the columns. Vectors are not compressed: they hardly get smaller, and compressing them
-/// takes a third of the time of a part.
-fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
+/// Builds the Parquet writer's settings for each column: compression, encoding and statistics. Vectors are not
+/// compressed: they hardly get smaller, and compressing them takes a third of the time of a part.
+fn writer_properties(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
     let leaves = ArrowSchemaConverter::new()
         .convert(schema)
         .map_err(write_error)?;
     let mut settings = WriterProperties::builder()
         .set_created_by(format!("elysiactl version {}", env!("CARGO_PKG_VERSION")))
-        .set_compression(compression(codec))
+        .set_compression(parquet_compression(codec))
         .set_dictionary_enabled(false)
         .set_data_page_size_limit(PAGE_BYTES)
         .set_write_batch_size(PAGE_BYTES / size_of::<f32>())
@@ -162,7 +164,7 @@ fn settings(schema: &Schema, codec: Codec) -> Result<WriterProperties> {
         .set_max_row_group_row_count(None);
     for leaf in leaves.columns() {
         let path = leaf.path().clone();
-        if is_vector(leaf) {
+        if is_vector_column(leaf) {
             settings = settings
                 .set_column_compression(path.clone(), Compression::UNCOMPRESSED)
                 .set_column_encoding(path.clone(), Encoding::PLAIN);
@@ -181,11 +183,12 @@ fn top_level_name(leaf: &ColumnDescriptor) -> &str {
     leaf.path().parts().first().map_or("", String::as_str)
 }
 
-fn is_vector(leaf: &ColumnDescriptor) -> bool {
+fn is_vector_column(leaf: &ColumnDescriptor) -> bool {
     top_level_name(leaf) == VECTOR_COLUMN || top_level_name(leaf).starts_with(NAMED_VECTOR_PREFIX)
 }
 
-/// True if a reader can use the smallest and the largest value of the column.
+/// True if the column's minimum and maximum are worth storing as Parquet statistics. They are not for lists, bytes and
+/// JSON text.
 fn has_useful_min_max_statistics(leaf: &ColumnDescriptor, schema: &Schema) -> bool {
     let name = top_level_name(leaf);
     if name == UNDECLARED_VALUES_COLUMN || name.starts_with(EXACT_JSON_PREFIX) {
@@ -203,7 +206,7 @@ fn has_useful_min_max_statistics(leaf: &ColumnDescriptor, schema: &Schema) -> bo
     }
 }
 
-fn compression(codec: Codec) -> Compression {
+fn parquet_compression(codec: Codec) -> Compression {
     match codec {
         Codec::None => Compression::UNCOMPRESSED,
         Codec::Gzip => Compression::GZIP(GzipLevel::default()),

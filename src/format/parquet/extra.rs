@@ -9,7 +9,8 @@ use crate::error::Result;
 use crate::format::read::for_each_member;
 use crate::pipe::{Visit, decode_vector};
 
-/// Properties and vectors as JSON, sorted by name.
+/// The content of the column `extra` for one object: the properties and vectors that no other column holds, as JSON
+/// text, sorted by name.
 #[derive(Default)]
 pub(super) struct UndeclaredValues {
     pub(super) properties: Vec<(String, String)>,
@@ -50,7 +51,7 @@ impl UndeclaredValues {
     }
 }
 
-/// Passes a vector of the column to `visit`.
+/// Decodes a vector from its JSON text in the column `extra`, and passes it to `visit` unless it is absent.
 pub(super) fn visit_vector(name: Option<&str>, json: &str, visit: &mut dyn Visit) -> Result<()> {
     match decode_vector(json, &mut Vec::new())? {
         Some(vector) => visit.vector(name, vector),

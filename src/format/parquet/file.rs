@@ -57,7 +57,7 @@ impl FileWriter {
             self.group = self.factory.create_column_writers(number)?;
         }
         let columns = self.columns.schema.fields().iter().zip(&mut self.group);
-        let columns = columns.filter(|(field, _)| !is_single_vector_column(field));
+        let columns = columns.filter(|(field, _)| !is_f32_list_column(field));
         self.group_size = 0;
         for ((field, writer), values) in columns.zip(arrays) {
             for leaf in compute_leaves(field, values)? {
@@ -70,7 +70,7 @@ impl FileWriter {
 
     /// Completes the open row group, which has this number of rows. `vectors` are its columns of type
     /// `list<float32>`, in the order of the schema.
-    pub(super) fn close_group<'a>(
+    pub(super) fn close_row_group<'a>(
         &mut self,
         rows: usize,
         mut vectors: impl Iterator<Item = &'a mut VectorPageBuilder>,
@@ -79,7 +79,7 @@ impl FileWriter {
         let fields = self.columns.schema.fields().iter().zip(leaves);
         let mut group = self.file.next_row_group()?;
         for ((field, leaf), writer) in fields.zip(self.group.drain(..)) {
-            if is_single_vector_column(field) {
+            if is_f32_list_column(field) {
                 let missing = || ParquetError::General(format!("no column `{}`", field.name()));
                 let chunk = vectors.next().ok_or_else(missing)?;
                 chunk.flush_into_row_group(&mut group, leaf, rows)?;
@@ -91,13 +91,14 @@ impl FileWriter {
         group.close().map(drop)
     }
 
-    /// Writes the footer with this entry, and returns the bytes of the file. No row group may be open.
+    /// Writes the footer, with `note` in its key-value metadata, and returns the bytes of the file. No row group may be
+    /// open.
     pub(super) fn finish(mut self, note: KeyValue) -> Result<Vec<u8>> {
         self.file.append_key_value_metadata(note);
         self.file.into_inner()
     }
 }
 
-fn is_single_vector_column(field: &Field) -> bool {
+fn is_f32_list_column(field: &Field) -> bool {
     *field.data_type() == vector_data_type(false)
 }

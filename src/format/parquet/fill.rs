@@ -8,21 +8,21 @@ use std::sync::Arc;
 use arrow_array::{Array, ArrayRef, Float32Array, ListArray};
 use arrow_buffer::{NullBuffer, NullBufferBuilder};
 
-use super::columns::{ColumnType, list_element_field};
+use super::columns::{PropertyColumnType, list_element_field};
 use super::numbers::NumberStyle;
 use super::scalars::{ByteStrings, ScalarArrayBuilder, offsets, take_and_reserve};
 use super::vector_pages::VectorPageBuilder;
 use super::write_error;
 use crate::error::Result;
 
-/// Text or null for each row; null if the row was not set.
+/// Builds a Parquet column of text row by row. Rows that are not set become null.
 #[derive(Default)]
-pub(super) struct TextColumn {
+pub(super) struct TextColumnBuilder {
     pieces: ByteStrings,
     nulls: NullMaskBuilder,
 }
 
-impl TextColumn {
+impl TextColumnBuilder {
     /// Sets the text of a row; false if the row already has a value.
     pub(super) fn set(&mut self, row: usize, text: &[u8]) -> bool {
         let Some(skipped) = self.nulls.mark_row_non_null(row) else {
@@ -65,58 +65,60 @@ impl NullMaskBuilder {
     }
 }
 
-pub(super) enum PropertyColumn {
-    Json(TextColumn),
-    Typed(Box<TypedColumn>),
+pub(super) enum PropertyColumnBuilder {
+    Json(TextColumnBuilder),
+    Typed(Box<TypedColumnBuilder>),
 }
 
-pub(super) struct TypedColumn {
+pub(super) struct TypedColumnBuilder {
     values: ScalarArrayBuilder,
     /// The end of each list, if the column has lists.
     lists: Option<Vec<usize>>,
     nulls: NullMaskBuilder,
-    exact: TextColumn,
+    exact: TextColumnBuilder,
 }
 
-impl PropertyColumn {
-    pub(super) fn new(column_type: &ColumnType) -> Self {
+impl PropertyColumnBuilder {
+    pub(super) fn new(column_type: &PropertyColumnType) -> Self {
         let (scalar, lists) = match column_type {
-            ColumnType::Json => return PropertyColumn::Json(TextColumn::default()),
-            ColumnType::One(scalar) => (*scalar, None),
-            ColumnType::List(scalar) => (*scalar, Some(Vec::new())),
+            PropertyColumnType::Json => {
+                return PropertyColumnBuilder::Json(TextColumnBuilder::default());
+            }
+            PropertyColumnType::One(scalar) => (*scalar, None),
+            PropertyColumnType::List(scalar) => (*scalar, Some(Vec::new())),
         };
-        PropertyColumn::Typed(Box::new(TypedColumn {
+        PropertyColumnBuilder::Typed(Box::new(TypedColumnBuilder {
             values: ScalarArrayBuilder::new(scalar),
             lists,
             nulls: NullMaskBuilder::default(),
-            exact: TextColumn::default(),
+            exact: TextColumnBuilder::default(),
         }))
     }
 
     /// Sets the value of a row; false if the row already has a value.
     pub(super) fn set(&mut self, row: usize, json: &str, numbers: &mut NumberStyle) -> bool {
         match self {
-            PropertyColumn::Json(column) => column.set(row, json.as_bytes()),
-            PropertyColumn::Typed(column) => column.set(row, json, numbers),
+            PropertyColumnBuilder::Json(column) => column.set(row, json.as_bytes()),
+            PropertyColumnBuilder::Typed(column) => column.set(row, json, numbers),
         }
     }
 
-    pub(super) fn exact_json_column(&mut self) -> Option<&mut TextColumn> {
+    pub(super) fn exact_json_column(&mut self) -> Option<&mut TextColumnBuilder> {
         match self {
-            PropertyColumn::Json(_) => None,
-            PropertyColumn::Typed(column) => Some(&mut column.exact),
+            PropertyColumnBuilder::Json(_) => None,
+            PropertyColumnBuilder::Typed(column) => Some(&mut column.exact),
         }
     }
 
     pub(super) fn finish(&mut self, rows: usize) -> Result<ArrayRef> {
         match self {
-            PropertyColumn::Json(column) => column.finish(rows),
-            PropertyColumn::Typed(column) => column.finish(rows),
+            PropertyColumnBuilder::Json(column) => column.finish(rows),
+            PropertyColumnBuilder::Typed(column) => column.finish(rows),
         }
     }
 }
 
-impl TypedColumn {
+impl TypedColumnBuilder {
     pub(super) fn set(&mut self, row: usize, json: &str, numbers: &mut NumberStyle) -> bool {
         let has_value = |nulls: &NullMaskBuilder| nulls.0.len() > row;
         if has_value(&self.nulls) || has_value(&self.exact.nulls) {
@@ -135,7 +137,8 @@ impl TypedColumn {
         true
     }
 
-    /// Parses the whole text as a value of the column; `None` if it does not fit.
+    /// Parses `json` as one value or one list of the column's type, and appends it. `None` if it does not fit; the
+    /// caller then removes any elements that were already appended.
     fn parse_and_push(&mut self, json: &str, numbers: &mut NumberStyle) -> Option<()> {
         if self.lists.is_none() {
             let rest = self.values.parse_and_push_first_value(json, numbers)?;
@@ -184,40 +187,40 @@ fn build_list_array(
     Ok(Arc::new(lists))
 }
 
-/// A column with vectors, or with lists of vectors.
-pub(super) enum VectorColumn {
+/// Builds the column of one vector name, with either one vector or a multi-vector in each row.
+pub(super) enum VectorColumnBuilder {
     /// A column with one vector per row. It collects the vectors of a whole row group.
     Single(VectorPageBuilder),
-    Multi(MultiVectorColumn),
+    Multi(MultiVectorColumnBuilder),
 }
 
-impl VectorColumn {
+impl VectorColumnBuilder {
     pub(super) fn new(is_multi: &bool) -> Self {
         if *is_multi {
-            VectorColumn::Multi(MultiVectorColumn::default())
+            VectorColumnBuilder::Multi(MultiVectorColumnBuilder::default())
         } else {
-            VectorColumn::Single(VectorPageBuilder::default())
+            VectorColumnBuilder::Single(VectorPageBuilder::default())
         }
     }
 
-    pub(super) fn single(&mut self) -> Option<&mut VectorPageBuilder> {
+    pub(super) fn as_single_mut(&mut self) -> Option<&mut VectorPageBuilder> {
         match self {
-            VectorColumn::Single(chunk) => Some(chunk),
-            VectorColumn::Multi(_) => None,
+            VectorColumnBuilder::Single(chunk) => Some(chunk),
+            VectorColumnBuilder::Multi(_) => None,
         }
     }
 
-    pub(super) fn multi(&mut self) -> Option<&mut MultiVectorColumn> {
+    pub(super) fn as_multi_mut(&mut self) -> Option<&mut MultiVectorColumnBuilder> {
         match self {
-            VectorColumn::Single(_) => None,
-            VectorColumn::Multi(column) => Some(column),
+            VectorColumnBuilder::Single(_) => None,
+            VectorColumnBuilder::Multi(column) => Some(column),
         }
     }
 }
 
-/// A column with lists of vectors.
+/// Builds the column of a multi-vector, which has a list of vectors in each row.
 #[derive(Default)]
-pub(super) struct MultiVectorColumn {
+pub(super) struct MultiVectorColumnBuilder {
     numbers: Vec<f32>,
     /// The end of each vector in `numbers`.
     vector_ends: Vec<usize>,
@@ -226,7 +229,7 @@ pub(super) struct MultiVectorColumn {
     nulls: NullMaskBuilder,
 }
 
-impl MultiVectorColumn {
+impl MultiVectorColumnBuilder {
     /// Sets the vectors of a row, each with `dimensions` numbers; false if the row already has a value.
     pub(super) fn set(&mut self, row: usize, dimensions: usize, bytes: &[u8]) -> bool {
         if self.nulls.mark_row_non_null(row).is_none() {

@@ -51,7 +51,7 @@ impl Input for Bytes {
     }
 }
 
-/// The columns with ids and vectors, if the user named them.
+/// The names of the id column and the vector column in another program's Parquet file, if the user gave them.
 #[derive(Clone, Debug, Default)]
 pub struct ColumnNames {
     /// The column with the ids; by default `id` or `uuid`.
@@ -60,7 +60,7 @@ pub struct ColumnNames {
     pub vector: Option<String>,
 }
 
-/// Reads the objects of a file in order.
+/// Reads a Parquet file that another program wrote, and returns each row as a JSON line.
 pub struct ForeignReader {
     batches: ParquetRecordBatchReader,
     /// Reads the columns with INT96 times again, with nanoseconds; with the indexes of these columns.
@@ -78,7 +78,8 @@ pub struct ForeignReader {
     line: Vec<u8>,
 }
 
-/// An index of pandas with even steps. It has no column; only the metadata of the file describes it.
+/// A pandas `RangeIndex`: row labels that grow by a fixed step. It has no column; only the file's metadata describes
+/// it.
 struct PandasRangeIndex {
     name: String,
     /// Its value in the row that was read last.
@@ -109,7 +110,7 @@ impl PandasRangeIndex {
     }
 }
 
-/// The role of a column in an object.
+/// Which part of an object a column of another program's file supplies, such as the id, the vector or a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum ColumnRole {
     Id,
@@ -145,7 +146,8 @@ impl ForeignReader {
         })
     }
 
-    /// True if the first member of each line is an index that has no column.
+    /// True if the file has a pandas range index. Such an index has no column, and becomes the first member of each
+    /// JSON line.
     pub(crate) fn has_pandas_range_index(&self) -> bool {
         self.index.is_some()
     }
@@ -261,7 +263,7 @@ impl ForeignReader {
         self.count
     }
 
-    /// The collection of the objects, if the file names it.
+    /// The name of the collection that the objects come from, if the file is an export of the server and names it.
     pub fn collection(&self) -> Option<&str> {
         self.collection.as_deref()
     }
@@ -331,7 +333,7 @@ impl ForeignReader {
     }
 }
 
-/// True if the file has the columns of the server's export.
+/// True if `columns` include those of a Parquet file that Weaviate's own export writes.
 fn is_server_export(columns: &[&str]) -> bool {
     ["id", "creation_time", "update_time", "properties"]
         .iter()
@@ -397,7 +399,7 @@ fn assign_column_roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<Colu
     Ok(columns.iter().map(role).collect())
 }
 
-/// The members of an object as JSON text.
+/// Collects the id, properties, vectors and times of one Parquet row as JSON text, and writes them as one line.
 #[derive(Default)]
 struct JsonLineBuilder {
     id: String,
@@ -499,7 +501,7 @@ fn push_member(members: &mut String, name: &str, json: &str) {
     members.push_str(json);
 }
 
-/// Adds the members of a JSON object; `null` has none.
+/// Appends the members of the JSON object `object` to the comma-separated list `members`. `null` adds nothing.
 fn push_members(members: &mut String, object: &str) -> Result<()> {
     let inner = object
         .strip_prefix('{')
@@ -519,13 +521,13 @@ fn push_members(members: &mut String, object: &str) -> Result<()> {
 /// Adapts an [`Input`] to the Parquet reader.
 struct InputChunkReader(Arc<dyn Input>, ReadErrorSlot);
 
-struct ChunkStream {
+struct SequentialInputReader {
     input: Arc<dyn Input>,
     kept_error: ReadErrorSlot,
     offset: u64,
 }
 
-impl Read for ChunkStream {
+impl Read for SequentialInputReader {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
         let left = self.input.length().saturating_sub(self.offset);
         let count = usize::try_from(left).map_or(buffer.len(), |left| left.min(buffer.len()));
@@ -546,10 +548,10 @@ impl Length for InputChunkReader {
 }
 
 impl ChunkReader for InputChunkReader {
-    type T = BufReader<ChunkStream>;
+    type T = BufReader<SequentialInputReader>;
 
     fn get_read(&self, offset: u64) -> parquet::errors::Result<Self::T> {
-        let stream = ChunkStream {
+        let stream = SequentialInputReader {
             input: self.0.clone(),
             kept_error: self.1.clone(),
             offset,

@@ -47,7 +47,8 @@ use crate::error::Error;
 /// The version of the column layout, stored under [`FILE_METADATA_KEY`] in the metadata of a file.
 const COLUMN_LAYOUT_VERSION: &str = "1.0";
 
-/// The key in the file metadata whose value tells how to read the file.
+/// The key of elysiactl's entry in the metadata of a Parquet file. The entry holds the version of the column layout and
+/// the number style.
 const FILE_METADATA_KEY: &str = "elysiactl";
 
 const ID_COLUMN: &str = "id";

@@ -7,7 +7,8 @@ use std::fmt::{self, Write};
 
 use jiff::Timestamp;
 
-/// How a part writes its numbers.
+/// How the values of `number` properties are spelled in JSON: a whole number as `1.0` or as `1`. Each part has one
+/// style.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(super) enum NumberStyle {
     /// The style is not known yet, because all numbers so far look the same in both styles.
@@ -34,8 +35,8 @@ impl NumberStyle {
             .find(|style| style.name() == name)
     }
 
-    /// Parses a number if this style would write it with the same text. The first number that shows a difference
-    /// selects the style.
+    /// Parses a number; `None` unless this style would write it back with the same text. If the style is still open,
+    /// the first number that only one style writes this way selects that style.
     pub(super) fn parse_number_and_detect_style(&mut self, token: &str) -> Option<f64> {
         let number: f64 = token
             .parse()
@@ -55,7 +56,7 @@ impl NumberStyle {
         Some(number)
     }
 
-    /// Appends a finite number.
+    /// Appends a finite number as JSON text in this style.
     pub(super) fn write(self, number: f64, out: &mut String) {
         let outcome = self.write_to(number, out);
         debug_assert!(outcome.is_ok(), "writing to memory cannot fail");
@@ -92,13 +93,14 @@ impl Write for ComparingWriter<'_> {
     }
 }
 
-/// Parses an integer that is written as plain digits.
+/// Parses an integer; `None` unless it would be written back with the same text, so `+1` and `01` are refused.
 pub(super) fn parse_int_if_round_trips(token: &str) -> Option<i64> {
     let number = token.parse().ok()?;
     (itoa::Buffer::new().format(number) == token).then_some(number)
 }
 
-/// The nanoseconds since 1970, for a date in UTC with `Z` and without superfluous digits.
+/// Parses a date into nanoseconds since 1970. Returns `None` unless [`write_date`] would write the same text back: in
+/// UTC with `Z`, and without superfluous digits.
 pub(super) fn parse_date_if_round_trips(text: &str) -> Option<i64> {
     if !text.ends_with('Z') {
         return None;

@@ -5,7 +5,8 @@ use super::{
     PROPERTY_PREFIX, UNDECLARED_VALUES_COLUMN, UPDATE_TIME_COLUMN,
 };
 
-/// What a column of an archive holds, if its name is not that of a property, the id, the tenant or the vector.
+/// What a column with one of an archive's special names holds: a time, `extra`, or the values behind the prefix
+/// `property:`, `exact:` or `vector:`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SpecialArchiveColumn<'a> {
     Created,

@@ -17,10 +17,10 @@ use crate::sync::Mutex;
 /// The longest page that is decoded. Writers end a page at about a megabyte; only long values make longer ones.
 const MAX_PAGE_BYTES: i64 = 256 << 20;
 
-/// The sizes at the start of the header of a page take at most this number of bytes.
+/// How many bytes of a page header are read to check it. The size fields at its start take no more than this.
 const HEADER_PREFIX_BYTES: u64 = 32;
 
-/// The most levels of groups in a schema. The decoder needs several kilobytes of the stack for each.
+/// The maximum nesting depth of a Parquet schema. The decoder needs several kilobytes of stack for each level.
 const MAX_SCHEMA_DEPTH: usize = 64;
 
 /// Wraps a Parquet file and rejects pages with excessive sizes before the decoder allocates memory for them.
@@ -32,12 +32,12 @@ pub(super) struct PageSizeGuard<R>(pub R, pub ReadErrorSlot);
 pub(super) struct ReadErrorSlot(Arc<Mutex<Option<Error>>>);
 
 impl ReadErrorSlot {
-    /// Keeps the error, and returns its text for the decoder.
+    /// Stores `error` in the slot, and returns its message, which the caller passes to the Parquet decoder.
     pub fn store_and_return_message(&self, error: Error) -> String {
         self.0.lock().insert(error).to_string()
     }
 
-    /// The kept error, or else the `error` of the decoder.
+    /// Takes the error that is stored in the slot; returns the decoder's `error` if the slot is empty.
     pub fn take_stored_error_or(&self, error: Error) -> Error {
         self.0.lock().take().unwrap_or(error)
     }
@@ -93,7 +93,7 @@ impl<R: ChunkReader> ChunkReader for PageSizeGuard<R> {
     }
 }
 
-/// Starts a field of type i32 whose number follows that of the previous field.
+/// The Thrift field header for an i32 field whose id is 1 above that of the previous field.
 const THRIFT_NEXT_I32_FIELD: u8 = 0x15;
 
 /// The header of an uncompressed data page of version 1 with plain values and run-length encoded levels.
@@ -101,7 +101,7 @@ pub(super) fn plain_page_header(size: i32, entries: i32) -> Vec<u8> {
     const DATA_PAGE: i32 = 0;
     const PLAIN: i32 = 0;
     const RLE: i32 = 3;
-    /// Starts the struct `data_page_header`, two fields after the stored size.
+    /// The Thrift field header that starts the struct `data_page_header`, whose id is 2 above that of the stored size.
     const DATA_PAGE_HEADER: u8 = 0x2c;
     const END_OF_STRUCT: u8 = 0;
     let mut header = Vec::new();
@@ -112,7 +112,7 @@ pub(super) fn plain_page_header(size: i32, entries: i32) -> Vec<u8> {
     header
 }
 
-/// Appends consecutive fields whose values are not negative.
+/// Appends `values`, which must not be negative, as Thrift i32 fields with consecutive ids.
 fn push_thrift_i32_fields(out: &mut Vec<u8>, values: &[i32]) {
     for value in values {
         out.push(THRIFT_NEXT_I32_FIELD);
@@ -120,7 +120,7 @@ fn push_thrift_i32_fields(out: &mut Vec<u8>, values: &[i32]) {
     }
 }
 
-/// Appends a number of variable length without a sign.
+/// Appends an unsigned variable-length integer, seven bits in each byte.
 pub(super) fn push_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
@@ -129,7 +129,8 @@ pub(super) fn push_varint(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// What the header of a page says: its size once it is decoded, and the number of values if it is a dictionary.
+/// Reads two numbers from a Parquet page header: the page's uncompressed size, and its number of values if it is a
+/// dictionary page.
 fn page_size_and_dictionary_count(header: &[u8]) -> (Option<i64>, Option<i64>) {
     const SIZE: i64 = 2;
     const DICTIONARY: i64 = 7;
@@ -147,7 +148,7 @@ fn is_schema_too_deep(footer: &[u8]) -> Option<bool> {
     const CHILDREN: i64 = 5;
     // The length of a list is in its first byte, or follows it.
     let mut rest = match find_thrift_field(footer, SCHEMA)? {
-        [0xf0..=0xff, long @ ..] => varint(long)?.1,
+        [0xf0..=0xff, long @ ..] => read_varint(long)?.1,
         short => short.get(1..)?,
     };
     // The number of children that each open group still lacks.
@@ -167,7 +168,7 @@ fn is_schema_too_deep(footer: &[u8]) -> Option<bool> {
 const THRIFT_STRUCT_TYPE: u8 = 12;
 
 fn thrift_integer_field(fields: &[u8], wanted: i64) -> Option<i64> {
-    signed_varint(find_thrift_field(fields, wanted)?).map(|(value, _)| value)
+    read_signed_varint(find_thrift_field(fields, wanted)?).map(|(value, _)| value)
 }
 
 /// Finds the field with the id `wanted` in a Thrift struct, and returns the bytes from its value onwards.
@@ -188,20 +189,21 @@ fn read_thrift_field_header<'a>(fields: &'a [u8], id: &mut i64) -> Option<(u8, &
     let (first, mut rest) = fields.split_first()?;
     match first {
         0 => {}
-        1..16 => (*id, rest) = signed_varint(rest)?,
+        1..16 => (*id, rest) = read_signed_varint(rest)?,
         _ => *id += i64::from(first >> 4),
     }
     Some((first & 15, rest))
 }
 
-/// Skips a value of a type that occurs in headers and schemas.
+/// Skips one Thrift value of type `kind` and returns the remaining bytes. Only the types that occur in page headers and
+/// schemas are supported; `None` for any other.
 fn skip_thrift_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> {
     match kind {
         // Booleans, a byte, integers, and bytes with their length.
         1 | 2 => Some(bytes),
         3 => bytes.get(1..),
-        4..=6 => varint(bytes).map(|(_, rest)| rest),
-        8 => varint(bytes).and_then(|(length, rest)| rest.get(length as usize..)),
+        4..=6 => read_varint(bytes).map(|(_, rest)| rest),
+        8 => read_varint(bytes).and_then(|(length, rest)| rest.get(length as usize..)),
         THRIFT_STRUCT_TYPE if depth < MAX_SCHEMA_DEPTH => loop {
             match read_thrift_field_header(bytes, &mut 0)? {
                 (0, rest) => return Some(rest),
@@ -213,12 +215,12 @@ fn skip_thrift_value(kind: u8, mut bytes: &[u8], depth: usize) -> Option<&[u8]> 
 }
 
 /// Decodes a signed (zigzag) variable-length integer. Returns it with the remaining bytes.
-fn signed_varint(bytes: &[u8]) -> Option<(i64, &[u8])> {
-    varint(bytes).map(|(bits, rest)| ((bits >> 1) ^ -(bits & 1), rest))
+fn read_signed_varint(bytes: &[u8]) -> Option<(i64, &[u8])> {
+    read_varint(bytes).map(|(bits, rest)| ((bits >> 1) ^ -(bits & 1), rest))
 }
 
 /// Decodes an unsigned variable-length integer. Returns it with the remaining bytes.
-pub(super) fn varint(bytes: &[u8]) -> Option<(i64, &[u8])> {
+pub(super) fn read_varint(bytes: &[u8]) -> Option<(i64, &[u8])> {
     let end = bytes.iter().take(9).position(|byte| byte & 0x80 == 0)?;
     let (digits, rest) = bytes.split_at_checked(end + 1)?;
     let bits = digits

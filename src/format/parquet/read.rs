@@ -22,7 +22,7 @@ use super::extra::{UndeclaredValues, visit_vector};
 use super::numbers::NumberStyle;
 use super::pages::{PageSizeGuard, ReadErrorSlot};
 use super::show::{PropertyReader, VectorReader, text_column};
-use super::vector_pages::slice_vectors;
+use super::vector_pages::vectors_as_slices;
 use super::{
     COLUMN_LAYOUT_VERSION, CREATION_TIME_COLUMN, EXACT_JSON_PREFIX, FILE_METADATA_KEY,
     FIXED_COLUMNS, ID_COLUMN, NAMED_VECTOR_PREFIX, PROPERTY_PREFIX, TENANT_COLUMN,
@@ -49,7 +49,7 @@ pub struct PartReader {
 }
 
 impl PartReader {
-    /// Reads the footer of a part.
+    /// Opens the bytes of a Parquet part for reading. Fails if its footer is damaged or has an unknown layout version.
     pub fn open(part: Bytes) -> Result<Self> {
         let file = catch_decoder_panic(|| {
             ParquetRecordBatchReaderBuilder::try_new(PageSizeGuard(
@@ -73,7 +73,7 @@ impl PartReader {
         let decoded = ProjectionMask::leaves(file.parquet_schema(), decoded);
         let sliced_bytes = sliced
             .iter()
-            .map(|column| bytes_in(column.vectors.as_slice()));
+            .map(|column| total_bytes(column.vectors.as_slice()));
         let rows = rows_per_batch(&metadata, count, sliced_bytes.sum());
         Ok(PartReader {
             batches: catch_decoder_panic(|| {
@@ -119,7 +119,8 @@ impl PartReader {
         self.current = (place < batch.keys.len()).then_some((batch, place));
     }
 
-    /// The current batch and the position in it; `None` at the end of the part.
+    /// Returns the current batch and the index of its next unread row. Decodes the next batch if the current one is
+    /// used up; `None` at the end of the part.
     fn current_or_next_batch(&mut self) -> Result<Option<(Arc<DecodedObjectBatch>, usize)>> {
         while self.current.is_none() {
             let batches = &mut self.batches;
@@ -161,7 +162,7 @@ impl ZeroCopyVectorColumn {
                 VECTOR_COLUMN => None,
                 other => Some(other.strip_prefix(NAMED_VECTOR_PREFIX)?.to_owned()),
             };
-            let vectors = slice_vectors(part, metadata, leaf)?.into_iter();
+            let vectors = vectors_as_slices(part, metadata, leaf)?.into_iter();
             Some(ZeroCopyVectorColumn {
                 leaf,
                 name,
@@ -180,11 +181,11 @@ impl ZeroCopyVectorColumn {
     }
 }
 
-fn bytes_in(vectors: &[Bytes]) -> usize {
+fn total_bytes(vectors: &[Bytes]) -> usize {
     vectors.iter().map(Bytes::len).sum()
 }
 
-/// One vector column of a batch.
+/// One vector column of a batch of rows: either slices of the part's bytes, or an array that the library decoded.
 enum BatchVectorColumn {
     Sliced(Vec<Bytes>),
     Decoded(Box<VectorReader>),
@@ -215,7 +216,8 @@ pub(super) fn catch_decoder_panic<T, E: std::fmt::Display>(
     }
 }
 
-/// The number of objects in a batch, estimated from their average size. `skipped` bytes of the file are not decoded.
+/// How many rows to decode at once, so that a batch has about [`BATCH_BYTES`]. `count` is the number of rows in the
+/// file, and `skipped` the number of its bytes that are not decoded.
 pub(super) fn rows_per_batch(metadata: &ParquetMetaData, count: u64, skipped: usize) -> usize {
     let groups = metadata.row_groups().iter();
     let bytes: u64 = groups
@@ -252,7 +254,7 @@ fn read_number_style(metadata: &ParquetMetaData) -> Result<NumberStyle> {
     })
 }
 
-/// Objects that were decoded together.
+/// The columns of one decoded batch of Parquet rows, ready to be visited as objects.
 struct DecodedObjectBatch {
     keys: Vec<Key>,
     created: TimestampMillisecondArray,
@@ -294,18 +296,18 @@ impl DecodedObjectBatch {
         let mut bytes = batch.get_array_memory_size();
         for column in sliced {
             let slices = column.take(batch.num_rows())?;
-            bytes += bytes_in(&slices);
+            bytes += total_bytes(&slices);
             vectors.push((column.name.clone(), BatchVectorColumn::Sliced(slices)));
         }
         properties.sort_by(|one, two| one.0.cmp(&two.0));
         vectors.sort_by(|one, two| one.0.cmp(&two.0));
         Ok(DecodedObjectBatch {
-            keys: keys(
+            keys: parse_keys(
                 &text_column(column(ID_COLUMN)?)?,
                 &text_column(column(TENANT_COLUMN)?)?,
             )?,
-            created: times(column(CREATION_TIME_COLUMN)?)?,
-            updated: times(column(UPDATE_TIME_COLUMN)?)?,
+            created: timestamp_column(column(CREATION_TIME_COLUMN)?)?,
+            updated: timestamp_column(column(UPDATE_TIME_COLUMN)?)?,
             properties,
             vectors,
             extra: text_column(column(UNDECLARED_VALUES_COLUMN)?)?,
@@ -358,7 +360,7 @@ impl DecodedObjectBatch {
     }
 }
 
-fn times(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
+fn timestamp_column(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
     let times = column.as_primitive_opt::<TimestampMillisecondType>();
     let times = times.filter(|times| times.null_count() == 0).cloned();
     times.ok_or_else(|| {
@@ -369,7 +371,7 @@ fn times(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
     })
 }
 
-fn keys(ids: &StringArray, tenants: &StringArray) -> Result<Vec<Key>> {
+fn parse_keys(ids: &StringArray, tenants: &StringArray) -> Result<Vec<Key>> {
     let mut last = Tenant::NONE;
     let mut keys = Vec::with_capacity(ids.len());
     for (id, tenant) in ids.iter().zip(tenants) {
@@ -386,7 +388,7 @@ fn keys(ids: &StringArray, tenants: &StringArray) -> Result<Vec<Key>> {
     Ok(keys)
 }
 
-/// Consecutive objects; cheap to clone.
+/// A batch of objects that a [`PartReader`] has read from a Parquet part. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Rows {
     runs: Vec<(Arc<DecodedObjectBatch>, Range<usize>)>,
@@ -416,7 +418,7 @@ impl Rows {
         self.bytes
     }
 
-    /// The keys, in order.
+    /// The key (tenant and id) of each object, in order.
     pub fn keys(&self) -> Vec<Key> {
         let keys = self.runs.iter();
         keys.flat_map(|(batch, range)| batch.keys[range.clone()].iter().cloned())

@@ -18,7 +18,7 @@ use super::write_error;
 use crate::error::Result;
 use crate::model;
 
-/// The type of a value, or of the elements of a list.
+/// The type of the values in a property's Parquet column, or of the elements if the column holds lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ScalarType {
     Int,
@@ -32,7 +32,7 @@ pub(super) enum ScalarType {
 pub(super) const UTC: &str = "UTC";
 
 impl ScalarType {
-    /// The type for a property; `None` if its values can only be stored as JSON.
+    /// The column type for values of this Weaviate data type; `None` if they can only be stored as JSON text.
     pub(super) fn of(data_type: &model::DataType) -> Option<Self> {
         Some(match data_type {
             model::DataType::Int => ScalarType::Int,
@@ -47,7 +47,7 @@ impl ScalarType {
         })
     }
 
-    pub(super) fn arrow(self) -> DataType {
+    pub(super) fn arrow_type(self) -> DataType {
         match self {
             ScalarType::Int => DataType::Int64,
             ScalarType::Number => DataType::Float64,
@@ -77,7 +77,7 @@ impl ByteStrings {
         self.bytes.truncate(self.ends.last().copied().unwrap_or(0));
     }
 
-    /// Returns the offsets and the bytes, and leaves an empty buffer with room for as many.
+    /// Takes the strings as Arrow offsets and bytes. Leaves `self` empty, with room for as many.
     fn take(&mut self) -> Result<(OffsetBuffer<i32>, Buffer)> {
         let ends = take_and_reserve(&mut self.ends);
         Ok((
@@ -109,7 +109,7 @@ pub(super) fn offsets(ends: &[usize]) -> Result<OffsetBuffer<i32>> {
     Ok(OffsetBuffer::new(offsets.collect::<ScalarBuffer<i32>>()))
 }
 
-/// Consecutive values of one type.
+/// Collects values of one type, parsed from JSON text, and turns them into an Arrow array.
 pub(super) enum ScalarArrayBuilder {
     Int(Vec<i64>),
     Number(Vec<f64>),
@@ -172,7 +172,7 @@ impl ScalarArrayBuilder {
         json: &'a str,
         numbers: &mut NumberStyle,
     ) -> Option<&'a str> {
-        let (token, rest) = split_token(json)?;
+        let (token, rest) = split_first_scalar(json)?;
         match self {
             ScalarArrayBuilder::Int(values) => values.push(parse_int_if_round_trips(token)?),
             ScalarArrayBuilder::Number(values) => {
@@ -194,7 +194,7 @@ impl ScalarArrayBuilder {
         Some(rest)
     }
 
-    /// Returns the values as an array and starts again.
+    /// Returns the collected values as an Arrow array with these `nulls`, and leaves the builder empty.
     pub(super) fn finish(&mut self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         Ok(match self {
             ScalarArrayBuilder::Int(values) => {
@@ -223,8 +223,8 @@ impl ScalarArrayBuilder {
     }
 }
 
-/// Splits off the value at the start of the JSON text. `None` for objects and lists.
-fn split_token(json: &str) -> Option<(&str, &str)> {
+/// Splits JSON text into its first value and the rest. `None` if that value is an object or a list.
+fn split_first_scalar(json: &str) -> Option<(&str, &str)> {
     let bytes = json.as_bytes();
     let end = match bytes.first()? {
         b'"' => end_of_json_string(bytes)?,
@@ -237,7 +237,8 @@ fn split_token(json: &str) -> Option<(&str, &str)> {
     json.split_at_checked(end)
 }
 
-/// The offset after the quote that closes the string at the start.
+/// Finds the end of the JSON string that `bytes` start with. Returns the offset after its closing quote; `None` if
+/// there is no such quote.
 fn end_of_json_string(bytes: &[u8]) -> Option<usize> {
     let mut at = 1;
     loop {
@@ -249,7 +250,7 @@ fn end_of_json_string(bytes: &[u8]) -> Option<usize> {
     }
 }
 
-/// The text between the quotes, if it contains no escapes.
+/// The content of a JSON string token, without its quotes; `None` if it contains an escape or is not a string.
 fn string_without_escapes(token: &str) -> Option<&str> {
     let inner = token.strip_prefix('"')?.strip_suffix('"')?;
     memchr::memchr(b'\\', inner.as_bytes())

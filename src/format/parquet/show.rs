@@ -16,7 +16,7 @@ use crate::error::Result;
 use crate::model::write_json_string;
 use crate::pipe::Vector;
 
-/// Values of one type.
+/// An Arrow array, downcast to one of the types that a property column can have.
 enum ScalarArray {
     Int(Int64Array),
     Number(Float64Array),
@@ -88,7 +88,7 @@ pub(super) fn validated_json(json: &str) -> Result<&str> {
     Ok(raw.get())
 }
 
-/// The values of a property.
+/// Reads the values of one property from its Parquet columns, as their original JSON text.
 pub(super) struct PropertyReader {
     values: PropertyColumnValues,
     exact: Option<StringArray>,
@@ -101,8 +101,8 @@ enum PropertyColumnValues {
 }
 
 impl PropertyReader {
-    /// Wraps the column of a property for reading. A column of text is JSON unless a second column with exact values
-    /// exists.
+    /// Creates a reader for the column of a property and its `exact:` column, if it has one. A text column without an
+    /// `exact:` column holds JSON; with one, it holds plain strings.
     pub(super) fn of(column: &ArrayRef, exact: Option<&ArrayRef>) -> Result<Self> {
         let values = match (column.data_type(), exact) {
             (DataType::Utf8, None) => PropertyColumnValues::Json(column.as_string().clone()),
@@ -172,7 +172,7 @@ fn list_bounds(lists: &ListArray, row: usize) -> (usize, usize) {
     (offsets[row] as usize, offsets[row + 1] as usize)
 }
 
-/// Returns a column of text; any other type is damage.
+/// Downcasts `column` to a string array. Fails with an error about damaged data if it has another type.
 pub(super) fn text_column(column: &ArrayRef) -> Result<StringArray> {
     let text = column.as_string_opt::<i32>().cloned();
     text.ok_or_else(|| {
@@ -180,7 +180,7 @@ pub(super) fn text_column(column: &ArrayRef) -> Result<StringArray> {
     })
 }
 
-/// A column with vectors, or with lists of vectors.
+/// Reads vectors or multi-vectors, row by row, from a decoded Parquet column.
 pub(super) struct VectorReader {
     lists: ListArray,
     rows: Option<ListArray>,
@@ -234,7 +234,8 @@ impl VectorReader {
         Ok(Some(Vector::Multi { dimensions, rows }))
     }
 
-    /// The bytes of the numbers `start..end`. Their byte order in memory is also that of a file.
+    /// The numbers at the indexes `start..end` as the bytes of f32. Their byte order in memory is the same as in a
+    /// file.
     fn bytes(&self, start: usize, end: usize) -> &[u8] {
         &self.numbers.values().inner().as_slice()[start * 4..end * 4]
     }

@@ -19,18 +19,18 @@ use parquet::file::serialized_reader::SerializedPageReader;
 use parquet::file::writer::SerializedRowGroupWriter;
 use parquet::schema::types::ColumnDescPtr;
 
-use super::pages::{plain_page_header, push_varint, varint};
+use super::pages::{plain_page_header, push_varint, read_varint};
 
-/// The repetition level of the first entry of a row.
+/// The Parquet repetition level of the first entry of a row.
 const REPETITION_NEW_ROW: u8 = 0;
-/// The repetition level of all other entries.
+/// The Parquet repetition level of every entry of a row after its first one.
 const REPETITION_SAME_ROW: u8 = 1;
-/// The definition level of a row without a vector.
+/// The Parquet definition level of a row without a vector.
 const DEFINITION_LEVEL_NULL: u8 = 0;
-/// The definition level of a number.
+/// The Parquet definition level of an entry that holds one number of a vector.
 const DEFINITION_LEVEL_NUMBER: u8 = 2;
 
-/// The vectors of one column in the open row group. They become a single page.
+/// Collects the vectors of one column for the open row group, and writes them as a single Parquet page.
 #[derive(Default)]
 pub(super) struct VectorPageBuilder {
     /// The numbers of all vectors, as little-endian f32.
@@ -51,7 +51,7 @@ impl VectorPageBuilder {
         true
     }
 
-    /// Writes the collected vectors as the next column of `group`, which has `rows` rows, and empties this chunk.
+    /// Writes the collected vectors as the next column of `group`, which has `rows` rows, and empties this builder.
     pub(super) fn flush_into_row_group(
         &mut self,
         group: &mut SerializedRowGroupWriter<'_, Vec<u8>>,
@@ -63,7 +63,7 @@ impl VectorPageBuilder {
         let entries: usize = self.lengths.iter().map(|length| length.max(&1)).sum();
         let levels = encode_levels(&self.lengths);
         let data_size = (levels.len() + self.numbers.len()).try_into()?;
-        let page = StoredPage {
+        let page = EncodedPage {
             head: &[plain_page_header(data_size, entries.try_into()?), levels].concat(),
             numbers: &self.numbers,
         };
@@ -93,19 +93,19 @@ impl VectorPageBuilder {
 }
 
 /// The bytes of a page, in two pieces so that the numbers need no extra copy.
-struct StoredPage<'a> {
+struct EncodedPage<'a> {
     /// The header and the levels.
     head: &'a [u8],
     numbers: &'a [u8],
 }
 
-impl Length for StoredPage<'_> {
+impl Length for EncodedPage<'_> {
     fn len(&self) -> u64 {
         (self.head.len() + self.numbers.len()) as u64
     }
 }
 
-impl<'a> ChunkReader for StoredPage<'a> {
+impl<'a> ChunkReader for EncodedPage<'a> {
     type T = Chain<&'a [u8], &'a [u8]>;
 
     fn get_read(&self, start: u64) -> Result<Self::T> {
@@ -137,7 +137,8 @@ fn encode_levels(lengths: &[usize]) -> Vec<u8> {
     [encode_runs(repetitions), encode_runs(definitions)].concat()
 }
 
-/// Encodes pairs of a level and its count: four bytes of size, then twice the count and the level of each run.
+/// Run-length encodes Parquet levels, given as pairs of a level and its count. The result has its size in four bytes,
+/// then for each run twice the count and the level.
 fn encode_runs(runs: impl Iterator<Item = (u8, usize)>) -> Vec<u8> {
     let mut encoded = Vec::new();
     let mut runs = runs.filter(|(_, count)| *count > 0).peekable();
@@ -151,11 +152,11 @@ fn encode_runs(runs: impl Iterator<Item = (u8, usize)>) -> Vec<u8> {
     [&(encoded.len() as u32).to_le_bytes()[..], &encoded].concat()
 }
 
-/// The vector of each row in a leaf column, as slices of the part.
+/// Returns the vector of each row of the column `leaf` as a slice of `part`, without decoding or copying it.
 ///
 /// Returns `None` unless every row has a vector and [`VectorPageBuilder`] would write the same pages. The library then
 /// decodes the column, and reports it if it is damaged.
-pub(super) fn slice_vectors(
+pub(super) fn vectors_as_slices(
     part: &Bytes,
     metadata: &ParquetMetaData,
     leaf: usize,
@@ -214,7 +215,7 @@ fn vector_lengths(page: &[u8]) -> Option<Vec<usize>> {
     let mut runs = rest.get(..u32::from_le_bytes(*size) as usize)?;
     let mut lengths = Vec::new();
     while !runs.is_empty() {
-        let (header, rest) = varint(runs.strip_prefix(&[1 << 1, REPETITION_NEW_ROW])?)?;
+        let (header, rest) = read_varint(runs.strip_prefix(&[1 << 1, REPETITION_NEW_ROW])?)?;
         runs = rest.strip_prefix(&[REPETITION_SAME_ROW])?;
         lengths.push(1 + usize::from(u16::try_from(header >> 1).ok()?));
     }
@@ -282,7 +283,7 @@ mod tests {
             let (vectors, part) = written(&lengths);
             prop_assert!(decoded_by_library(&part) == vectors);
             let can_be_sliced = lengths.iter().all(|length| *length > 1);
-            let sliced = slice_vectors(&part, open(&part).metadata(), LEAF);
+            let sliced = vectors_as_slices(&part, open(&part).metadata(), LEAF);
             prop_assert!(sliced == can_be_sliced.then_some(vectors));
         }
     }
@@ -292,7 +293,7 @@ mod tests {
         let (vectors, part) = written(&[1_536; 800]);
         assert_eq!(open(&part).metadata().num_row_groups(), 3);
         assert!(decoded_by_library(&part) == vectors);
-        assert!(slice_vectors(&part, open(&part).metadata(), LEAF) == Some(vectors));
+        assert!(vectors_as_slices(&part, open(&part).metadata(), LEAF) == Some(vectors));
     }
 
     #[test]
@@ -313,7 +314,7 @@ mod tests {
             changed[bit as usize / 8] ^= 1 << (bit % 8);
             let changed = Bytes::from(changed);
             if let Ok(sliced) = catch_decoder_panic(|| {
-                slice_vectors(&changed, &metadata, LEAF).ok_or("left to the library")
+                vectors_as_slices(&changed, &metadata, LEAF).ok_or("left to the library")
             }) {
                 assert_eq!(sliced, decoded_by_library(&changed), "bit {bit}");
             }

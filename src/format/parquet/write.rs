@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::columns::Columns;
 use super::file::FileWriter;
-use super::fill::{PropertyColumn, TextColumn, VectorColumn};
+use super::fill::{PropertyColumnBuilder, TextColumnBuilder, VectorColumnBuilder};
 use super::numbers::NumberStyle;
 use super::scalars::{ByteStrings, UTC, take_and_reserve};
 use super::{COLUMN_LAYOUT_VERSION, FILE_METADATA_KEY, write_error};
@@ -29,7 +29,8 @@ const ROW_GROUP_BYTES: usize = 2 << 20;
 /// The estimated size of an object besides its values: id, times and nulls.
 const ROW_OVERHEAD_BYTES: usize = 64;
 
-/// Writes objects as the Parquet file of one part, and then of the next ones.
+/// A visitor that writes objects into an in-memory Parquet file, which becomes one part of an archive. After
+/// [`PartWriter::restart`] it writes the next part.
 pub struct PartWriter {
     columns: Arc<Columns>,
     file: Option<FileWriter>,
@@ -50,10 +51,10 @@ pub struct PartWriter {
     ids: ByteStrings,
     created: Vec<i64>,
     updated: Vec<i64>,
-    tenants: TextColumn,
-    properties: Vec<PropertyColumn>,
-    vectors: Vec<VectorColumn>,
-    extra: TextColumn,
+    tenants: TextColumnBuilder,
+    properties: Vec<PropertyColumnBuilder>,
+    vectors: Vec<VectorColumnBuilder>,
+    extra: TextColumnBuilder,
     unknown: UndeclaredValuesWriter,
     scratch: Vec<u8>,
 }
@@ -62,8 +63,16 @@ impl PartWriter {
     /// A writer for parts with these columns.
     pub fn new(columns: Arc<Columns>) -> Self {
         PartWriter {
-            properties: columns.properties.iter().map(PropertyColumn::new).collect(),
-            vectors: columns.vectors.iter().map(VectorColumn::new).collect(),
+            properties: columns
+                .properties
+                .iter()
+                .map(PropertyColumnBuilder::new)
+                .collect(),
+            vectors: columns
+                .vectors
+                .iter()
+                .map(VectorColumnBuilder::new)
+                .collect(),
             columns,
             file: None,
             stored: Vec::new(),
@@ -77,8 +86,8 @@ impl PartWriter {
             ids: ByteStrings::default(),
             created: Vec::new(),
             updated: Vec::new(),
-            tenants: TextColumn::default(),
-            extra: TextColumn::default(),
+            tenants: TextColumnBuilder::default(),
+            extra: TextColumnBuilder::default(),
             unknown: UndeclaredValuesWriter::default(),
             scratch: Vec::new(),
         }
@@ -100,13 +109,14 @@ impl PartWriter {
             + self.vector_bytes
     }
 
-    /// Completes the file and returns its bytes. It may be called again. A part without objects has the same columns.
+    /// Completes the Parquet file and returns its bytes. A second call returns the same bytes. A part without objects
+    /// still has all columns.
     pub fn finish(&mut self) -> Result<&[u8]> {
         if self.stored.is_empty() {
             if self.is_inside {
                 return Err(write_error("the last object is incomplete"));
             }
-            self.close_group()?;
+            self.close_row_group()?;
             let note = json!({"version": COLUMN_LAYOUT_VERSION, "numbers": self.numbers.name()});
             let note = KeyValue::new(FILE_METADATA_KEY.to_owned(), note.to_string());
             self.stored = self
@@ -128,7 +138,7 @@ impl PartWriter {
         self.numbers = NumberStyle::default();
     }
 
-    /// The file of this part; a new one if nothing was encoded yet.
+    /// Takes the file writer of this part out of `self`, or creates it if nothing was encoded yet.
     fn take_or_create_file_writer(&mut self) -> Result<FileWriter> {
         if let Some(file) = self.file.take() {
             return Ok(file);
@@ -136,7 +146,7 @@ impl PartWriter {
         FileWriter::new(self.columns.clone(), std::mem::take(&mut self.room)).map_err(write_error)
     }
 
-    /// Encodes the collected objects.
+    /// Encodes the objects that are buffered in the columns into the open row group.
     fn encode_buffered_rows(&mut self) -> Result<()> {
         if self.rows == 0 {
             return Ok(());
@@ -151,14 +161,17 @@ impl PartWriter {
     }
 
     /// Completes the open row group, if there is one.
-    fn close_group(&mut self) -> Result<()> {
+    fn close_row_group(&mut self) -> Result<()> {
         if self.group_rows == 0 {
             return Ok(());
         }
         self.encode_buffered_rows()?;
         let mut file = self.take_or_create_file_writer()?;
-        let vectors = self.vectors.iter_mut().filter_map(VectorColumn::single);
-        file.close_group(self.group_rows, vectors)
+        let vectors = self
+            .vectors
+            .iter_mut()
+            .filter_map(VectorColumnBuilder::as_single_mut);
+        file.close_row_group(self.group_rows, vectors)
             .map_err(write_error)?;
         self.group_rows = 0;
         self.vector_bytes = 0;
@@ -166,7 +179,8 @@ impl PartWriter {
         Ok(())
     }
 
-    /// The columns in the order of the schema, except plain vectors.
+    /// Takes the buffered rows as Arrow arrays, in the order of the schema. The `list<float32>` vector columns are left
+    /// out, because they are written separately.
     fn take_column_arrays(&mut self) -> Result<Vec<ArrayRef>> {
         let rows = self.rows;
         let time = |times: &mut Vec<i64>| -> ArrayRef {
@@ -182,7 +196,11 @@ impl PartWriter {
         for property in &mut self.properties {
             arrays.push(property.finish(rows)?);
         }
-        for vector in self.vectors.iter_mut().filter_map(VectorColumn::multi) {
+        for vector in self
+            .vectors
+            .iter_mut()
+            .filter_map(VectorColumnBuilder::as_multi_mut)
+        {
             arrays.push(vector.finish(rows)?);
         }
         for exact in self
@@ -261,7 +279,7 @@ impl Visit for PartWriter {
             self.encode_buffered_rows()?;
         }
         if self.open_row_group_bytes() >= ROW_GROUP_BYTES {
-            self.close_group()
+            self.close_row_group()
         } else {
             Ok(())
         }
@@ -300,10 +318,10 @@ impl PartWriter {
         };
         let column = place.and_then(|place| self.vectors.get_mut(place));
         let (is_taken, size) = match (column, dimensions) {
-            (Some(VectorColumn::Single(chunk)), None) => {
+            (Some(VectorColumnBuilder::Single(chunk)), None) => {
                 (chunk.set(self.group_rows, bytes), &mut self.vector_bytes)
             }
-            (Some(VectorColumn::Multi(column)), Some(dimensions)) => {
+            (Some(VectorColumnBuilder::Multi(column)), Some(dimensions)) => {
                 (column.set(self.rows, dimensions, bytes), &mut self.bytes)
             }
             _ => (false, &mut self.bytes),
@@ -317,7 +335,7 @@ impl PartWriter {
     }
 }
 
-/// The properties and vectors that do not fit into the columns, as members of a JSON object.
+/// Collects the properties and vectors of one object that fit into no other column, as JSON for the column `extra`.
 #[derive(Default)]
 struct UndeclaredValuesWriter {
     properties: Vec<u8>,
@@ -345,7 +363,7 @@ impl UndeclaredValuesWriter {
         write_base64_vector(out, vector, &mut Vec::new())
     }
 
-    /// The JSON object; `None` if it would be empty.
+    /// Returns the collected properties and vectors as one JSON object, and empties the writer; `None` if it has none.
     fn take_json_object(&mut self) -> Option<Vec<u8>> {
         let mut object = Vec::new();
         let members = [

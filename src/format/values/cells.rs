@@ -17,11 +17,11 @@ use super::{dates, lists, references};
 use crate::format::parquet::NonJsonValue;
 use crate::model::{CollectionName, DataType, PropertyType};
 
-/// How programs write a missing value. In a property of type `text` these words are text.
+/// The words that programs write for a missing value. In a property of type `text` these words are ordinary text.
 const MISSING_VALUE_WORDS: [&str; 9] =
     ["", "null", "\\N", "none", "nan", "nat", "na", "n/a", "<na>"];
 
-/// Values are converted down to this depth; the server accepts no deeper ones.
+/// The maximum nesting depth of a value that is converted. The server accepts no deeper values.
 const MAX_DEPTH: u8 = 128;
 
 /// The type of the numbers in a vector that is stored as bytes, little-endian.
@@ -35,7 +35,8 @@ pub(crate) enum VectorType {
     I8,
 }
 
-/// Where a value comes from.
+/// The kind of source that a value was read from, such as a JSON file or a table. It decides how the value is
+/// converted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ValueOrigin {
     #[default]
@@ -55,7 +56,8 @@ impl ValueOrigin {
     }
 }
 
-/// How the values of one object are converted.
+/// Converts the values of one object, given as JSON text from a file or a collection, to the types of the target's
+/// properties and to vectors. Its fields say where the values come from and how to read them.
 #[derive(Clone, Copy)]
 pub(crate) struct ValueConversion {
     pub origin: ValueOrigin,
@@ -112,7 +114,7 @@ impl ValueConversion {
             return self.convert_single_value(json, property);
         }
         let text = self.convert_to_plain_text(json)?;
-        if is_missing(&text) {
+        if is_missing_value_word(&text) {
             return Ok("null".to_owned());
         }
         let list =
@@ -135,8 +137,8 @@ impl ValueConversion {
         })
     }
 
-    /// Converts the value of an existing property to a new type. A single value and a list of one stand for each other.
-    /// A text that holds a list in JSON stands for that list.
+    /// Converts the value of an existing property to a new type. A single value becomes a list of one if the new type
+    /// is a list, and the reverse. A text that holds a JSON list is read as that list if the new type is a list.
     fn convert_to_new_property_type(self, json: &str, property: &PropertyType) -> ConversionResult {
         let one = |json: &str| {
             let is_of_server = !json.starts_with('"');
@@ -185,7 +187,8 @@ impl ValueConversion {
         }
     }
 
-    /// The value as text: a string without its quotes, bytes as UTF-8, anything else as it is spelled.
+    /// Converts a JSON value to plain text: a string without its quotes, bytes as UTF-8, anything else as it is
+    /// spelled.
     pub fn convert_to_plain_text(self, json: &str) -> ConversionResult {
         match self.parse_non_json_value(json) {
             Some(NonJsonValue::Bytes(bytes)) => String::from_utf8(bytes).map_err(|_| {
@@ -228,7 +231,8 @@ impl ValueConversion {
             _ => {
                 let text = self.convert_to_plain_text(json)?;
                 let is_blob = matches!(property.data_type, DataType::Blob | DataType::BlobHash);
-                if is_missing(&text) && !is_blob && self.origin != ValueOrigin::Property {
+                if is_missing_value_word(&text) && !is_blob && self.origin != ValueOrigin::Property
+                {
                     return Ok("null".to_owned());
                 }
                 self.parse_as_property(text.trim(), property)
@@ -373,7 +377,7 @@ impl ValueConversion {
         if !vector.starts_with('[') {
             return Err(refusal);
         }
-        unquoted_numbers(&vector)
+        unquote_numbers(&vector)
             .ok()
             .filter(|it| invalid_vector_reason(it).is_none())
             .ok_or(refusal)
@@ -383,7 +387,8 @@ impl ValueConversion {
         self.vector_type.unwrap_or(VectorType::F32)
     }
 
-    /// True if the value is raw bytes. The file does not say which type of numbers such a vector has.
+    /// True if the value is raw bytes from a Parquet file. If they are a vector, the file does not say which type its
+    /// numbers have.
     pub fn is_bytes(self, json: &str) -> bool {
         matches!(
             self.parse_non_json_value(json),
@@ -394,7 +399,7 @@ impl ValueConversion {
     fn parse_vector_from_string(self, json: &str) -> ConversionResult {
         let text = unquote_if_json_string(json);
         let text = text.trim();
-        if is_missing(text) {
+        if is_missing_value_word(text) {
             return Ok("null".to_owned());
         }
         if text.starts_with("{\"") && members_of(text).is_ok() {
@@ -415,12 +420,12 @@ impl ValueConversion {
             return Ok(list);
         }
         // numpy writes `1.` and `1.e-05`, which are no numbers in JSON.
-        unquoted_numbers(&list)
+        unquote_numbers(&list)
     }
 }
 
 /// Converts the quoted numbers in a JSON list to numbers: `["0.5"]` becomes `[0.5]`.
-fn unquoted_numbers(list: &str) -> ConversionResult {
+fn unquote_numbers(list: &str) -> ConversionResult {
     let number = |(index, part): (usize, &str)| match part.parse::<f64>() {
         _ if index % 2 == 0 => Ok(part.to_owned()),
         Ok(number) if number.is_finite() => {
@@ -435,7 +440,7 @@ fn unquoted_numbers(list: &str) -> ConversionResult {
 /// word is ordinary text.
 pub(crate) fn as_missing_value_word(json: &str) -> Option<String> {
     let text = (json.len() < 16 && json.starts_with('"')).then(|| unquote_if_json_string(json))?;
-    (is_missing(&text) && !text.trim().is_empty()).then(|| text.trim().to_owned())
+    (is_missing_value_word(&text) && !text.trim().is_empty()).then(|| text.trim().to_owned())
 }
 
 /// True if words such as `n/a` and `null` mean a missing value in a property of this type.
@@ -447,7 +452,7 @@ pub(crate) fn accepts_missing_value_words(property: &PropertyType) -> bool {
     property.is_list || !takes_any
 }
 
-fn is_missing(text: &str) -> bool {
+fn is_missing_value_word(text: &str) -> bool {
     MISSING_VALUE_WORDS
         .iter()
         .any(|word| text.trim().eq_ignore_ascii_case(word))
@@ -471,7 +476,7 @@ fn to_byte_array_or_zeros<const N: usize>(bytes: &[u8]) -> [u8; N] {
     bytes.try_into().unwrap_or([0; N])
 }
 
-/// Floats of `size` bytes each as a JSON list.
+/// Converts little-endian floats of `size` bytes each to a JSON list of numbers. Fails on NaN and infinity.
 fn float_bytes_to_json_list(bytes: &[u8], size: usize) -> ConversionResult {
     let spelled = |bytes: &[u8]| {
         let mut buffer = zmij::Buffer::new();
@@ -488,7 +493,8 @@ fn float_bytes_to_json_list(bytes: &[u8], size: usize) -> ConversionResult {
     Ok(format!("[{}]", numbers?.join(",")))
 }
 
-/// Numbers of this type as base64 of f32. Those of double precision are rounded as the server rounds them.
+/// Converts the bytes of a vector with numbers of `vector_type` to a JSON string with the base64 of f32. Numbers of
+/// double precision are rounded as the server rounds them.
 fn bytes_to_base64_f32_vector(bytes: &[u8], vector_type: VectorType) -> ConversionResult {
     let (size, read): (usize, fn(&[u8]) -> f32) = match vector_type {
         VectorType::I8 => (1, |it| {

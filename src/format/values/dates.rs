@@ -5,14 +5,14 @@ use jiff::civil::{Date, Time};
 use super::json::{JsonObjectWriter, elements_of, members_of, quoted, unquote_if_json_string};
 use crate::model::{DataType, PropertyType};
 
-/// A date in RFC 3339 as the server returns it: no zero ends the fraction of a second, and UTC is `Z`.
+/// A date in RFC 3339 as the server returns it: the fraction of a second has no trailing zeros, and UTC is `Z`.
 pub(crate) struct NormalizedDate {
     pub text: String,
     /// True if the time or the zone was missing; midnight and UTC are assumed then.
     pub is_assumed: bool,
 }
 
-/// Reads a date that starts with its year; `None` for any other text.
+/// Converts a date that starts with its year, such as `2024/03/05 10:30`, to RFC 3339; `None` for any other text.
 pub(crate) fn normalize(text: &str) -> Option<NormalizedDate> {
     let (day, rest) = text.split_at_checked(10)?;
     let day = day.replace('/', "-");
@@ -59,8 +59,8 @@ fn normalize_utc_offset(text: &str) -> Option<String> {
     })
 }
 
-/// A JSON value with its dates as the server returns them, and all else as it is; `None` if the property has no
-/// dates, or if the value cannot be read as its type.
+/// Rewrites the dates in a JSON value into the form that the server returns, and keeps everything else. `None` if the
+/// property has no dates, or if the value cannot be read as its type.
 pub(crate) fn with_normalized_dates(json: &str, property: &PropertyType) -> Option<String> {
     if !has_dates(property) {
         return None;

@@ -10,7 +10,7 @@ use crate::error::{Error, Kind, Result};
 use crate::model::ObjectId;
 use crate::pipe::decode_vector;
 
-/// What the Python client keeps beside the properties of an object.
+/// The names of the metadata that Weaviate's Python client returns beside the properties of an object.
 const CLIENT_METADATA_NAMES: [&str; 8] = [
     "creation_time",
     "last_update_time",
@@ -22,7 +22,7 @@ const CLIENT_METADATA_NAMES: [&str; 8] = [
     "rerank_score",
 ];
 
-/// The maximum number of columns of a table, or of members of an object.
+/// The maximum number of columns of a table, or of top-level members of a row in a JSON file.
 pub(crate) const MAX_COLUMNS: usize = 10_000;
 /// The maximum number of elements of one list, or of members of one object, wherever it is nested.
 const MAX_ELEMENTS: usize = 4_000_000;
@@ -59,7 +59,7 @@ pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-pub(crate) fn too_many_columns() -> Error {
+pub(crate) fn too_many_columns_error() -> Error {
     let message = format!("a row has more than {MAX_COLUMNS} columns");
     Error::new(Kind::Incompatible, message)
 }
@@ -68,10 +68,10 @@ pub(crate) fn too_many_columns() -> Error {
 pub(crate) fn list_first_names_for_message<'a>(
     names: impl ExactSizeIterator<Item = &'a String>,
 ) -> String {
-    const NAMED: usize = 30;
-    let others = (names.len() > NAMED).then(|| "others".to_owned());
+    const MAX_LISTED_NAMES: usize = 30;
+    let others = (names.len() > MAX_LISTED_NAMES).then(|| "others".to_owned());
     let names = names
-        .take(NAMED)
+        .take(MAX_LISTED_NAMES)
         .map(|name| format!("`{}`", short_excerpt(name)));
     names.chain(others).collect::<Vec<_>>().join(", ")
 }
@@ -106,12 +106,12 @@ fn members_or_elements<'t>(
         }
     }
 
-    struct All<'a>(Vec<RawJsonMember<'a>>);
+    struct MemberList<'a>(Vec<RawJsonMember<'a>>);
 
-    impl<'de: 'a, 'a> Deserialize<'de> for All<'a> {
+    impl<'de: 'a, 'a> Deserialize<'de> for MemberList<'a> {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            struct Each;
-            impl<'de> Visitor<'de> for Each {
+            struct MemberListVisitor;
+            impl<'de> Visitor<'de> for MemberListVisitor {
                 type Value = Vec<RawJsonMember<'de>>;
 
                 fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -139,7 +139,9 @@ fn members_or_elements<'t>(
                     Ok(all)
                 }
             }
-            deserializer.deserialize_any(Each).map(All)
+            deserializer
+                .deserialize_any(MemberListVisitor)
+                .map(MemberList)
         }
     }
 
@@ -149,13 +151,13 @@ fn members_or_elements<'t>(
     if !text.trim_start().starts_with(start) {
         return Err(Error::new(Kind::Difference, format!("it is not {what}")));
     }
-    let All(all) = serde_json::from_str(text).map_err(|cause| {
+    let MemberList(all) = serde_json::from_str(text).map_err(|cause| {
         Error::new(Kind::Difference, format!("it is not {what}: {cause}")).with_cause(cause)
     })?;
     Ok(all)
 }
 
-/// The vectors of a JSON object by name, without those that are null.
+/// Splits a JSON object of named vectors into names and JSON values, and leaves out the vectors that are null.
 pub(crate) fn vectors_by_name(value: &str) -> Result<Vec<RawJsonMember<'_>>> {
     if value == "null" {
         return Ok(Vec::new());
@@ -182,7 +184,8 @@ pub(crate) fn is_map_of_vectors(value: &str) -> bool {
         })
 }
 
-/// Why this JSON value is not a vector. Lists of small numbers are not decoded for that, because it would take too long.
+/// Returns why this JSON value is not a valid vector; `None` if no fault is found. A list without strings, nulls,
+/// objects or positive exponents passes without being decoded, because decoding would take too long.
 pub(crate) fn invalid_vector_reason(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
     let is_large =
@@ -195,7 +198,7 @@ pub(crate) fn invalid_vector_reason(json: &str) -> Option<String> {
     Some(format!("its vector is invalid: {}", error.message()))
 }
 
-pub(crate) fn is_client_metadata(value: &str) -> bool {
+pub(crate) fn is_python_client_metadata(value: &str) -> bool {
     value == "null"
         || members_of(value).is_ok_and(|members| {
             members
@@ -235,13 +238,13 @@ pub(crate) fn identifying_members_only(line: &str) -> Option<String> {
 /// Replaces unquoted `NaN`, `Infinity` and `-Infinity`, which JSON does not allow, with `null`. Returns the new text
 /// and the first word replaced; `None` if there is no such word.
 pub(crate) fn replace_non_finite_with_null(text: &str) -> Option<(String, &'static str)> {
-    const NUMBERS: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
+    const NON_FINITE_WORDS: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
     let mut out = String::with_capacity(text.len());
     let mut first = None;
     let mut rest = text;
     let mut is_text = false;
     while let Some(letter) = rest.chars().next() {
-        let bare = NUMBERS
+        let bare = NON_FINITE_WORDS
             .iter()
             .find(|number| !is_text && rest.starts_with(**number));
         let length = match bare {

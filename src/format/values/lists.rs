@@ -8,18 +8,19 @@ use super::json::quoted;
 /// The maximum nesting depth of a list. Rows of a multi-vector are the deepest lists.
 const MAX_DEPTH: usize = 2;
 
-/// The list as JSON. An element without quotes stays a number if it is one, and is text otherwise.
+/// Converts a list as Python, numpy or PostgreSQL prints it to JSON. An element without quotes stays a number if it is
+/// one. The error says why the text is not a usable list.
 pub(crate) fn printed_list_to_json(text: &str) -> Result<String, &'static str> {
     let text = text.trim();
     if text.starts_with('[') && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok() {
         return Ok(text.to_owned());
     }
-    let json = parse(text);
+    let json = parse_printed_list(text);
     // A set of Python looks like an array of PostgreSQL, in which a single quote is a letter.
     let inner = text.strip_prefix('{').and_then(|it| it.strip_suffix('}'));
     let as_set = inner
         .filter(|it| it.contains('\''))
-        .map(|it| parse(&format!("[{it}]")));
+        .map(|it| parse_printed_list(&format!("[{it}]")));
     if as_set.is_some_and(|as_set| as_set.is_ok() && as_set != json) {
         return Err(
             "is ambiguous: a set of Python, or an array of PostgreSQL with quotes in its texts; write it in JSON, such as [\"a\", \"b\"]",
@@ -28,7 +29,7 @@ pub(crate) fn printed_list_to_json(text: &str) -> Result<String, &'static str> {
     json
 }
 
-fn parse(text: &str) -> Result<String, &'static str> {
+fn parse_printed_list(text: &str) -> Result<String, &'static str> {
     let mut letters = text.chars().peekable();
     let mut json = String::new();
     let mut is_cut = false;
@@ -77,8 +78,8 @@ fn read_list_as_json(
         match *letters.peek()? {
             '{' => read_list_as_json(letters, json, is_cut, depth + 1)?,
             '[' if !is_postgres => read_list_as_json(letters, json, is_cut, depth + 1)?,
-            '"' => json.push_str(&quoted(&read_quoted(letters, is_postgres)?)),
-            '\'' if !is_postgres => json.push_str(&quoted(&read_quoted(letters, false)?)),
+            '"' => json.push_str(&quoted(&read_quoted_string(letters, is_postgres)?)),
+            '\'' if !is_postgres => json.push_str(&quoted(&read_quoted_string(letters, false)?)),
             _ => {
                 let is_part =
                     |it: &char| ![',', end].contains(it) && (is_postgres || !it.is_whitespace());
@@ -114,7 +115,7 @@ fn unquoted_element_to_json(word: &str, is_postgres: bool) -> Option<String> {
     }
 }
 
-fn read_quoted(letters: &mut PeekableChars<'_>, is_postgres: bool) -> Option<String> {
+fn read_quoted_string(letters: &mut PeekableChars<'_>, is_postgres: bool) -> Option<String> {
     let quote = letters.next()?;
     let mut text = String::new();
     loop {

@@ -12,7 +12,7 @@ pub(crate) struct NumberWithOriginalDigits {
 
 impl NumberWithOriginalDigits {
     pub fn parse(text: &str) -> Result<Self, String> {
-        let value = text.parse::<f64>().map_err(|_| not_a_number(text))?;
+        let value = text.parse::<f64>().map_err(|_| not_a_number_reason(text))?;
         if !value.is_finite() {
             return Err("is not a finite number, which the server cannot store".to_owned());
         }
@@ -35,7 +35,8 @@ impl NumberWithOriginalDigits {
         }
     }
 
-    /// The number as a JSON integer, if an f64 has exactly its value.
+    /// Formats the number as a JSON integer. Fails if it is not whole, does not fit into an i64, or would be rounded
+    /// when it is stored as f64.
     pub fn to_lossless_json_int(&self) -> Result<String, String> {
         if self.value.fract() != 0.0 {
             return Err("is not a whole number; declare the property as `number`".to_owned());
@@ -53,8 +54,8 @@ impl NumberWithOriginalDigits {
     }
 }
 
-/// A number in JSON as the server spells it over REST, so that its text does not depend on how it was read. Integers and
-/// other values stay as they are.
+/// Formats a JSON number as the server writes it over REST, so that its text does not depend on how it was read.
+/// Integers and other values stay as they are.
 pub(crate) fn format_number_like_server(json: &str) -> String {
     let float = json.parse::<f64>().ok();
     match float.filter(|it| it.is_finite() && json.contains(['.', 'e', 'E'])) {
@@ -75,7 +76,7 @@ fn rounding_error(to: impl std::fmt::Display) -> String {
     format!("would be rounded to {to} by the server; declare the property as `text` to keep it")
 }
 
-fn not_a_number(text: &str) -> String {
+fn not_a_number_reason(text: &str) -> String {
     let is_part = |it: char| it.is_ascii_digit() || "+-.,' \u{a0}\u{202f}".contains(it);
     let advice = if !text.contains(|it: char| it.is_numeric()) {
         ""
@@ -87,7 +88,8 @@ fn not_a_number(text: &str) -> String {
     format!("is not a number{advice}")
 }
 
-/// True if the point may separate thousands: `1.000` is a thousand in countries whose tables have semicolons.
+/// True if the point in a number such as `1.000` may separate thousands, as it does in countries whose tables use
+/// semicolons.
 pub(crate) fn may_have_thousands_separator(text: &str) -> bool {
     let text = text.trim_start_matches(['-', '+']);
     text.split_once('.').is_some_and(|(whole, rest)| {

@@ -9,7 +9,8 @@ use super::json::{elements_of, unquote_if_json_string};
 use super::lists;
 use crate::model::{CollectionName, DataType, ObjectId};
 
-/// A list of beacons for an id, or for a list with ids. `None` if the text has no id, or if the property has several `targets`.
+/// Converts an id, or a list with ids, to a JSON list of beacons. `None` if the text has no id, or if the property has
+/// several `targets`.
 ///
 /// The beacons name no collection. The server adds it, so they stay right if the collection is renamed.
 pub(crate) fn beacons_from_ids(text: &str, targets: &[CollectionName]) -> Option<String> {
@@ -53,7 +54,7 @@ fn id_in_graphql_reply(element: &str) -> Option<String> {
     object["_additional"]["id"].as_str().map(str::to_owned)
 }
 
-/// Why a value is no reference to one of `targets`, with the forms that are accepted.
+/// The message for a value that is not a valid reference to one of `targets`. It shows the accepted forms.
 pub(super) fn invalid_reference_reason(targets: &[CollectionName]) -> String {
     let reason = "is not a list of references in JSON";
     if let Some(hint) = targets.first().and_then(DataType::meant_by) {

@@ -15,12 +15,13 @@ use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
 
 use super::profile::AwsProfile;
 use super::service::ObjectStoreProvider;
-use super::transport::{Connector, READ_TIMEOUT};
+use super::transport::{READ_TIMEOUT, StoreHttpConnector};
 use super::{meaning, settings};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::read_small;
 
-/// A bucket or container, and a prefix in it without a slash at its start or end.
+/// A location in an object store: the service, a bucket or container, and a key prefix without a slash at its start or
+/// end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::storage) struct BucketAddress {
     pub service: ObjectStoreProvider,
@@ -65,7 +66,7 @@ impl BucketAddress {
                 let builder = GoogleCloudStorageBuilder::from_env()
                     .with_client_options(client_options_from_environment("GOOGLE_")?)
                     .with_bucket_name(&self.bucket)
-                    .with_http_connector(Connector::Google)
+                    .with_http_connector(StoreHttpConnector::Google)
                     .with_retry(no_retries());
                 let store = builder.build();
                 if store.is_err() {
@@ -80,7 +81,7 @@ impl BucketAddress {
                 .with_container_name(&self.bucket)
                 .with_retry(no_retries());
                 let store = builder.clone().build().and_then(|plain| {
-                    let connector = Connector::Azure(plain.credentials().clone());
+                    let connector = StoreHttpConnector::Azure(plain.credentials().clone());
                     builder.with_http_connector(connector).build()
                 });
                 store.map(|store| Arc::new(store) as _)
@@ -97,7 +98,8 @@ impl BucketAddress {
         })
     }
 
-    /// A hash of the credentials that the files of the AWS tools have now, if a new client would use these.
+    /// A hash of the current credentials in the AWS profile, which shows when they have been renewed. `None` if a new
+    /// client would not take its credentials from the profile.
     pub(super) fn profile_credentials_hash(&self) -> Option<blake3::Hash> {
         if self.service != ObjectStoreProvider::S3 || has_credentials_in_variables() {
             return None;
@@ -123,7 +125,7 @@ impl BucketAddress {
         };
         let mut options = client_options_from_environment("AWS_")?;
         if let Some(path) = or_profile(&["AWS_CA_BUNDLE"], "ca_bundle") {
-            for certificate in certificates(Path::new(&path))? {
+            for certificate in read_certificates(Path::new(&path))? {
                 options = options.with_root_certificate(certificate);
             }
         }
@@ -142,7 +144,7 @@ impl BucketAddress {
         let mut builder = AmazonS3Builder::from_env()
             .with_client_options(options)
             .with_bucket_name(&self.bucket)
-            .with_http_connector(Connector::S3)
+            .with_http_connector(StoreHttpConnector::S3)
             .with_retry(no_retries());
         if !features.bulk_delete {
             builder = builder.with_disable_bulk_delete(true);
@@ -199,8 +201,8 @@ fn client_options_from_environment(beginning: &str) -> Result<ClientOptions> {
     Ok(options)
 }
 
-/// The certificates of a file, which are trusted beside those of the system.
-fn certificates(path: &Path) -> Result<Vec<Certificate>> {
+/// Reads the PEM certificates in a file, which are then trusted beside those of the system. Fails if it has none.
+fn read_certificates(path: &Path) -> Result<Vec<Certificate>> {
     let bytes = read_small(path).doing(|| format!("cannot read `{}`", path.display()))?;
     match Certificate::from_pem_bundle(&bytes) {
         Ok(found) if !found.is_empty() => Ok(found),

@@ -44,7 +44,8 @@ fn has_credentials(builder: &MicrosoftAzureBuilder) -> bool {
         .any(|it| builder.get_config_value(it).is_some())
 }
 
-/// Adds the settings that the builder lacks, unless they are about another account.
+/// Adds the settings in `more` to the builder, but keeps the credentials and the endpoint that it already has. Adds
+/// nothing if `more` names another account.
 fn with_missing_settings(
     builder: MicrosoftAzureBuilder,
     mut more: Vec<(Key, String)>,

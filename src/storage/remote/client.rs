@@ -13,27 +13,27 @@ use super::service::ObjectStoreProvider;
 use crate::error::Result;
 use crate::sync::Mutex;
 
-/// For each [`ObjectStoreProvider`], whether a request of this process has succeeded. All clients of a service have the same source
-/// of credentials, and later jobs of a command get new clients.
+/// For each [`ObjectStoreProvider`], whether a request of this process has succeeded. It is global, because all clients
+/// of a service have the same source of credentials, and later jobs of a command get new clients.
 static HAS_REQUEST_SUCCEEDED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
 
 pub(super) struct BucketClient {
     pub address: BucketAddress,
-    current: Mutex<Connection>,
+    current: Mutex<ConfiguredClient>,
     pub created: Instant,
 }
 
 #[derive(Clone)]
-struct Connection {
+struct ConfiguredClient {
     bucket: Arc<dyn Bucket>,
     features: S3Features,
     /// The hash of the credentials that the AWS profile had when the connection was made.
     credentials: Option<blake3::Hash>,
 }
 
-impl Connection {
+impl ConfiguredClient {
     fn open(address: &BucketAddress, features: S3Features) -> Result<Self> {
-        Ok(Connection {
+        Ok(ConfiguredClient {
             credentials: address.profile_credentials_hash(),
             bucket: address.connect(features)?,
             features,
@@ -49,7 +49,7 @@ impl BucketClient {
             checksums: true,
         };
         Ok(BucketClient {
-            current: Mutex::new(Connection::open(address, features)?),
+            current: Mutex::new(ConfiguredClient::open(address, features)?),
             address: address.clone(),
             created: Instant::now(),
         })
@@ -59,8 +59,8 @@ impl BucketClient {
         self.current.lock().bucket.clone()
     }
 
-    /// Sends a request, and again at once if the store lacks a feature that it used, or if its credentials have been renewed.
-    /// `doing` begins the message of an error.
+    /// Sends a request to the bucket. For S3, repeats it at once with a new client if the store lacks a feature that
+    /// the request used, or if the refused credentials have been renewed since. `doing` begins the message of an error.
     pub async fn send_with_fallbacks<T, F>(
         &self,
         action: StoreOperation,
@@ -73,7 +73,7 @@ impl BucketClient {
         let service = self.address.service;
         let has_served = &HAS_REQUEST_SUCCEEDED[service as usize];
         loop {
-            let Connection {
+            let ConfiguredClient {
                 bucket,
                 features,
                 credentials,
@@ -106,7 +106,7 @@ impl BucketClient {
                     cause, doing, action, service, has_served,
                 ));
             }
-            *self.current.lock() = Connection::open(&self.address, fewer)?;
+            *self.current.lock() = ConfiguredClient::open(&self.address, fewer)?;
         }
     }
 }

@@ -21,7 +21,7 @@ const MAX_WRITE_ATTEMPTS: u32 = 8;
 /// The pause before a throttled write is repeated. Google and R2 allow one write of a key in a second.
 const THROTTLED_WRITE_PAUSE: Duration = Duration::from_millis(1_100);
 
-type Outcome<T> = object_store::Result<T>;
+type StoreResult<T> = object_store::Result<T>;
 
 /// Writes `to` only if the object's content is `from`, or if the object is missing and `from` is `None`.
 /// Succeeds without a write if the content is already `to`.
@@ -30,7 +30,7 @@ pub(super) async fn compare_and_swap(
     location: Path,
     from: Option<Bytes>,
     to: Bytes,
-) -> Outcome<Swapped> {
+) -> StoreResult<Swapped> {
     let mut tries = MAX_WRITE_ATTEMPTS;
     let mut refused = None;
     // How often the store has refused the tag that it still shows.
@@ -65,18 +65,18 @@ pub(super) async fn compare_and_swap(
             Err(cause) if is_failed_precondition(&cause) && tries > 0 => {
                 refused = if has_status(&cause, 412) { tag } else { None };
             }
-            Err(cause) if is_bare && is_unsupported(&cause) && tries > 0 => {}
+            Err(cause) if is_bare && is_condition_unsupported(&cause) && tries > 0 => {}
             Err(cause) => return Err(cause),
         }
     }
 }
 
-/// Puts an object if there is none.
+/// Writes an object only if none exists at `location`. Also succeeds if the existing one has the same bytes.
 pub(super) async fn create_if_absent(
     store: Arc<dyn ObjectStore>,
     location: Path,
     bytes: Bytes,
-) -> Outcome<Swapped> {
+) -> StoreResult<Swapped> {
     let payload = PutPayload::from(bytes.clone());
     let written = store.put_opts(&location, payload, PutMode::Create.into());
     let Err(cause) = written.await else {
@@ -90,7 +90,7 @@ pub(super) async fn create_if_absent(
         )
     };
     if !is_failed_precondition(&cause)
-        && !is_unsupported(&cause)
+        && !is_condition_unsupported(&cause)
         && !StoreErrorReply::from_client_error(&cause).is_some_and(may_exist)
     {
         return Err(cause);
@@ -99,7 +99,7 @@ pub(super) async fn create_if_absent(
         // Also after a write whose answer was lost.
         Ok(Some((value, _))) if value == bytes => Ok(Swapped::Yes),
         Ok(Some((value, _))) => Ok(Swapped::No(Some(value.to_vec()))),
-        Ok(None) if is_unsupported(&cause) => Ok(Swapped::Unsupported),
+        Ok(None) if is_condition_unsupported(&cause) => Ok(Swapped::Unsupported),
         // Another write of the object is under way.
         Ok(None) if is_failed_precondition(&cause) => Err(super::not_yet_visible_error()),
         Ok(None) => Err(cause),
@@ -110,7 +110,7 @@ pub(super) async fn create_if_absent(
 async fn read_with_version(
     store: &Arc<dyn ObjectStore>,
     location: &Path,
-) -> Outcome<Option<(Bytes, UpdateVersion)>> {
+) -> StoreResult<Option<(Bytes, UpdateVersion)>> {
     let found = match store.get(location).await {
         Err(Cause::NotFound { .. }) => return Ok(None),
         found => found?,
@@ -126,7 +126,7 @@ async fn read_with_version(
 pub(super) async fn probe_conditional_write_support(
     store: Arc<dyn ObjectStore>,
     probe: Path,
-) -> Outcome<bool> {
+) -> StoreResult<bool> {
     let put = |mode| put_probe(&*store, &probe, mode);
     put(PutMode::Overwrite).await?;
     let other = UpdateVersion {
@@ -141,7 +141,7 @@ pub(super) async fn probe_conditional_write_support(
 
 /// Writes the empty test object. If the store throttles the write, waits and tries once more: an ordinary retry would
 /// repeat the whole probe, and be too fast again.
-async fn put_probe(store: &dyn ObjectStore, probe: &Path, mode: PutMode) -> Outcome<()> {
+async fn put_probe(store: &dyn ObjectStore, probe: &Path, mode: PutMode) -> StoreResult<()> {
     // Without a body: a store that refuses a request before it has read the body closes the connection.
     let put = || store.put_opts(probe, PutPayload::new(), mode.clone().into());
     match put().await {
@@ -157,17 +157,17 @@ fn has_status(cause: &Cause, status: u16) -> bool {
     StoreErrorReply::from_client_error(cause).is_some_and(|it| it.status == status)
 }
 
-fn is_refused_by_precondition<T>(outcome: Outcome<T>) -> Outcome<bool> {
+fn is_refused_by_precondition<T>(outcome: StoreResult<T>) -> StoreResult<bool> {
     match outcome {
         Ok(_) => Ok(false),
         Err(cause) if is_failed_precondition(&cause) => Ok(true),
-        Err(cause) if is_unsupported(&cause) => Ok(false),
+        Err(cause) if is_condition_unsupported(&cause) => Ok(false),
         Err(cause) => Err(cause),
     }
 }
 
 /// True if the error says that the store does not support the condition of a write.
-fn is_unsupported(cause: &Cause) -> bool {
+fn is_condition_unsupported(cause: &Cause) -> bool {
     let says_so = |it: StoreErrorReply| {
         matches!(it.status, 400 | 501) && it.refusal_reason() == RefusalReason::Unknown
     };

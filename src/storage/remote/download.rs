@@ -24,7 +24,7 @@ pub(super) struct DownloadAttemptResult {
     pub tag: Option<String>,
 }
 
-/// What to download.
+/// The parameters of one download attempt: the byte range, the size limit, and whether a broken attempt may continue.
 #[derive(Clone)]
 pub(super) struct DownloadRequest {
     /// `None` for the whole object.

@@ -82,7 +82,7 @@ impl DownloadCache {
         let [free, total] =
             [disk.f_bavail, disk.f_blocks].map(|it| it.saturating_mul(disk.f_frsize));
         let room = allowed_cache_bytes(free, total);
-        if is_in_memory(&self.file) {
+        if is_on_tmpfs(&self.file) {
             room.min(SMALL_CACHE_BYTES)
         } else {
             room
@@ -90,14 +90,14 @@ impl DownloadCache {
     }
 }
 
-/// The number of bytes that the download cache may take on a disk. The server may use the same disk. It needs space for
-/// the objects, and becomes read-only when a tenth is left.
+/// The number of bytes that the download cache may take on a disk with `free` of `total` bytes left. It leaves room for
+/// a Weaviate server on the same disk, which needs space for the objects and becomes read-only when a tenth is left.
 fn allowed_cache_bytes(free: u64, total: u64) -> u64 {
     (free.saturating_sub(total / 5) / 4).max(SMALL_CACHE_BYTES.min(free / 64))
 }
 
-/// True on Linux's tmpfs, whose files count for the memory limit of a container.
-fn is_in_memory(file: &File) -> bool {
+/// True if `file` is on Linux's tmpfs, whose files count towards the memory limit of a container.
+fn is_on_tmpfs(file: &File) -> bool {
     rustix::fs::fstatfs(file).is_ok_and(|it| it.f_type == 0x0102_1994)
 }
 

@@ -6,7 +6,7 @@ use http::Method;
 use object_store::client::HttpRequest;
 use object_store::path::Path;
 
-/// The entries in listings of S3, Google and Azure, each with the element that has its name.
+/// The XML tags of the entries in listings of S3, Google and Azure, each with the tag that holds the entry's name.
 const ENTRY_AND_NAME_TAGS: [(&str, &str); 4] = [
     ("Contents", "Key"),
     ("CommonPrefixes", "Prefix"),

@@ -17,7 +17,7 @@ const INVALID_CERTIFICATE_MESSAGE: &str = "invalid peer certificate";
 const CREDENTIAL_SERVICE_HOSTS: [&str; 3] =
     ["//169.254.", "//[fd00:ec2::", "metadata.google.internal"];
 
-/// What a request does.
+/// The kind of a request to an object store: read, list, write or remove.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StoreOperation {
     Read,
@@ -37,8 +37,9 @@ impl StoreOperation {
     }
 }
 
-/// Converts an object store's error to ours. `doing` is the failed operation. `has_served` is true if the store has
-/// served this process before. The settings are right then, so a refused certificate or a wrong clock is an outage.
+/// Converts an object store's error to ours. `doing` is the failed operation. `has_served` is true if a request of this
+/// process has succeeded before. The settings are right then, so a refused certificate or a wrong clock counts as a
+/// temporary outage.
 pub(super) fn convert_store_error(
     cause: Cause,
     doing: &str,
@@ -207,12 +208,12 @@ fn error_without_reply(cause: Cause, doing: &str, service: ObjectStoreProvider) 
     error.with_cause(cause)
 }
 
-/// True if no complete reply arrived.
+/// True if the cause is an HTTP or I/O error, which means that no complete reply arrived.
 fn is_network_error(cause: &Cause) -> bool {
     causes(cause).any(|error| error.is::<HttpError>() || error.is::<std::io::Error>())
 }
 
-/// True if a request was under way when its connection broke or its time was up.
+/// True if a request failed because its connection broke or it timed out. False if it could not connect at all.
 pub(super) fn is_broken_or_timed_out(error: &Error) -> bool {
     let mut of_http = causes(error).filter_map(|error| error.downcast_ref::<HttpError>());
     error.is_transient() && of_http.any(|it| it.kind() != HttpErrorKind::Connect)

@@ -98,7 +98,7 @@ impl RemoteStorage {
         })
     }
 
-    fn location(&self, key: &str) -> Result<Path> {
+    fn object_path(&self, key: &str) -> Result<Path> {
         let whole = format!("{}/{key}", self.client.address.prefix);
         Path::parse(whole.trim_matches('/')).map_err(|cause| {
             let message = format!("`{key}` cannot be the name of an object");
@@ -118,7 +118,7 @@ impl RemoteStorage {
         F: Future<Output = object_store::Result<T>> + Send + 'static,
     {
         let client = self.client.clone();
-        let location = self.location(key)?;
+        let location = self.object_path(key)?;
         let doing = format!("cannot {} `{}`", action.verb(), self.path(key).display());
         let is_impatient = self.is_impatient && action == StoreOperation::Write;
         let shared = Arc::new((client, location, doing, request));
@@ -149,7 +149,7 @@ impl RemoteStorage {
         T: Send + 'static,
         F: Future<Output = object_store::Result<T>> + Send + 'static,
     {
-        let is_ours = self.written.lock().contains(&hash(key));
+        let is_ours = self.written.lock().contains(&key_hash(key));
         let looks = Arc::new(AtomicU32::new(if is_ours { NOT_FOUND_RETRIES } else { 0 }));
         self.send(StoreOperation::Read, key, move |store, location| {
             let outcome = request(store, location);
@@ -223,8 +223,8 @@ impl RemoteStorage {
     }
 }
 
-/// The names in a listing of `folder`, sorted, with their lengths.
-fn entries(pages: &[ListResult], folder: &Path) -> Vec<(String, u64)> {
+/// The names of the files and subfolders in the listing `pages` of `folder`, sorted, with their lengths in bytes.
+fn listing_entries(pages: &[ListResult], folder: &Path) -> Vec<(String, u64)> {
     let name = |path: &Path| path.filename().unwrap_or_default().to_owned();
     // Some tools mark a folder with an empty object whose key ends in a slash.
     let objects = pages
@@ -260,8 +260,9 @@ async fn head_with_get_fallback(
     }
 }
 
-/// Like [`head_with_get_fallback`], but fails as a download would if the reply shows that the object is in an archive tier. Unlike a
-/// download, this does not count as an access, which would keep the object out of that tier.
+/// Requests the metadata of an object like [`head_with_get_fallback`], but fails as a download would if the object is
+/// in an archive tier. Unlike a download, this does not count as an access, which would keep the object out of that
+/// tier.
 async fn head_rejecting_archive_tier(
     store: &dyn ObjectStore,
     location: &Path,
@@ -281,7 +282,7 @@ async fn head_rejecting_archive_tier(
 }
 
 /// A 64-bit hash of a key. An archive has many parts, and their hashes take less memory than their keys.
-fn hash(key: &str) -> u64 {
+fn key_hash(key: &str) -> u64 {
     let hash = blake3::hash(key.as_bytes());
     hash.as_bytes()[..8]
         .iter()
@@ -308,7 +309,7 @@ impl Storage for RemoteStorage {
             let payload = payload.clone();
             async move { store.put(&location, payload).await.map(drop) }
         })?;
-        self.written.lock().insert(hash(key));
+        self.written.lock().insert(key_hash(key));
         Ok(())
     }
 
@@ -320,7 +321,7 @@ impl Storage for RemoteStorage {
             })?;
             match created {
                 Swapped::Yes => {
-                    self.written.lock().insert(hash(key));
+                    self.written.lock().insert(key_hash(key));
                     return Ok(true);
                 }
                 Swapped::No(_) => return Ok(false),
@@ -340,7 +341,7 @@ impl Storage for RemoteStorage {
             conditions::compare_and_swap(store, location, from.clone(), to.clone())
         })?;
         if swapped == Swapped::Yes {
-            self.written.lock().insert(hash(key));
+            self.written.lock().insert(key_hash(key));
         }
         Ok(swapped)
     }
@@ -417,7 +418,7 @@ impl Storage for RemoteStorage {
     fn list(&self, folder: &str) -> Result<Vec<(String, u64)>> {
         self.send(StoreOperation::List, folder, |store, location| async move {
             let listed = store.list_with_delimiter(Some(&location)).await?;
-            Ok(entries(&[listed], &location))
+            Ok(listing_entries(&[listed], &location))
         })
     }
 
@@ -429,7 +430,7 @@ impl Storage for RemoteStorage {
             return Ok(entries);
         }
         let client = self.client.clone();
-        let start = self.location(start)?.to_string();
+        let start = self.object_path(start)?.to_string();
         self.send(StoreOperation::List, "", move |_, location| {
             let bucket = client.bucket();
             let start = start.clone();
@@ -446,7 +447,7 @@ impl Storage for RemoteStorage {
                     pages.push(page.result);
                     page_token = page.page_token.filter(|it| !it.is_empty());
                     if page_token.is_none() {
-                        return Ok(entries(&pages, &location));
+                        return Ok(listing_entries(&pages, &location));
                     }
                 }
             }
@@ -470,7 +471,7 @@ impl Storage for RemoteStorage {
     }
 
     fn remove(&self, key: &str) -> Result<()> {
-        self.written.lock().remove(&hash(key));
+        self.written.lock().remove(&key_hash(key));
         let service = self.client.address.service;
         let progress = self.requests.progress();
         self.send(StoreOperation::Remove, key, move |store, location| {
@@ -479,7 +480,7 @@ impl Storage for RemoteStorage {
     }
 
     fn remove_file(&self, key: &str) -> Result<()> {
-        self.written.lock().remove(&hash(key));
+        self.written.lock().remove(&key_hash(key));
         self.send(StoreOperation::Remove, key, |store, location| async move {
             removal::ignore_missing(store.delete(&location).await)
         })
@@ -580,8 +581,8 @@ impl Handle for RemoteObject {
         Ok(())
     }
 
-    /// Reads from the buffered range, and downloads a new range if `offset` is outside it. A small object is read with
-    /// one request whatever its length was, because it may be replaced at any time.
+    /// Reads from the buffered range, and downloads a new range if `offset` is outside it. The new range is not cut to
+    /// the known length: a small object may be replaced at any time, so it is read with one request.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> std::io::Result<usize> {
         let mut window = self.window.lock();
         let end = window.0 + window.1.len() as u64;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::read_small_text;
 
-/// Ways to get credentials that need the AWS tools themselves.
+/// The settings of an AWS profile that get credentials in a way that only the AWS tools support.
 const INDIRECT_CREDENTIAL_SETTINGS: [&str; 5] = [
     "credential_process",
     "credential_source",
@@ -15,7 +15,7 @@ const INDIRECT_CREDENTIAL_SETTINGS: [&str; 5] = [
     "sso_start_url",
 ];
 
-/// The settings of one profile.
+/// The settings of one profile in the files of the AWS tools, `~/.aws/config` and `~/.aws/credentials`.
 #[derive(Debug, Default)]
 pub(super) struct AwsProfile {
     name: String,
@@ -25,7 +25,8 @@ pub(super) struct AwsProfile {
 }
 
 impl AwsProfile {
-    /// The profile that the environment names, else `default`, which may be missing.
+    /// Loads the AWS profile that `AWS_PROFILE` or `AWS_DEFAULT_PROFILE` names, or else the profile `default`. Only
+    /// `default` may be missing.
     pub fn of_environment() -> Result<Self> {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let named = variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"));
@@ -61,7 +62,8 @@ impl AwsProfile {
         })
     }
 
-    /// The endpoint of S3. A missing section of services is refused, because requests would go to Amazon.
+    /// The S3 endpoint URL that the profile sets, if any. Fails if it sets none and names a `services` section that
+    /// does not exist, because requests would then go to Amazon.
     pub fn endpoint(&self) -> Result<Option<String>> {
         let own = self
             .services
@@ -120,7 +122,8 @@ fn read_text_or_empty(path: Option<PathBuf>) -> Result<String> {
     }
 }
 
-/// Adds the settings of a section; false if it is missing. A setting that is indented below `s3 =` is called `s3.NAME`.
+/// Adds the settings of `section` in the INI text to `settings`. Returns false if there is no such section. A setting
+/// that is indented below `s3 =` is called `s3.NAME`.
 fn read_section(text: &str, section: &str, settings: &mut BTreeMap<String, String>) -> bool {
     let mut is_inside = false;
     let mut is_found = false;

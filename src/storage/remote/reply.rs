@@ -8,7 +8,7 @@ use std::fmt;
 
 use object_store::Error as Cause;
 
-/// The longest text of a store that is shown, in characters.
+/// The maximum number of characters of a store's error message that are shown.
 const MAX_MESSAGE_CHARS: usize = 240;
 
 /// The reply of an object store to a request that it refused.
@@ -47,7 +47,8 @@ pub(super) enum RefusalReason {
     Unknown,
 }
 
-/// The codes of S3, MinIO, R2, Google and Azure whose meaning does not depend on the message.
+/// For each reason of a refusal, the error codes of S3, MinIO, R2, Google and Azure that mean it whatever the message
+/// says. The codes are separated by spaces.
 const CODES_BY_REASON: [(RefusalReason, &str); 11] = [
     (RefusalReason::NoBucket, "NoSuchBucket ContainerNotFound"),
     (
@@ -148,13 +149,13 @@ impl StoreErrorReply {
 
     fn parse(text: &str) -> Option<StoreErrorReply> {
         if let Some((_, rest)) = text.split_once("status code: ") {
-            return Some(StoreErrorReply::with_body(
+            return Some(StoreErrorReply::from_status_and_body(
                 rest.get(..3)?.parse().ok()?,
                 rest,
             ));
         }
         if let Some((_, body)) = text.split_once("returned error response: ") {
-            return Some(StoreErrorReply::with_body(200, body));
+            return Some(StoreErrorReply::from_status_and_body(200, body));
         }
         // One key of a bulk delete. Azure has a status where S3 has a code.
         let (_, rest) = text.split_once(" request failed for key ")?;
@@ -168,7 +169,7 @@ impl StoreErrorReply {
         })
     }
 
-    fn with_body(status: u16, body: &str) -> StoreErrorReply {
+    fn from_status_and_body(status: u16, body: &str) -> StoreErrorReply {
         let element = |name: &str| {
             let (_, rest) = body.split_once(&format!("<{name}>"))?;
             Some(first_line_unescaped(rest.split_once('<')?.0))

@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::retry::{Policy, Progress};
 
-/// How long a run that was asked to stop waits for an answer. It still has to undo its changes at the server.
+/// How long a run still waits for the object store after it was asked to stop. The wait is short, because the run still
+/// has to undo its changes at the server.
 const STOP_GRACE: Duration = Duration::from_secs(4);
 
 #[derive(Clone)]
@@ -51,7 +52,7 @@ impl RequestRunner {
         })
     }
 
-    /// Creates a sender for another job, with its own retry policy and the same I/O thread.
+    /// Creates a runner for another job, with its own retry policy and the same I/O thread.
     pub fn with_policy(&self, policy: Policy) -> Self {
         RequestRunner {
             thread: self.thread.clone(),
@@ -60,7 +61,8 @@ impl RequestRunner {
         }
     }
 
-    /// The record of the last progress. Retries end when there has been no progress for too long.
+    /// A handle with which a long request reports its progress to the retry policy. Retries end when there has been no
+    /// progress for too long.
     pub fn progress(&self) -> Progress {
         self.policy.progress.clone()
     }

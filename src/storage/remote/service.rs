@@ -1,6 +1,6 @@
 //! The supported object stores.
 
-/// The type of an object store.
+/// The service behind an object store: S3 or a compatible one, Google Cloud Storage, or Azure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::storage) enum ObjectStoreProvider {
     S3,
@@ -48,7 +48,7 @@ impl ObjectStoreProvider {
         }
     }
 
-    /// How an object is brought back from cold storage.
+    /// The hint that tells the user how to bring an object back from this provider's cold storage.
     pub fn cold_storage_hint(self) -> &'static str {
         match self {
             ObjectStoreProvider::S3 => "run `aws s3api restore-object`",
@@ -57,7 +57,7 @@ impl ObjectStoreProvider {
         }
     }
 
-    /// What to do about an error of server-side encryption.
+    /// The hint that tells the user what to do about an error of server-side encryption.
     pub fn encryption_hint(self) -> &'static str {
         match self {
             ObjectStoreProvider::S3 => {

@@ -32,7 +32,7 @@ const CREDENTIAL_SETTINGS: [&str; 8] = [
     "storage_account_name",
 ];
 
-/// Checks the environment variables whose names start with `prefix`.
+/// Fails if an environment variable whose name starts with `prefix` has a value that the store's client cannot use.
 pub(super) fn check_variables(prefix: &str) -> Result<()> {
     for (name, value) in std::env::vars_os() {
         let name = name.to_string_lossy();
@@ -45,7 +45,8 @@ pub(super) fn check_variables(prefix: &str) -> Result<()> {
     Ok(())
 }
 
-/// Checks the value of a setting. Any value of an unknown setting is accepted.
+/// Fails if `value` is malformed for an endpoint, region or credential setting; the store's client would panic on it.
+/// Any value of another setting is accepted.
 pub(super) fn check(setting: &str, value: &str) -> Result<()> {
     // The client sends the content as it is, and reports a file that it cannot read.
     if setting == "container_authorization_token_file"

@@ -27,7 +27,7 @@ use crate::proxy::{self, Proxy};
 use crate::retry::Route;
 use crate::sync::Mutex;
 
-/// The default time for a reply.
+/// How long a request waits for data from the object store by default.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The slowest expected upload rate, in bytes per second. An upload gets a second for this many bytes, in addition to
@@ -39,10 +39,10 @@ const MIN_UPLOAD_RATE: usize = 16 << 10;
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const USUAL_PART_BYTES: usize = 8 << 20;
 
-/// The time for an upload doubles after each of its time-outs, at most this often.
+/// How often, at most, the time limit of an upload is doubled. It doubles after each time-out of that upload.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 6;
 
-/// The headers with the end of a retention period.
+/// The reply headers in which S3, Google and Azure report until when an object is locked.
 const RETENTION_HEADERS: [&str; 3] = [
     "x-amz-object-lock-retain-until-date",
     "x-goog-object-lock-retain-until-date",
@@ -50,9 +50,9 @@ const RETENTION_HEADERS: [&str; 3] = [
 ];
 const LEGAL_HOLD_HEADERS: [&str; 2] = ["x-amz-object-lock-legal-hold", "x-ms-legal-hold"];
 
-/// Makes the HTTP clients of one store.
+/// Creates the HTTP clients for one object store, each wrapped in a [`Transport`].
 #[derive(Clone, Debug)]
-pub(super) enum Connector {
+pub(super) enum StoreHttpConnector {
     /// For S3, whose client sends checksums itself.
     S3,
     Google,
@@ -60,7 +60,7 @@ pub(super) enum Connector {
     Azure(AzureCredentialProvider),
 }
 
-impl HttpConnector for Connector {
+impl HttpConnector for StoreHttpConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(Transport {
             connector: self.clone(),
@@ -74,7 +74,7 @@ impl HttpConnector for Connector {
 
 #[derive(Debug)]
 struct Transport {
-    connector: Connector,
+    connector: StoreHttpConnector,
     options: ClientOptions,
     usual: HttpClient,
     /// The clients with changed options, by the origin of their requests and by whether they upload.
@@ -153,8 +153,9 @@ impl Transport {
         Ok(others.entry(key).or_insert(client).clone())
     }
 
-    /// The options with which requests to `origin` follow the proxy variables as those to Weaviate do. `None` if these
-    /// variables do not apply, or if the store has a setting of its own, such as `AWS_PROXY_URL`.
+    /// Client options that make requests to `origin` follow the proxy variables in the same way as requests to
+    /// Weaviate. `None` if these variables do not apply, or if the store has a setting of its own, such as
+    /// `AWS_PROXY_URL`.
     fn options_with_proxy(&self, origin: &str) -> Option<ClientOptions> {
         let options = self.options.clone();
         if options
@@ -177,7 +178,7 @@ impl Transport {
     }
 
     async fn add_checksum(&self, request: &mut HttpRequest) -> Result<(), HttpError> {
-        if matches!(self.connector, Connector::S3) {
+        if matches!(self.connector, StoreHttpConnector::S3) {
             return Ok(());
         }
         let body = request.body().clone().collect().await?.to_bytes();
@@ -188,7 +189,8 @@ impl Transport {
         let signature = header_text(request.headers(), AUTHORIZATION.as_str());
         let signer = signature.and_then(|it| it.strip_prefix("SharedKey ")?.split_once(':'));
         let account = signer.map(|(account, _)| account.to_owned());
-        if let (Connector::Azure(credentials), Some(account)) = (&self.connector, account) {
+        if let (StoreHttpConnector::Azure(credentials), Some(account)) = (&self.connector, account)
+        {
             let credential = credentials.get_credential().await.map_err(to_http_error)?;
             request.headers_mut().remove(AUTHORIZATION);
             let authorizer = AzureAuthorizer::new(&credential, &account);
@@ -197,10 +199,11 @@ impl Transport {
         Ok(())
     }
 
-    /// The time for sending a large body and for the reply; `None` for any other request.
+    /// The time limit for sending the body of `request` and receiving the reply; `None` if the body is too small to
+    /// need its own limit.
     ///
-    /// Progress cannot be watched, because the buffers of the system take a whole part at once. The system itself ends a
-    /// connection whose data are not acknowledged.
+    /// Progress cannot be watched, because the buffers of the system take a whole part at once. The system itself ends
+    /// a connection whose data are not acknowledged.
     fn upload_timeout(&self, request: &HttpRequest) -> Option<Duration> {
         let bytes = request.body().content_length();
         if bytes < MIN_UPLOAD_RATE {
@@ -275,7 +278,8 @@ fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InArchiveTier;
 
-/// The end of the lock on an object, among the extensions of a reply. A legal hold has the last possible time.
+/// The time until which an object is locked, attached to an HTTP reply as an extension. A legal hold has the last
+/// possible time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LockedUntil(pub Timestamp);
 

@@ -109,7 +109,8 @@ impl Client {
         })
     }
 
-    /// The status of a request that needs `action` on all names.
+    /// Sends a GET to `path`, which needs the permission `action` on all names, and returns the HTTP status. Fails with
+    /// an error that names the permission if the key lacks it.
     async fn probe_permission_status(&self, path: &str, action: &str) -> Result<StatusCode> {
         match self.get(path).await {
             Ok(reply) => Ok(reply.status),

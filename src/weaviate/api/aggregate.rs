@@ -14,7 +14,7 @@ pub(in crate::weaviate) struct CountRequest<'a> {
     pub ids: Option<CountedIdRange>,
 }
 
-/// A range of ids.
+/// The range of ids to which a count is limited.
 #[derive(Clone, Copy)]
 pub(in crate::weaviate) struct CountedIdRange {
     /// The exclusive start of the range; `None` starts at the first possible id.
@@ -50,7 +50,7 @@ impl<'a> CountRequest<'a> {
 }
 
 impl CountedIdRange {
-    /// Encodes the bounds as Filters; each bound is an operand.
+    /// Encodes the range as a gRPC `Filters` message on the id; each bound is an operand.
     fn encode_as_filters(&self, filters: &mut Vec<u8>) {
         const GREATER_THAN: u64 = 3;
         const LESS_THAN_EQUAL: u64 = 6;

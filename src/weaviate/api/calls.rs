@@ -71,8 +71,8 @@ const MISSING_TENANT_TEXTS: [&str; 3] = [
 ];
 
 impl Client {
-    /// Version and limits. This is the first call of a run, so it also distinguishes an unreachable server from a
-    /// refusal.
+    /// Fetches the server's version and limits. This is the first call of a run, so it also distinguishes an
+    /// unreachable server from a refusal.
     pub async fn meta(&self) -> Result<Meta> {
         if let Some(meta) = self.reuse_cached_meta() {
             return Ok(meta);

@@ -206,8 +206,8 @@ impl Client {
         Ok(counts.into_iter().collect())
     }
 
-    /// If GraphQL is disabled, connects to gRPC unless that was tried, and uses these objects to confirm that it
-    /// reaches the same server.
+    /// Prepares gRPC for counting when GraphQL is disabled. Connects unless that was tried, and uses the objects to
+    /// count to confirm that gRPC reaches the same server. True if it is confirmed.
     async fn confirm_grpc_for_count(&self, of: &CountRequest<'_>) -> Result<bool> {
         if self.is_grpc_untried() {
             let limit = self.meta().await?.grpc_max_message_size;
@@ -295,8 +295,8 @@ fn graphql_id_filter(ids: &CountedIdRange) -> String {
     format!("where:{{operator:And,operands:[{}]}}", bounds.join(","))
 }
 
-/// True if a permission is missing that the other methods may not need. GraphQL requires permission to read all
-/// definitions (1.40).
+/// True if a method of counting has failed for lack of a permission, which the other methods may not need. GraphQL
+/// requires permission to read all definitions (1.40).
 fn is_forbidden(error: &Error) -> bool {
     error.kind() == Kind::Unauthorised
 }

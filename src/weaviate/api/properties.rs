@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::error::{Error, Kind, Result};
 use crate::model::{DataType, PropertyType};
 
-/// The conversion for the values of a property.
+/// How the values of a property, as they were read, must be changed or left out before they are written to a server.
 #[derive(Clone, Debug, PartialEq)]
 enum PropertyConversion {
     /// `int` is stored as f64. -2^63 is returned as `-9223372036854776000`, which REST refuses, so the value is
@@ -23,7 +23,8 @@ enum PropertyConversion {
     Object(HashMap<String, PropertyConversion>),
 }
 
-/// The conversions for a collection. Properties without one are written unchanged.
+/// How the property values of one collection are changed or left out before they are written to a server. Properties
+/// without a rule are written unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct PropertyRules {
     rules: HashMap<String, PropertyConversion>,
@@ -41,7 +42,7 @@ pub(in crate::weaviate) enum ValueToWrite {
 }
 
 impl PropertyRules {
-    /// The conversions for these properties.
+    /// Derives from the types of these properties how their values must be changed before they are written.
     pub fn of(properties: &[PropertyType]) -> Self {
         PropertyRules {
             rules: conversions_by_property(properties),

@@ -8,7 +8,7 @@ use crate::weaviate::api::settings;
 
 /// The requests that create a collection with the same definition.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Creatable {
+pub struct CreationRequests {
     /// The body for POST /schema.
     pub create: Value,
     /// The body for PUT /schema/{name} afterwards. A class with an unnamed vector and named vectors cannot be created
@@ -20,12 +20,15 @@ pub struct Creatable {
 
 /// Converts a definition that was read to one that can be created, with the automatic creation and activation of tenants
 /// turned off.
-pub fn creatable(definition: &Definition) -> Result<Creatable> {
+pub fn creatable(definition: &Definition) -> Result<CreationRequests> {
     build_creation_requests(definition, disable_auto_tenant_flags)
 }
 
-/// Like [`creatable`], with the final settings. Any later update of the definition would train PQ and SQ for good.
-pub(crate) fn creation_requests_with_final_settings(definition: &Definition) -> Result<Creatable> {
+/// Like [`creatable`], but keeps the automatic creation and activation of tenants as they are, so that the collection
+/// needs no later update. Any later update of the definition would train PQ and SQ for good.
+pub(crate) fn creation_requests_with_final_settings(
+    definition: &Definition,
+) -> Result<CreationRequests> {
     build_creation_requests(definition, |_| {})
 }
 
@@ -33,7 +36,7 @@ pub(crate) fn creation_requests_with_final_settings(definition: &Definition) -> 
 fn build_creation_requests(
     definition: &Definition,
     with_tenants: fn(&mut Map<String, Value>),
-) -> Result<Creatable> {
+) -> Result<CreationRequests> {
     let mut value = definition.value()?;
     let mut left_out = Vec::new();
     settings::remove_unsendable_settings(&mut value);
@@ -43,7 +46,7 @@ fn build_creation_requests(
     }
     remove_dropped_vectors(class, &mut left_out);
     let then_update = defer_named_vectors_to_update(class);
-    Ok(Creatable {
+    Ok(CreationRequests {
         create: value,
         then_update,
         left_out,
@@ -130,7 +133,7 @@ fn is_index_skipped(vector: &Value) -> bool {
 /// The flags for the automatic creation and activation of tenants.
 const AUTO_TENANT_FLAGS: [&str; 2] = ["autoTenantCreation", "autoTenantActivation"];
 
-/// The automation flags that are enabled in a definition.
+/// The names of the flags for the automatic creation and activation of tenants that a definition enables.
 pub fn automation(definition: &Definition) -> Result<Vec<String>> {
     let value = definition.value()?;
     let is_on = |flag: &&str| value["multiTenancyConfig"][*flag] == Value::Bool(true);

@@ -27,8 +27,9 @@ pub struct SettingDifference {
 }
 
 impl SettingDifference {
-    /// The difference in whether the replicas of two replicated collections are repaired in the background, if the servers of
-    /// all these releases leave that to the definition. [`definitions_match`] does not report it, so that it stops no job.
+    /// Compares the flag for asynchronous replication (the repair of replicas in the background) in two definitions.
+    /// `None` if it is equal, if a collection is not replicated, or if a server of one of these releases does not leave
+    /// the flag to the definition. [`definitions_match`] does not report this difference, so that it stops no job.
     pub(crate) fn in_async_replication(
         one: &Definition,
         two: &Definition,
@@ -124,7 +125,7 @@ impl SettingDifference {
 
     /// True if queries get other results with the second value, and the server does not allow changing it later.
     pub(crate) fn permanently_changes_query_results(&self) -> bool {
-        const MEANINGS: [&str; 6] = [
+        const RESULT_CHANGING_SETTINGS: [&str; 6] = [
             "distance",
             "dataType",
             "vectorIndexType",
@@ -140,8 +141,9 @@ impl SettingDifference {
             "indexPropertyLength",
             "indexTimestamps",
         ];
-        let is_serious =
-            |name| MEANINGS.contains(&name) || INDEXES.contains(&name) && self.one == true;
+        let is_serious = |name| {
+            RESULT_CHANGING_SETTINGS.contains(&name) || INDEXES.contains(&name) && self.one == true
+        };
         self.added_property().is_none()
             && (self.path.ends_with("/multivector/enabled")
                 || self.setting_names().into_iter().any(is_serious))
@@ -187,7 +189,7 @@ fn all_differences(
 fn comparable_definition(definition: &Definition) -> Result<Value> {
     let mut value = definition.value()?;
     settings::remove_uncompared_settings(&mut value);
-    // Callers report a dropped vector through `Creatable::left_out`.
+    // Callers report a dropped vector through `CreationRequests::left_out`.
     remove_dropped_vectors(default_vectorizer_to_none(&mut value)?, &mut Vec::new());
     sort_by_name(value.get_mut("properties"));
     Ok(value)

@@ -24,7 +24,8 @@ pub(super) const READ_ONLY: &str = "READONLY";
 const INDEXING: &str = "INDEXING";
 /// The number of shards that are changed or asked for in parallel.
 const PARALLEL_SHARD_REQUESTS: usize = 8;
-/// A list of shards that takes longer may be waiting for inactive tenants.
+/// The time after which a request for the list of shards counts as slow. The server may then be waiting for inactive
+/// tenants.
 pub(super) const SLOW_LISTING_THRESHOLD: Duration = Duration::from_secs(2);
 /// The most active tenants whose shards are asked for one by one before the list of all shards has proved slow.
 const MAX_SINGLE_SHARD_REQUESTS: usize = 500;

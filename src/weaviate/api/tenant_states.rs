@@ -42,7 +42,7 @@ fn read_tenant(tenant: &[u8]) -> Result<Option<TenantState>> {
     for field in ProtobufFields::of(tenant) {
         match field? {
             (1, value) => name = value.text()?,
-            (2, WireValue::Varint(number)) => status = status_of_number(number),
+            (2, WireValue::Varint(number)) => status = tenant_status_from_grpc(number),
             _ => {}
         }
     }
@@ -55,8 +55,9 @@ fn read_tenant(tenant: &[u8]) -> Result<Option<TenantState>> {
     }))
 }
 
-/// Converts TenantActivityStatus, which has current and older values.
-fn status_of_number(number: u64) -> Option<TenantStatus> {
+/// Converts a number of gRPC's enum `TenantActivityStatus`, which has current and older values for each status. `None`
+/// for an unknown number.
+fn tenant_status_from_grpc(number: u64) -> Option<TenantStatus> {
     Some(match number {
         1 | 7 => TenantStatus::Hot,
         2 | 8 => TenantStatus::Cold,

@@ -25,14 +25,14 @@ use crate::weaviate::http::connection::Transport;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::search_page::{RequestedParts, SearchPage};
 
-/// The number of objects that are compared.
+/// The number of objects in a page that is compared over gRPC and REST.
 const OBJECTS_TO_COMPARE: u32 = 16;
 
 /// Cursors that divide all ids evenly, from the start on.
 fn evenly_spaced_cursors() -> Vec<Option<ObjectId>> {
-    const PLACES: u128 = 8;
-    let cursor = |place: u128| (u128::MAX / PLACES * place).checked_sub(1);
-    (0..PLACES)
+    const CURSOR_COUNT: u128 = 8;
+    let cursor = |place: u128| (u128::MAX / CURSOR_COUNT * place).checked_sub(1);
+    (0..CURSOR_COUNT)
         .map(cursor)
         .map(|it| it.map(ObjectId::from_u128))
         .collect()
@@ -88,7 +88,8 @@ impl Client {
         Err(self.wrong_grpc_server_error(grpc, known.other_server.get_or_init(|| seen)))
     }
 
-    /// True if REST still lists the objects of `tenant`. A refusal before that was then no deletion or deactivation.
+    /// True if REST still lists the objects of `tenant`. If so, an earlier refusal was not caused by a deletion or a
+    /// deactivation.
     async fn is_listed_over_rest(&self, name: &CollectionName, tenant: &Tenant) -> bool {
         let mut request = first_page_request(name, tenant);
         erased(self.list_sample(&mut request)).await.is_ok()
@@ -99,7 +100,8 @@ impl Client {
         self.confirmations.warn.get_or_init(|| Box::new(warn));
     }
 
-    /// True if gRPC is connected, but the objects of this collection have not confirmed it.
+    /// True if gRPC is connected, but the objects of this collection have not shown yet that it reaches the same server
+    /// as REST.
     pub(crate) fn awaits_grpc_confirmation(&self, name: &CollectionName) -> bool {
         self.reaches_grpc() && self.confirmed_grpc_for(name).is_none()
     }

@@ -176,12 +176,12 @@ impl Client {
     pub(in crate::weaviate) fn count_refused_error(&self, name: &str, said: &str) -> Error {
         let message = format!("{} cannot count `{name}`: {said}", self.address());
         // The server's texts if a node is down.
-        const AWAY: [&str; 3] = [
+        const NODE_DOWN_TEXTS: [&str; 3] = [
             "no read replica found",
             "leader not found",
             "resolve node name",
         ];
-        if AWAY.iter().any(|words| said.contains(words)) {
+        if NODE_DOWN_TEXTS.iter().any(|words| said.contains(words)) {
             return Error::transient(message);
         }
         if said.contains("authorization, forbidden action") {

@@ -56,7 +56,8 @@ impl Client {
         }
     }
 
-    /// Fails with a transient error if a refusal with these words may come from a node that is still loading.
+    /// Fails with a transient error if the server or one of its nodes is still loading. Call it after a refusal, with
+    /// the server's text as `said`, because loading may be the cause.
     pub(in crate::weaviate) async fn expect_all_ready(&self, said: &str) -> Result<()> {
         erased(async move {
             self.expect_ready().await?;
@@ -93,7 +94,8 @@ impl Client {
         found.statistics.len() > 1 && found.reachable().any(|node| !node.ready)
     }
 
-    /// The states of the nodes. The key may lack the permission, or the server may not support the request.
+    /// Fetches the states of the nodes. `None` if the request fails, for example because the key lacks the permission
+    /// or the server does not support it.
     async fn fetch_cluster_statistics(&self) -> Option<Statistics> {
         let asked = self.get_unchecked("cluster/statistics");
         let reply = asked.await.ok()?;
@@ -127,8 +129,9 @@ impl Client {
             .is_some_and(|it| it.is_loaded())
     }
 
-    /// Evaluates an error. After a transient error the server may have been restarted. A refusal counts only if the
-    /// server is ready.
+    /// Returns the error, or a transient one if the cause may be a server that is not ready or a key that can be
+    /// renewed. A transient error makes the client distrust what it has cached, because the server may have been
+    /// restarted.
     pub(in crate::weaviate) async fn reclassify_error_by_server_state(
         &self,
         error: Error,

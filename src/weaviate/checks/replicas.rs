@@ -20,7 +20,7 @@ const START_NODE_HINT: &str = "start the node, or pass --allow-degraded to conti
 /// The status of a replica that does not answer. Other servers leave such a replica out.
 pub(in crate::weaviate) const UNAVAILABLE: &str = "UNAVAILABLE";
 
-/// True if the error reports a missing replica, as those of [`Client::replica_count_if_below`] do.
+/// True if the error reports a missing replica, as those of [`Client::fail_unless_degraded_allowed`] do.
 pub(in crate::weaviate) fn is_replica_down(error: &Error) -> bool {
     error.remedy() == Some(&Remedy::StartNode)
 }
@@ -59,7 +59,8 @@ impl Client {
         self.missing.lacking.get().map(String::as_str)
     }
 
-    /// Like [`Client::degraded`], but returns it only once.
+    /// Like [`Client::degraded`], but returns the description of the missing replicas only once, so that it is reported
+    /// once.
     pub fn news_of_replicas(&self) -> Option<&str> {
         let news = self.degraded()?;
         let is_reported = self.missing.is_reported.swap(true, Ordering::Relaxed);

@@ -12,7 +12,8 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::replicas::options::ConsistencyLevel;
 
-/// The result of a last look at the objects of a deletion. It is empty in a collection without replicas.
+/// The time stamp that a deletion must carry, and the objects that it must spare, from a check just before it is sent.
+/// It is empty in a collection without replicas.
 #[derive(Default)]
 pub(super) struct DeletionTiming {
     /// The time that the deletion must carry, in Unix milliseconds on the server's clock.

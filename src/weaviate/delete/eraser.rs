@@ -93,8 +93,8 @@ impl CollectionEraser {
         }
     }
 
-    /// Keeps objects that were updated later than this. The source skips them too, but a repeated batch was listed
-    /// some time ago.
+    /// Makes the eraser keep objects that were updated after `until`. The source skips them too, but a repeated batch
+    /// was listed some time ago.
     #[must_use]
     pub fn sparing_updated_since(self, until: Option<i64>) -> Self {
         CollectionEraser {
@@ -103,9 +103,9 @@ impl CollectionEraser {
         }
     }
 
-    /// Makes sure that every object is deleted, for a caller that does not check what is left. A batch works through
-    /// the index of ids, and a crash of the server during a deletion leaves objects that it lacks (1.39). So if a batch
-    /// misses any, all are deleted one by one.
+    /// Makes the eraser delete the objects of a batch one by one if the batch deletion misses any. It is for a caller
+    /// that does not check what is left. A batch works through the index of ids, and a crash of the server during a
+    /// deletion leaves objects that this index lacks (1.39).
     pub(crate) fn with_single_delete_fallback(self) -> Self {
         CollectionEraser {
             is_thorough: true,

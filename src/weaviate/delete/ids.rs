@@ -10,9 +10,9 @@ use crate::pipe::{Budget, Nothing, Page, Reject, Source};
 use crate::sync::Mutex;
 use crate::weaviate::read::source::CollectionSource;
 
-/// The keys of a collection. If the server returns only keys, many are listed at once. For each listing, the server
-/// sorts the deletions that it has not written to its segments yet. Many small listings would therefore take a
-/// considerable part of the time of the deletions.
+/// A source that lists the keys of the objects to delete. If the server returns only keys, many are listed at once. For
+/// each listing, the server sorts the deletions that it has not written to its segments yet. Many small listings would
+/// therefore take a considerable part of the time of the deletions.
 pub struct IdSource {
     objects: CollectionSource,
     /// The keys of each lane that were listed but not returned yet.
@@ -32,7 +32,7 @@ struct ListedKeys {
 }
 
 impl IdSource {
-    /// The keys of the objects that `objects` reads.
+    /// Creates a source that returns only the keys of the objects that `objects` reads.
     pub fn new(objects: CollectionSource) -> Self {
         IdSource {
             objects,
@@ -42,7 +42,7 @@ impl IdSource {
         }
     }
 
-    /// Skips these keys.
+    /// Leaves these keys out of all pages, so that their objects are not deleted.
     #[must_use]
     pub fn holding_back(self, keys: impl IntoIterator<Item = Key>) -> Self {
         IdSource {
@@ -60,7 +60,7 @@ impl IdSource {
         }
     }
 
-    /// The keys of a page that are returned.
+    /// The keys of a page, without those that are held back or whose objects were updated too recently to be deleted.
     fn keys_not_spared(&self, page: &Page) -> Result<VecDeque<Key>> {
         let mut keys: VecDeque<Key> = page.keys.iter().cloned().collect();
         if let Some(until) = self.updated_until {
@@ -79,7 +79,7 @@ impl IdSource {
         self.listed.lock()
     }
 
-    /// A page from earlier listed keys, if they continue at the cursor.
+    /// Builds the next page from keys that an earlier request has listed; `None` unless they continue at the cursor.
     fn page_from_listed_keys(&self, lane: &Lane, cursor: &Cursor, objects: usize) -> Option<Page> {
         let mut listed = self.lock_listed_keys();
         let kept = listed

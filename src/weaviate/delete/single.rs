@@ -37,7 +37,8 @@ impl Client {
         Ok(times.map(|times| times.created))
     }
 
-    /// Deletes one object, whatever form of its id the index has. A missing object is not an error.
+    /// Deletes one object with a REST request for its id. Unlike a deletion by a filter, this works however the id is
+    /// spelled in the server's index. A missing object is not an error.
     pub async fn delete_object(&self, name: &CollectionName, key: &Key) -> Result<()> {
         self.delete_at(&ObjectRequest::for_timestamps(name, key).path(""))
             .await

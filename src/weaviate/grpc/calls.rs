@@ -27,7 +27,7 @@ const PROTOCOL_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 type ReplyAndNextCall = Result<(Bytes, Option<PendingCall>), Status>;
 
 impl Client {
-    /// A gRPC client that keeps the same pace as REST.
+    /// Creates a gRPC client that shares this client's throttle and its record of abandoned requests.
     pub(in crate::weaviate) fn new_grpc(
         &self,
         address: &str,
@@ -72,8 +72,8 @@ impl Client {
         }
     }
 
-    /// Returns a page that may have been requested ahead, and the request for the following page if `next` creates
-    /// one.
+    /// Sends a search, or waits for the call `before` that has sent it ahead. Returns the reply, and the pending call
+    /// for the following page if `next` creates its request.
     pub(in crate::weaviate) async fn call_with_read_ahead(
         &self,
         grpc: &GrpcClient,
@@ -183,7 +183,8 @@ impl Client {
         Ok(replies)
     }
 
-    /// Repeats a call that was refused with `key`, as far as that needs no decision of the caller.
+    /// Repeats a call that has failed with `status`, if the cause is a rate limit, a refused `key` that can be renewed,
+    /// or a route that a gateway has lost for a moment. Any other failure is returned to the caller.
     async fn repeat_refused_call(
         &self,
         grpc: &GrpcClient,

@@ -20,8 +20,8 @@ use crate::pipe::Buffers;
 pub(super) const ENCODING_HEADER: &str = "grpc-encoding";
 /// Below this speed of one reply, gzip saves far more time than it costs the server.
 const SLOW_BYTES_PER_SECOND: f64 = 1_500_000.0;
-/// [`SLOW_BYTES_PER_SECOND`] holds while at most this number of requests share the link. Each of more requests gets
-/// less of the same link.
+/// The number of parallel requests that [`SLOW_BYTES_PER_SECOND`] assumes. With more requests, each gets less of the
+/// same link, so its measured speed is scaled up.
 const USUAL_PARALLEL_REQUESTS: usize = 3;
 /// The minimum size of a reply whose speed is measured, and of a request that can prove a fast link. Smaller ones say
 /// nothing about the speed.
@@ -32,7 +32,8 @@ const MIN_MEASURED_DELAY: Duration = Duration::from_millis(400);
 /// The gzip level of requests. The fastest level makes vectors larger.
 const GZIP_LEVEL: Compression = Compression::new(3);
 
-/// What is known about the speed of the network link to the server. Clones share it.
+/// Decides whether gRPC messages are compressed, from the measured speed of the link to the server. Clones share the
+/// measurements.
 #[derive(Clone, Default)]
 pub(super) struct AdaptiveCompression(Arc<AdaptiveCompressionState>);
 

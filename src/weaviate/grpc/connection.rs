@@ -18,7 +18,7 @@ use crate::weaviate::http::connection::Connection;
 /// The maximum number of HTTP/2 connections: as many as a job has workers by default for a far server.
 const MAX_CONNECTIONS: usize = 8;
 
-/// The target, the settings, and the current connections.
+/// The HTTP/2 connections to one gRPC address, with the settings that are needed to open new ones.
 pub(super) struct ConnectionPool {
     connection: Connection,
     address: String,
@@ -36,7 +36,7 @@ struct CurrentConnections {
 }
 
 impl ConnectionPool {
-    /// Creates the client, which connects with the first request. `patience` is the longest time without any data.
+    /// Creates the pool, which connects with the first request. `patience` is the longest time without any data.
     pub fn new(
         connection: &Connection,
         address: &str,
@@ -81,7 +81,8 @@ impl ConnectionPool {
             .map(Arc::new)
     }
 
-    /// Makes later calls use new connections, unless these were replaced already.
+    /// Makes later calls use new connections. `number` identifies the connections that the caller has used; if they
+    /// were replaced already, nothing changes.
     pub fn reconnect_unless_already_replaced(&self, number: u64) {
         let mut current = self.current();
         if current.number != number {

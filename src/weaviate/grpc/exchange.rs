@@ -97,7 +97,9 @@ impl GrpcCallSettings {
             .record_request_speed(body[1].len(), transfer.upload_time, answered);
         let (head, mut body) = response.map_err(connection_error_status)?.into_parts();
         // A refusal has no message; its status is in the headers.
-        if let Some(refusal) = status_in(&head.headers).filter(|status| status.code() != Code::Ok) {
+        if let Some(refusal) =
+            status_from_headers(&head.headers).filter(|status| status.code() != Code::Ok)
+        {
             return Err(refusal);
         }
         if head.status != StatusCode::OK || !is_grpc(&head.headers) {
@@ -122,7 +124,7 @@ impl GrpcCallSettings {
         }
         let arrived = reply.message.as_ref().map_or(0, |(bytes, _)| bytes.len());
         self.link.record_reply_speed(arrived, began.elapsed());
-        match status_in(&trailers) {
+        match status_from_headers(&trailers) {
             Some(status) if status.code() == Code::Ok => reply.message(),
             Some(refusal) => Err(refusal),
             None => Err(Status::unavailable("the reply ended without a status")),
@@ -138,7 +140,7 @@ fn with_message_prefix(message: Bytes, is_packed: bool) -> [Bytes; 2] {
 }
 
 /// The status in headers or trailers. Details that cannot be decoded are removed, because tonic would panic on them.
-fn status_in(headers: &HeaderMap) -> Option<Status> {
+fn status_from_headers(headers: &HeaderMap) -> Option<Status> {
     const DETAILS: &str = "grpc-status-details-bin";
     let Some(details) = headers.get(DETAILS) else {
         return Status::from_header_map(headers);
@@ -215,7 +217,7 @@ fn connection_error_status(why: TransferError) -> Status {
     }
 }
 
-/// The message of a reply, as far as it has arrived.
+/// Collects the pieces of a gRPC reply until its message is complete.
 struct ReplyAssembler<'a> {
     limit: usize,
     buffers: &'a Buffers,
@@ -366,12 +368,12 @@ mod tests {
             headers.insert("grpc-status", 8.into());
             headers.insert("grpc-message", "limit%20reached".parse().unwrap());
             headers.insert("grpc-status-details-bin", text.parse().unwrap());
-            let status = status_in(&headers).unwrap();
+            let status = status_from_headers(&headers).unwrap();
             assert_eq!(status.code(), Code::ResourceExhausted);
             assert_eq!(status.message(), "limit reached");
             assert_eq!(status.details(), details, "{text}");
         }
-        assert!(status_in(&HeaderMap::new()).is_none());
+        assert!(status_from_headers(&HeaderMap::new()).is_none());
     }
 
     #[test]
@@ -435,7 +437,8 @@ mod tests {
         let _ = status_from_http_reply(StatusCode::BAD_GATEWAY, &headers);
         let (one, two) = input.split_at(input.len() / 2);
         assert_eq!(read(&[one, two]), read(&[input]));
-        read(&[input]).is_ok() | status_in(&headers).is_some_and(|it| it.code() != Code::Unknown)
+        read(&[input]).is_ok()
+            | status_from_headers(&headers).is_some_and(|it| it.code() != Code::Unknown)
     }
 
     crate::fuzz::fuzz!(

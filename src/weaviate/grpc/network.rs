@@ -18,7 +18,7 @@ pub(super) struct NetworkThread {
     _alive: oneshot::Sender<()>,
 }
 
-/// A handle for running calls on the thread.
+/// A handle for running gRPC calls on the [`NetworkThread`].
 #[derive(Clone)]
 pub(super) struct NetworkThreadHandle(Handle);
 

@@ -54,7 +54,7 @@ impl PendingCall {
         }
     }
 
-    /// The call without its message.
+    /// The settings with which this call was started.
     pub(super) fn call(&self) -> &GrpcCallSettings {
         &self.call
     }

@@ -15,7 +15,8 @@ use crate::weaviate::http::text::{is_read_only, sanitize_and_truncate};
 use crate::weaviate::http::tls::TlsProblem;
 
 impl Client {
-    /// Converts a status by its code. If the server uses the same code for everything, the text decides.
+    /// Converts the status of a failed gRPC call to an error, by its code. Where the server uses the same code for
+    /// everything, the text decides.
     pub(in crate::weaviate) fn grpc_status_to_error(
         &self,
         grpc: &GrpcClient,
@@ -40,13 +41,13 @@ impl Client {
         if is_too_large(status) {
             return refused("rejects the message as too large").with_reaction(Reaction::TooLarge);
         }
-        if let Some(name) = missing_class(&said) {
+        if let Some(name) = missing_collection_name(&said) {
             return self.missing_collection_error(name);
         }
         if gateway_status(status)
             .is_some_and(|it| certificates::is_transient_certificate_refusal(address, it))
         {
-            return transient("is not available").with_hint(certificates::GATEWAY_HINT);
+            return transient("is not available").with_hint(certificates::GATEWAY_CERTIFICATE_HINT);
         }
         match status.code() {
             Code::PermissionDenied => Error::new(
@@ -99,13 +100,13 @@ impl Client {
     }
 }
 
-/// The collection that a search did not find.
-fn missing_class(said: &str) -> Option<&str> {
+/// The name of the collection in the server's error text, if that says that a search did not find the collection.
+fn missing_collection_name(said: &str) -> Option<&str> {
     said.strip_prefix("could not find class ")?
         .strip_suffix(" in schema")
 }
 
-/// True for texts after which a retry does not help.
+/// True if the text of a gRPC error names a cause that a retry does not fix, such as a missing collection or tenant.
 fn is_permanent_failure(said: &str) -> bool {
     const WORDS: [&str; 7] = [
         "could not find class",

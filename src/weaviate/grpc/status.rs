@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 
 use crate::weaviate::http::throttle::RateLimitSignal;
 
-/// In the metadata of a status that stands for the reply of a gateway: the HTTP status of that reply.
+/// The metadata key under which a gRPC status keeps the HTTP status of the gateway's reply that it was made from.
 pub(super) const GATEWAY_STATUS_KEY: &str = "gateway-status";
 
 pub(super) fn gateway_status(status: &Status) -> Option<u16> {
@@ -33,7 +33,8 @@ pub(super) fn is_unanswered(status: &Status) -> bool {
         && gateway_status(status) != Some(429)
 }
 
-/// True if a gateway has no route for the call. Some translate their 404, but only the server gives a reason.
+/// True if a gateway has no route for the call. Some gateways translate their 404 to `Unimplemented`, but only the
+/// server itself adds a reason to that code.
 pub(super) fn is_missing_gateway_route(status: &Status) -> bool {
     status.code() == Code::Unimplemented
         && (gateway_status(status).is_some() || status.message().is_empty())

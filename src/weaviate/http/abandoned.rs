@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 /// How long an abandoned request runs on. A server that hangs must not keep a stopped command from ending.
 const ABANDONED_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The abandoned requests of one command to one server.
+/// Tracks the requests of one command to one server that were dropped before their reply arrived.
 #[derive(Default)]
 pub(in crate::weaviate) struct AbandonedRequests {
     are_kept: AtomicBool,
@@ -32,7 +32,7 @@ impl AbandonedRequests {
         self.are_kept.store(true, Ordering::Release);
     }
 
-    /// Returns when each abandoned request is answered or has had its time.
+    /// Waits until each abandoned request is answered or has timed out.
     pub async fn wait(&self) {
         if !self.tasks.is_empty() {
             Box::pin(self.tasks.wait()).await;

@@ -14,14 +14,16 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::sync::Mutex;
 
-/// How long the server reserves the mappings of an activation.
+/// How long the server reserves memory mappings after it has activated a tenant.
 const MEMORY_MAP_RESERVATION_TIME: Duration = Duration::from_secs(62);
-/// The longest pause for one tenant. A command that activates so few is not the cause of a refusal.
+/// The longest pause for each activated tenant. A command that activates tenants this slowly is not the cause of a
+/// refusal.
 const MAX_PAUSE_PER_TENANT: Duration = Duration::from_secs(2);
 /// The time without a refusal in which the pause halves.
 const PAUSE_HALF_LIFE: Duration = Duration::from_mins(15);
 
-/// The pace of the activations of one command at one server.
+/// Slows down the activations of tenants by one command, once the server has refused one for lack of memory or memory
+/// mappings.
 #[derive(Default)]
 pub(in crate::weaviate) struct TenantActivationThrottle(Mutex<ActivationThrottleState>);
 

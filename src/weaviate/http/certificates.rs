@@ -12,23 +12,24 @@ use crate::weaviate::http::connection::Connection;
 use crate::weaviate::http::pem::read_pem;
 
 /// The hint for [`is_transient_certificate_refusal`].
-pub(in crate::weaviate) const GATEWAY_HINT: &str =
+pub(in crate::weaviate) const GATEWAY_CERTIFICATE_HINT: &str =
     "check the gateway and the certificates, such as that of --client-cert, then resume";
 
-/// The addresses that have served this process. Later jobs of a command, and its cleanup, get new clients.
-static SERVED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+/// The addresses of the servers that have worked for this process. It is a static because later jobs of a command, and
+/// its cleanup, get new clients.
+static WORKING_ADDRESSES: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 pub(in crate::weaviate) fn record_working_address(address: &str) {
     if !has_address_worked_before(address) {
-        SERVED.lock().insert(address.to_owned());
+        WORKING_ADDRESSES.lock().insert(address.to_owned());
     }
 }
 
 fn has_address_worked_before(address: &str) -> bool {
-    SERVED.lock().contains(address)
+    WORKING_ADDRESSES.lock().contains(address)
 }
 
-/// Makes the `refusal` of a TLS handshake transient if `address` has served this process.
+/// Makes the `refusal` of a TLS handshake transient if the server at `address` has worked for this process before.
 pub(in crate::weaviate) fn transient_if_worked_before(address: &str, refusal: Error) -> Error {
     if !has_address_worked_before(address) {
         return refusal;

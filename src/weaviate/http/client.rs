@@ -47,7 +47,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// The kind of error for a permanent refusal by this end.
+    /// The kind of error for a permanent refusal by a server in this role.
     pub const fn refused(self) -> Kind {
         match self {
             Role::Source => Kind::SourceRefused,
@@ -193,8 +193,8 @@ impl Client {
         Client { gate, ..self }
     }
 
-    /// Fails if the [`PreWriteCheck`] forbids a write. A setting is changed even if the gate cannot tell, because a block must
-    /// end whatever else fails.
+    /// Runs the [`PreWriteCheck`], and fails if it forbids the write. If the check itself fails, only the change of a
+    /// setting (`is_setting`) may proceed, because a write block must end whatever else fails.
     pub(in crate::weaviate) fn run_pre_write_check(&self, is_setting: bool) -> Result<()> {
         match self.gate.as_ref().map(|gate| gate()) {
             Some(Err(error)) if error.kind() == Kind::Locked || !is_setting => Err(error),
@@ -295,13 +295,13 @@ impl Client {
 
     /// True if a write with this stamp, in Unix milliseconds, had time to reach every replica before the first request.
     pub(in crate::weaviate) fn was_replicated_before_run(&self, stamp: i64) -> bool {
-        const IN_FLIGHT: Duration = Duration::from_secs(2);
+        const MAX_REPLICATION_DELAY: Duration = Duration::from_secs(2);
         let stamp = Duration::from_millis(stamp.try_into().unwrap_or(0));
         let first = self
             .first_reply
             .get()
             .and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
-        first.is_some_and(|first| stamp + IN_FLIGHT < first)
+        first.is_some_and(|first| stamp + MAX_REPLICATION_DELAY < first)
     }
 
     /// The options for replicated collections.
@@ -401,7 +401,8 @@ impl Client {
         self.grpc.get().is_some()
     }
 
-    /// True if the objects of any collection are transferred over gRPC where it is exact.
+    /// True if at least one collection has confirmed that gRPC reaches the same server as REST. The objects of such a
+    /// collection are transferred over gRPC where that is exact.
     pub fn has_grpc(&self) -> bool {
         self.grpc_if_confirmed().is_some()
     }
@@ -413,7 +414,7 @@ impl Client {
         self.confirmations.has_any().then_some(grpc.as_ref())
     }
 
-    /// The gRPC client, if the objects of this collection have confirmed it.
+    /// The gRPC client, if the objects of this collection have shown that gRPC reaches the same server as REST.
     pub(in crate::weaviate) fn confirmed_grpc_for(
         &self,
         name: &CollectionName,

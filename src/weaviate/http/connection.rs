@@ -63,7 +63,7 @@ pub struct Connection {
     pub allow_degraded: bool,
 }
 
-/// How long to wait for a server that sends no data.
+/// The kind of a request, which determines how long to wait for a server that sends no data.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::weaviate) enum TimeoutKind {
     Read,
@@ -93,7 +93,7 @@ impl Connection {
         }
     }
 
-    /// The address as jobs and archives record it.
+    /// The server's address in the form in which jobs and archives record it.
     pub(crate) fn address(&self) -> Result<String> {
         Ok(self
             .checked_base_url()?

@@ -35,7 +35,7 @@ impl Client {
         {
             return Err(self
                 .unavailable_error(&reply)
-                .with_hint(certificates::GATEWAY_HINT));
+                .with_hint(certificates::GATEWAY_CERTIFICATE_HINT));
         }
         Ok(reply)
     }

@@ -19,7 +19,7 @@ type ApiKeyProvider = Arc<dyn Fn() -> Option<SecretString> + Send + Sync>;
 
 /// The keys that all clients of a connection share. [`Connection`] is a released type that cannot get a field for them,
 /// so they are found by its address and its first key.
-static SHARED: Mutex<Vec<(Connection, Arc<RenewableKey>)>> = Mutex::new(Vec::new());
+static SHARED_KEYS: Mutex<Vec<(Connection, Arc<RenewableKey>)>> = Mutex::new(Vec::new());
 
 impl Connection {
     /// Makes every client of this connection ask `source` for a new key when the server refuses the current one.
@@ -28,7 +28,7 @@ impl Connection {
         source: impl Fn() -> Option<SecretString> + Send + Sync + 'static,
     ) {
         let key = RenewableKey::new(self, Some(Arc::new(source)));
-        let mut shared = SHARED.lock();
+        let mut shared = SHARED_KEYS.lock();
         shared.retain(|(other, _)| !self.has_same_key_as(other));
         shared.push((self.clone(), key));
     }
@@ -59,7 +59,7 @@ enum KeyAcceptance {
 
 impl RenewableKey {
     pub fn of(connection: &Connection) -> Arc<Self> {
-        if let Some((_, key)) = SHARED
+        if let Some((_, key)) = SHARED_KEYS
             .lock()
             .iter()
             .find(|(known, _)| connection.has_same_key_as(known))
@@ -122,14 +122,16 @@ impl RenewableKey {
         *self.expired.lock() = Some(Instant::now());
     }
 
-    /// True shortly after [`RenewableKey::note_expired`]. A refusal may then be older than the key's recovery.
+    /// True shortly after [`RenewableKey::note_expired`]. A refusal in this time may be the reply to a request that was
+    /// sent before the key worked again.
     pub fn has_just_expired(&self) -> bool {
         self.expired
             .lock()
             .is_some_and(|time| time.elapsed() < REFUSED_KEY_GRACE_PERIOD)
     }
 
-    /// Records a refusal. True if a new key is worth waiting for.
+    /// Records that the server has refused the key. True if a new key is worth waiting for: the key can be renewed, has
+    /// worked before, and the grace period has not ended.
     pub fn note_refusal_and_check_renewable(&self) -> bool {
         let mut acceptance = self.acceptance.lock();
         if let KeyAcceptance::Accepted = *acceptance {

@@ -13,7 +13,7 @@ use crate::weaviate::http::web_page::describe as describe_page;
 /// Replies up to this size are read without reserving memory.
 pub(in crate::weaviate) const SMALL_REPLY_BYTES: usize = 64 << 10;
 
-/// A complete reply.
+/// An HTTP reply whose body was read completely.
 pub(in crate::weaviate) struct Reply {
     pub status: StatusCode,
     pub body: Bytes,
@@ -22,7 +22,8 @@ pub(in crate::weaviate) struct Reply {
 }
 
 impl Reply {
-    /// The text for an unavailable server, with the delay that it requests if that is longer than the maximum.
+    /// The end of the message for an unavailable server: "is not available". It also names the delay that the server
+    /// requests, if that is longer than elysiactl waits.
     pub fn unavailable_message(&self) -> String {
         let asked = self.retry_after.filter(|asked| *asked > LONGEST_ASKED);
         let asked = asked.map(|asked| Duration::from_secs(asked.as_secs()));

@@ -33,8 +33,8 @@ pub fn usable_header_value(bytes: &[u8], what: &str) -> Result<SecretString> {
 }
 
 fn validate_secret<'a>(bytes: &'a [u8], what: &str) -> Result<&'a str> {
-    const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
-    if MARKS.iter().any(|mark| bytes.starts_with(mark)) {
+    const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+    if BYTE_ORDER_MARKS.iter().any(|mark| bytes.starts_with(mark)) {
         let hint = "save the file as UTF-8 without a byte order mark";
         return Err(unusable_secret_error(
             what,

@@ -17,13 +17,14 @@ const MIN_REQUEST_GAP: Duration = Duration::from_millis(1);
 const MAX_REQUEST_GAP: Duration = Duration::from_secs(2);
 /// Each answer shortens the gap between requests by the gap divided by this number.
 const GAP_DECAY_DIVISOR: u32 = 32;
-/// The number of answers after which one more request is sent at once. It doubles each time that proves too much.
+/// The initial number of replies after which the throttle allows one more parallel request. The number doubles each
+/// time the additional request proves too much.
 const MIN_REPLIES_TO_RAISE_CONCURRENCY: u32 = 8;
 const MAX_REPLIES_TO_RAISE_CONCURRENCY: u32 = 256;
-/// From this number of requests at once on, there is no limit.
+/// The number of allowed parallel requests at which the throttle stops limiting them.
 const UNTHROTTLED_CONCURRENCY: usize = 64;
-/// A request that hangs keeps the others waiting for no longer than this.
-const LONGEST_WAIT: Duration = Duration::from_secs(10);
+/// The longest time that a request waits for a free slot, so that a request that hangs does not block the others.
+const MAX_WAIT_FOR_SLOT: Duration = Duration::from_secs(10);
 
 /// How a reply shows that a limit has refused the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +36,7 @@ pub(in crate::weaviate) enum RateLimitSignal {
     Suspected,
 }
 
-/// The pace of all requests of a command to one server.
+/// Limits how many requests a command sends to one server at once, and how quickly they follow each other.
 #[derive(Default)]
 pub(in crate::weaviate) struct Throttle {
     state: Mutex<ThrottleState>,
@@ -62,7 +63,7 @@ struct ThrottleState {
     next_start: Option<Instant>,
 }
 
-/// A request in flight, until it is dropped.
+/// The throttle's permission to send one request. The request counts as in flight until the permit is dropped.
 pub(in crate::weaviate) struct RequestPermit(Arc<Throttle>);
 
 impl Throttle {
@@ -82,7 +83,7 @@ impl Throttle {
         let _turn = self.queue.lock().await;
         loop {
             let freed = pin!(self.freed.notified());
-            if self.state.lock().has_room() || timeout(LONGEST_WAIT, freed).await.is_err() {
+            if self.state.lock().has_room() || timeout(MAX_WAIT_FOR_SLOT, freed).await.is_err() {
                 break;
             }
         }
@@ -98,7 +99,8 @@ impl Throttle {
 }
 
 impl RequestPermit {
-    /// Ends a request that has got a reply.
+    /// Releases the permit of a request that has got a reply. The throttle slows down if the reply shows a rate
+    /// `limit`, and speeds up otherwise.
     pub fn release_and_adjust_throttle(self, limit: Option<RateLimitSignal>) {
         let mut state = self.0.state.lock();
         match limit {

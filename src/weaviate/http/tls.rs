@@ -1,6 +1,7 @@
 //! Explains why rustls refused a connection: which end has the problem, and what the user can do.
 
-/// A reason why a handshake fails. `certificates` decides whether it is worth a retry.
+/// A known reason why a TLS handshake fails, with its description and hint. The module `certificates` decides whether
+/// it is worth a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::weaviate) struct TlsProblem {
     pub words: &'static str,

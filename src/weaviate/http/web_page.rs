@@ -18,14 +18,14 @@ pub(in crate::weaviate) fn describe(text: &str) -> Option<String> {
     let called = title
         .as_ref()
         .map_or(String::new(), |title| format!(" titled `{title}`"));
-    Some(if is_login(&lower) {
+    Some(if is_login_page(&lower) {
         format!("a login page{called}")
     } else {
         format!("a web page{called}, probably from a proxy or a load balancer")
     })
 }
 
-fn is_login(lower: &str) -> bool {
+fn is_login_page(lower: &str) -> bool {
     const SIGNS: [&str; 7] = [
         "type=\"password\"",
         "type='password'",

@@ -17,10 +17,12 @@ use crate::weaviate::index::outages::Outages;
 use crate::weaviate::index::points::Nudge;
 
 const FORMAT_VERSION: u8 = 1;
-/// The maximum number of nudges that are remembered after they were undone.
+/// The maximum number of nudges (temporary changes of one bit) that are remembered after they were undone. It also
+/// limits the remembered objects that were indexed again.
 const MAX_UNDONE_NUDGES: usize = 10_000;
 
-/// The objects that may be missing from the indexes, and those that may have a nudged value.
+/// A job's durable record of the objects that may be missing from the indexes, and of those that may still have a
+/// nudge: a temporary change of one bit that makes the server index the object again.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Doubts {
     /// The objects whose write has begun and is not known to have ended.

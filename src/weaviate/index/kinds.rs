@@ -23,7 +23,8 @@ const DEFAULT_RESCORE_LIMIT: u64 = 350;
 /// The default of `trainingLimit` for RQ with `centering`.
 const DEFAULT_RQ_TRAINING_LIMIT: u64 = 10_000;
 
-/// An index that may lack a stored object.
+/// Identifies one index of a collection: that of a vector, of a geo property, or of the ids. Each may lack an object
+/// that is stored.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Index {
     /// The index of the vector with this name; empty for the vector without a name.
@@ -144,9 +145,10 @@ impl VectorIndex {
     }
 }
 
-/// The indexes of a collection that are written after an object is stored.
+/// What a collection's definition says about the indexes that the server writes after it has stored an object: the
+/// vector and geo indexes, the number of shards, and the modules that compute vectors.
 #[derive(Clone, Debug)]
-pub(crate) struct VectorAndGeoIndexes {
+pub(crate) struct CollectionIndexSettings {
     pub vectors: Vec<VectorIndex>,
     /// The properties with coordinates.
     pub geo: Vec<String>,
@@ -156,7 +158,7 @@ pub(crate) struct VectorAndGeoIndexes {
     pub(super) modules: Vec<(String, String)>,
 }
 
-impl VectorAndGeoIndexes {
+impl CollectionIndexSettings {
     pub fn of(definition: &Definition) -> Result<Self> {
         let value = definition.value()?;
         let vectors = definition.vectors()?;
@@ -174,7 +176,7 @@ impl VectorAndGeoIndexes {
         let mut geo = definition.properties()?;
         geo.retain(|it| it.data_type == DataType::GeoCoordinates && is_filterable(&it.name));
         let shards = value["shardingConfig"]["actualCount"].as_u64();
-        Ok(VectorAndGeoIndexes {
+        Ok(CollectionIndexSettings {
             shards: shards
                 .and_then(|it| u32::try_from(it).ok())
                 .unwrap_or(1)
@@ -203,14 +205,14 @@ impl VectorAndGeoIndexes {
 
     /// True if the server soon forgets the coordinates of a replaced or deleted object, so that searches in a geo index
     /// cannot pass through that object to others.
-    pub fn lose_replaced_coordinates(&self, server: &Client) -> bool {
+    pub fn server_forgets_replaced_coordinates(&self, server: &Client) -> bool {
         !self.geo.is_empty() && !Capability::GeoCache.is_in(server.version())
     }
 
-    /// How long after a write searches may still find objects that it has cut off. They pass through replaced
-    /// coordinates until the server drops those from its memory.
+    /// How long after a write a geo search may still find objects that the write has made unreachable in the index.
+    /// Searches pass through replaced coordinates until the server drops those from its memory.
     pub fn stale_geo_results_duration(&self, server: &Client) -> Duration {
-        if !self.lose_replaced_coordinates(server) {
+        if !self.server_forgets_replaced_coordinates(server) {
             return Duration::ZERO;
         }
         Duration::from_millis(3_200)

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Among this many entries of the cluster's log there is a change of the schema, and not only restarts and elections.
+/// The number of entries in the cluster's Raft log that are assumed to include a change of the schema, and not only
+/// restarts and elections.
 const LOG_ENTRIES_IMPLYING_SCHEMA_CHANGE: u64 = 64;
 /// How often a longer log of the cluster counts as a restart. If the log grows more often while every node seems to
 /// stay up, others are changing the schema.
@@ -47,8 +48,8 @@ pub(crate) struct Uptime {
 }
 
 impl Uptime {
-    /// This state without the length of the cluster's log, if the next restart of any node changes its start anyway.
-    /// The log also grows with each change of the schema, such as the activation of tenants.
+    /// Drops the length of the Raft log from this state, if the next restart of any node shows in that node's reported
+    /// start anyway. The log also grows with each change of the schema, such as the activation of tenants.
     pub fn without_redundant_log_length(self) -> Self {
         let is_needed = |entries: &u64| {
             let mut starts = self.starts.values();
@@ -61,12 +62,14 @@ impl Uptime {
     }
 }
 
-/// True if the schema may be unchanged since a node has started, so that it would report the same start again.
+/// True if a restart of a node may go unnoticed. A node reports its `start` as the last change of the schema before it,
+/// and with this few `entries` in the log since then, it may report the same start again.
 fn may_hide_restart(start: u64, entries: u64) -> bool {
     start > 0 && entries.saturating_sub(start) < LOG_ENTRIES_IMPLYING_SCHEMA_CHANGE
 }
 
-/// What a look at the nodes has shown.
+/// The result of one check of the nodes for outages: their reported starts, the length of the Raft log, and whether a
+/// replica is down.
 pub(super) struct NodeObservation {
     /// For each node that is up, the position in the cluster's log that it reports for its start.
     pub starts: Vec<(String, u64)>,

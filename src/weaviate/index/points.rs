@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use crate::error::Result;
 use crate::model::{Key, Times};
 use crate::pipe::{Vector, Visit, Walk, decode_vector};
-use crate::weaviate::index::kinds::{Index, VectorAndGeoIndexes};
+use crate::weaviate::index::kinds::{CollectionIndexSettings, Index};
 
 /// The numbers of a vector, of a multi-vector, or of coordinates.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +35,7 @@ impl Embedding {
         }))
     }
 
-    /// The length of a row; at least 1.
+    /// The number of dimensions of the vector, or of each row of a multi-vector; at least 1.
     pub fn dimensions(&self) -> usize {
         self.row_length.unwrap_or(self.numbers.len()).max(1)
     }
@@ -94,8 +94,8 @@ pub(super) struct Coordinates {
     pub longitude: f64,
 }
 
-/// The hash of a nudged value. It recognises the value, and flipping the bit again gives the true one. So no data of
-/// users has to be recorded.
+/// Identifies a nudged value by its hash. A nudge flips one bit of a vector or of coordinates, so that the server
+/// indexes the object again. Flipping the bit again gives the true value, so no data of users has to be recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::weaviate) struct Nudge(u64);
 
@@ -129,7 +129,7 @@ impl ObjectEmbeddings {
     /// object has neither.
     pub(in crate::weaviate) fn flip_bit_to_force_reindex(
         &mut self,
-        indexes: &VectorAndGeoIndexes,
+        indexes: &CollectionIndexSettings,
     ) -> Option<(Index, Nudge)> {
         let mut values = self.values.iter_mut();
         let (index, value) = values.find(|(index, _)| indexes.is_stored_as_sent(index))?;
@@ -137,7 +137,8 @@ impl ObjectEmbeddings {
         Some((index.clone(), Nudge::of(index, value)))
     }
 
-    /// Undoes a nudge. `None` if the object does not have the nudged value.
+    /// Flips back the bit that `nudge` has changed, and returns the index of that value. `None` if the object does not
+    /// have the nudged value.
     pub(super) fn undo_bit_flip(&mut self, nudge: Nudge) -> Option<Index> {
         let mut values = self.values.iter_mut();
         let (index, value) = values.find(|(index, value)| Nudge::of(index, value) == nudge)?;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
-use crate::weaviate::index::kinds::{TrainableQuantizer, VectorAndGeoIndexes};
+use crate::weaviate::index::kinds::{CollectionIndexSettings, TrainableQuantizer};
 use crate::weaviate::index::state::ShardIndexes;
 
 /// The quantizers of one collection that need training.
@@ -25,9 +25,9 @@ pub(crate) struct TrainableQuantizers {
 impl TrainableQuantizers {
     /// The quantizers in a definition; `None` if none needs training.
     pub fn of(definition: &Definition) -> Result<Option<Self>> {
-        let VectorAndGeoIndexes {
+        let CollectionIndexSettings {
             vectors, shards, ..
-        } = VectorAndGeoIndexes::of(definition)?;
+        } = CollectionIndexSettings::of(definition)?;
         let quantizers = TrainableQuantizers {
             quantized: vectors.iter().filter(|it| it.is_quantized).count(),
             learners: vectors
@@ -76,16 +76,17 @@ impl TrainableQuantizers {
         }
     }
 
-    /// Whether each tenant is trained, as far as its loaded shards agree and tell. A shard has one flag for all its vectors.
-    pub fn is_trained_by_tenant(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
+    /// Whether the quantizer of each tenant is trained. A tenant is left out unless its loaded shards agree and give a
+    /// clear answer: a shard has one flag `compressed` for all its vectors.
+    pub fn training_state_by_tenant(&self, shards: &[ShardIndexes]) -> BTreeMap<Tenant, bool> {
         let mut states = self.compressed_flags_by_tenant(shards);
         states.retain(|_, is_compressed| !*is_compressed || self.quantized == 1);
         states
     }
 
-    /// The tenants that an update has trained. It trains all vectors at once. `None` if the flag does not show that, because
-    /// another quantizer sets it from the start.
-    pub fn trained_by_update(&self, shards: &[ShardIndexes]) -> Option<BTreeSet<Tenant>> {
+    /// The tenants whose quantizers an update of the definition has trained; an update trains all vectors at once.
+    /// `None` if the shards' flag `compressed` does not show that, because another quantizer sets it from the start.
+    pub fn tenants_trained_by_update(&self, shards: &[ShardIndexes]) -> Option<BTreeSet<Tenant>> {
         let trained = self
             .compressed_flags_by_tenant(shards)
             .into_iter()
@@ -167,11 +168,11 @@ mod tests {
             let case = format!("{kinds:?} {shards}");
             let shards: Vec<ShardIndexes> = serde_json::from_value(shards).unwrap();
             let found = quantizers
-                .is_trained_by_tenant(&shards)
+                .training_state_by_tenant(&shards)
                 .get(&Tenant::NONE)
                 .copied();
             assert_eq!(found, state, "{case}");
-            let updated = quantizers.trained_by_update(&shards);
+            let updated = quantizers.tenants_trained_by_update(&shards);
             assert_eq!(updated.map(|it| !it.is_empty()), is_updated, "{case}");
         }
     }

@@ -25,7 +25,7 @@ use crate::weaviate::checks::replicas::is_replica_down;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::index::doubts::Doubts;
-use crate::weaviate::index::kinds::{Index, VectorAndGeoIndexes};
+use crate::weaviate::index::kinds::{CollectionIndexSettings, Index};
 use crate::weaviate::index::outages::NodeObservation;
 use crate::weaviate::index::points::{
     Coordinates, Embedding, Nudge, ObjectEmbeddings, ObjectsWithReplacedEmbeddings,
@@ -35,7 +35,8 @@ use crate::weaviate::write::reasons::is_vector_length_mismatch;
 
 /// The maximum number of attempts to read an object after transient errors. There is no pause between them.
 const MAX_IMMEDIATE_READ_ATTEMPTS: usize = 4;
-/// After this many rounds in which every object fails, the caller decides when to try again.
+/// The maximum number of rounds of reindexing in which every object fails. Then the error is returned, and the caller
+/// decides when to try again.
 const MAX_ROUNDS_WITHOUT_PROGRESS: usize = 3;
 
 /// Makes the encoded [`Doubts`] durable.
@@ -46,7 +47,7 @@ pub(crate) type SaveReindexState = Box<dyn Fn(&[u8]) -> Result<()> + Send + Sync
 pub(crate) struct Reindexer {
     client: Arc<Client>,
     name: CollectionName,
-    indexes: Mutex<Arc<VectorAndGeoIndexes>>,
+    indexes: Mutex<Arc<CollectionIndexSettings>>,
     doubts: Mutex<Doubts>,
     save: SaveReindexState,
     has_stored: AtomicBool,
@@ -66,7 +67,7 @@ impl Reindexer {
         Ok(Reindexer {
             client,
             name: definition.name()?,
-            indexes: Mutex::new(Arc::new(VectorAndGeoIndexes::of(definition)?)),
+            indexes: Mutex::new(Arc::new(CollectionIndexSettings::of(definition)?)),
             doubts: Mutex::new(doubts),
             save,
             has_stored: AtomicBool::new(false),
@@ -76,11 +77,11 @@ impl Reindexer {
 
     /// Updates the known indexes from the definition that the server has now.
     pub fn update_indexes_from(&self, definition: &Definition) -> Result<()> {
-        *self.indexes.lock() = Arc::new(VectorAndGeoIndexes::of(definition)?);
+        *self.indexes.lock() = Arc::new(CollectionIndexSettings::of(definition)?);
         Ok(())
     }
 
-    pub(in crate::weaviate) fn indexes(&self) -> Arc<VectorAndGeoIndexes> {
+    pub(in crate::weaviate) fn indexes(&self) -> Arc<CollectionIndexSettings> {
         self.indexes.lock().clone()
     }
 
@@ -122,8 +123,8 @@ impl Reindexer {
         Ok(earlier)
     }
 
-    /// Records that the write of these objects has ended, because a needless mending could overwrite the vector of an
-    /// application that uses the collection by then.
+    /// Records that the write of these objects has ended, so that no later run repairs them. A needless repair could
+    /// overwrite the vector of an application that uses the collection by then.
     pub fn record_finished_writes(&self, keys: &[Key]) -> Result<()> {
         self.update_and_save_state(|doubts| {
             for key in keys {
@@ -132,7 +133,8 @@ impl Reindexer {
         })
     }
 
-    /// Records nudges that are about to be sent in a batch.
+    /// Records the nudges (temporary changes of one bit) that are about to be sent in a batch, so that they can be
+    /// undone.
     pub(in crate::weaviate) fn record_planned_nudges(
         &self,
         nudges: Vec<(Key, Nudge)>,
@@ -161,7 +163,8 @@ impl Reindexer {
         }
     }
 
-    /// Counts objects in doubt for which [`Reindexer::reindex_objects`] could do nothing.
+    /// Adds `count` to the number of objects that may be missing from an index, and for which
+    /// [`Reindexer::reindex_objects`] could do nothing.
     pub(in crate::weaviate) fn note_not_reindexed(&self, count: usize) -> Result<()> {
         match count {
             0 => Ok(()),
@@ -169,7 +172,7 @@ impl Reindexer {
         }
     }
 
-    /// The number of objects that were in doubt and could only be written again as they are.
+    /// The number of objects that may be missing from an index, and that the server could not be made to index again.
     pub fn not_reindexed_count(&self) -> u64 {
         self.doubts.lock().unmended
     }
@@ -179,7 +182,8 @@ impl Reindexer {
         Vec::from_iter(self.doubts.lock().keys())
     }
 
-    /// The first objects of these tenants that were indexed again, sorted.
+    /// The sorted keys of the objects in these tenants that were indexed again. Only the first such objects are
+    /// remembered.
     pub fn reindexed_keys(&self, tenants: &BTreeSet<Tenant>) -> Vec<Key> {
         let doubts = self.doubts.lock();
         let keys = doubts.indexed_again.iter();
@@ -248,8 +252,8 @@ impl Reindexer {
         are_up.map(|()| count)
     }
 
-    /// Ends the doubts about these objects: has those with an unfinished write indexed again, and gives the others
-    /// their true values. Objects that cannot be indexed again are only counted.
+    /// Repairs these objects after an interrupted write. The server indexes those with an unfinished write again, and
+    /// the others get their original values back. Objects that cannot be indexed again are only counted.
     pub async fn repair_interrupted_writes(&self, keys: &[Key]) -> Result<()> {
         let is_unfinished = |key: &Key| self.doubts.lock().unfinished.contains(key);
         let (unfinished, others): (Vec<Key>, Vec<Key>) =
@@ -259,8 +263,9 @@ impl Reindexer {
         self.update_and_save_state(|doubts| keys.iter().for_each(|key| doubts.forget(key)))
     }
 
-    /// Makes every replica index these objects again. Returns those that have nothing to nudge, or for which the server
-    /// refuses it. Ignores missing objects. After an error, the call must be repeated.
+    /// Makes every replica index these objects again, by changing one bit of a vector or of coordinates and restoring
+    /// it. Returns those that have neither, or for which the server refuses the change. Ignores missing objects. After
+    /// an error, the call must be repeated.
     pub async fn reindex_objects(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let mut open = keys.to_vec();
         let mut stuck = Vec::new();
@@ -357,7 +362,7 @@ impl Reindexer {
         }
     }
 
-    /// Gives those of these objects that still have a nudged value their true one.
+    /// Writes the original value back to those of these objects that still have a bit flipped for reindexing.
     pub async fn restore_original_values(&self, keys: &[Key]) -> Result<()> {
         let results = run_all_to_completion(keys, |key| self.undo_stored_bit_flip(key)).await;
         results.into_iter().collect()

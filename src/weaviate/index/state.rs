@@ -20,7 +20,8 @@ use crate::weaviate::index::points::Embedding;
 use crate::weaviate::index::search::IndexQuery;
 use crate::weaviate::replicas::options::ConsistencyLevel;
 
-/// The number of ids to use for each shard in order to reach all shards. One is then missed once in a million times.
+/// How many ids a request needs for each shard, so that every shard gets at least one of them. A shard is then missed
+/// once in a million times.
 const IDS_PER_SHARD: u32 = 14;
 
 /// The state of the indexes in one replica of a shard.
@@ -74,7 +75,7 @@ impl Client {
     }
 
     /// Every replica of every active shard; `None` if the server does not show them to this API key.
-    pub(crate) async fn shard_indexes(
+    pub(crate) async fn shard_index_states(
         &self,
         name: &CollectionName,
     ) -> Result<Option<Vec<ShardIndexes>>> {
@@ -84,21 +85,21 @@ impl Client {
         Ok(all)
     }
 
-    /// Like [`Client::shard_indexes`], for the shards of these tenants.
-    pub(crate) async fn shard_indexes_of(
+    /// Like [`Client::shard_index_states`], for the shards of these tenants.
+    pub(crate) async fn shard_index_states_of(
         &self,
         name: &CollectionName,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
         if tenants.contains(&Tenant::NONE) {
-            return self.shard_indexes(name).await;
+            return self.shard_index_states(name).await;
         }
         if self.is_request_per_shard_cheaper(name, tenants.len())
             && let Some(shards) = Box::pin(self.shards_by_name(name, tenants)).await?
         {
             return Ok(Some(shards));
         }
-        let mut all = self.shard_indexes(name).await?;
+        let mut all = self.shard_index_states(name).await?;
         if let Some(all) = &mut all {
             all.retain(|it| tenants.contains(&Tenant::named(&it.name)));
         }
@@ -228,7 +229,7 @@ impl Client {
         }
     }
 
-    /// The first objects of a tenant. The server loads its shards for that.
+    /// Lists the keys of the first objects of a tenant. This makes the server load the tenant's shards.
     pub(crate) async fn first_keys(
         &self,
         collection: &CollectionName,
@@ -323,7 +324,10 @@ impl Client {
         tenant: &Tenant,
     ) -> Result<()> {
         match self.collection_if_replicas_checked(name) {
-            Some(collection) => self.check_all_up(&collection, tenant).await.map(drop),
+            Some(collection) => self
+                .check_replica_nodes_up(&collection, tenant)
+                .await
+                .map(drop),
             None => Ok(()),
         }
     }

@@ -57,7 +57,7 @@ pub(in crate::weaviate) fn invalid_page_error(why: &str) -> Error {
         .with_reaction(Reaction::Suspect)
 }
 
-fn text_of(body: Bytes) -> Result<String> {
+fn body_as_text(body: Bytes) -> Result<String> {
     match String::from_utf8(body.into()) {
         Ok(text) if text.is_empty() => Err(invalid_page_error("the reply is empty")),
         Ok(text) => Ok(text),
@@ -88,7 +88,7 @@ impl RestPage {
     /// Parses a reply. If it is not the expected JSON, it is an error and never an empty page. After a panic, or with
     /// a NaN in a vector, the server returns status 200 with an empty body.
     pub fn parse(body: Bytes, tenant: &Tenant) -> Result<Self> {
-        let text = text_of(body)?;
+        let text = body_as_text(body)?;
         let listed: Listed<'_> =
             serde_json::from_str(&text).map_err(|cause| invalid_page_error(&cause.to_string()))?;
         let mut objects = Vec::with_capacity(listed.objects.len());
@@ -100,7 +100,7 @@ impl RestPage {
 
     /// Parses the reply to a request for one object, as a page.
     pub fn parse_single_object(body: Bytes, tenant: &Tenant) -> Result<Self> {
-        let text = text_of(body)?;
+        let text = body_as_text(body)?;
         let object: Object<'_> =
             serde_json::from_str(&text).map_err(|cause| invalid_page_error(&cause.to_string()))?;
         let objects = vec![RestObjectSpans::parse(object, &text, tenant)?];

@@ -20,7 +20,7 @@ use crate::weaviate::http::client::requests::MAX_SAMPLE_BYTES;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::read_ahead::{NextPageRequest, ReadAhead};
-use crate::weaviate::read::search_page::{RequestedParts, Scratch, SearchPage};
+use crate::weaviate::read::search_page::{PropertyBuffers, RequestedParts, SearchPage};
 
 /// The requested parts of each object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub enum Wanted {
     Keys,
 }
 
-/// Which protocol returns which part.
+/// Which parts of the objects are read, and whether over REST or gRPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadPlan {
     /// Everything over gRPC.
@@ -259,7 +259,7 @@ pub(in crate::weaviate) struct ReadPage {
     last_returned: Option<Key>,
 }
 
-/// The source of an object's parts.
+/// Where the data of one object of a page is: in the REST reply, the gRPC reply, both, a reply of its own, or nowhere.
 enum ObjectOrigin {
     Listed(usize),
     Searched(usize),
@@ -322,7 +322,8 @@ impl ReadPage {
         }
     }
 
-    /// The objects in the REST page, each with the vectors of the same version of the object.
+    /// Combines the properties in a REST page with the vectors in a gRPC page. An object that the gRPC page lacks, or
+    /// has in another version, is marked to be read again.
     fn join_rest_and_grpc(listed: RestPage, searched: SearchPage) -> Self {
         let mut partners = (0..searched.len()).peekable();
         let mut objects = Vec::with_capacity(listed.len());
@@ -377,13 +378,13 @@ impl ReadPage {
         self.objects.iter().map(|(key, _)| key)
     }
 
-    /// The keys of the objects that are visited.
+    /// The keys of the page, without those of objects that are nested too deeply to be read.
     pub fn readable_keys(&self) -> impl Iterator<Item = &Key> {
         let shown = |(_, place): &&(Key, ObjectOrigin)| !matches!(place, ObjectOrigin::TooDeep);
         self.objects.iter().filter(shown).map(|(key, _)| key)
     }
 
-    /// The objects that are not visited, and why.
+    /// The objects of the page that are nested too deeply to be read, each with the reason.
     pub fn unreadable(&self) -> impl Iterator<Item = Reject> {
         let hidden = |(_, place): &&(Key, ObjectOrigin)| matches!(place, ObjectOrigin::TooDeep);
         self.objects.iter().filter(hidden).map(|(key, _)| Reject {
@@ -431,7 +432,7 @@ impl ReadPage {
         &'a self,
         key: &'a Key,
         place: &'a ObjectOrigin,
-        scratch: &mut Scratch<'a>,
+        scratch: &mut PropertyBuffers<'a>,
         visit: &mut dyn Visit,
     ) -> Result<()> {
         match (place, &self.listed, &self.searched) {
@@ -463,7 +464,7 @@ impl ReadPage {
 
 impl Walk for ReadPage {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
-        let mut scratch = Scratch::default();
+        let mut scratch = PropertyBuffers::default();
         self.objects
             .iter()
             .try_for_each(|(key, place)| self.walk_object(key, place, &mut scratch, visit))

@@ -9,7 +9,8 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{NextRequestBuilder, PendingCall};
 use crate::weaviate::read::search_page::{PageExtent, RequestedParts, SearchPage};
 
-/// The reading state of a lane.
+/// What a lane keeps in order to request its next page in advance: the pending request, its limits, and the distance
+/// between ids.
 #[derive(Default)]
 pub(in crate::weaviate) struct ReadAhead {
     /// The average distance between the ids of the last page.
@@ -26,7 +27,7 @@ struct PrefetchedPage {
     reply: PendingCall,
 }
 
-/// The parameters that change from page to page.
+/// The id after which a page starts, and its maximum number of objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PagePosition {
     after: ObjectId,
@@ -81,7 +82,7 @@ impl ReadAhead {
         (ahead.map(|ahead| ahead.reply), follow)
     }
 
-    /// Stores the request that was sent after a page.
+    /// Stores the pending call for the page that follows `page`, so that the next read can use it.
     pub fn store_prefetched(
         &mut self,
         follow: Option<NextPageRequest>,

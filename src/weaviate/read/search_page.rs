@@ -196,7 +196,7 @@ impl SearchPage {
     pub fn walk_properties<'a>(
         &'a self,
         index: usize,
-        scratch: &mut Scratch<'a>,
+        scratch: &mut PropertyBuffers<'a>,
         visit: &mut dyn Visit,
     ) -> Result<()> {
         scratch.members.clear();
@@ -249,9 +249,9 @@ impl SearchPage {
     }
 }
 
-/// Buffers that are reused for each object.
+/// Buffers for decoding the properties of an object. They are reused for each object.
 #[derive(Default)]
-pub(in crate::weaviate) struct Scratch<'a> {
+pub(in crate::weaviate) struct PropertyBuffers<'a> {
     members: Vec<(&'a str, &'a [u8])>,
     json: String,
 }
@@ -358,7 +358,7 @@ fn byte_range_within(message: &Bytes, part: &[u8]) -> Range<usize> {
     start..start + part.len()
 }
 
-/// A vector in the field Vectors.
+/// One entry in the `vectors` field of a gRPC search result: a vector's name and its undecoded bytes.
 struct NamedVector<'a> {
     name: &'a str,
     bytes: &'a [u8],

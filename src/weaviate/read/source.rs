@@ -26,7 +26,7 @@ use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
 use small_tenants::PrefetchedReplies;
 
-/// The objects of one collection.
+/// A source that reads the objects of one collection from a server, page by page.
 pub struct CollectionSource {
     client: Arc<Client>,
     name: CollectionName,
@@ -102,7 +102,7 @@ impl CollectionSource {
 
     /// Tells the source the definition of its collection. It then hides stray time stamps, and changes from REST to gRPC as
     /// soon as that is reachable and confirmed.
-    pub(crate) fn defined_by(mut self, definition: &Definition) -> Self {
+    pub(crate) fn with_definition(mut self, definition: &Definition) -> Self {
         self.stamps = StrayStamps::of(definition);
         if self.plan == ReadPlan::Rest {
             self.later_plan = ReadPlan::choose_for(true, definition, Wanted::Everything).ok();
@@ -127,7 +127,7 @@ impl CollectionSource {
         CollectionSource { moved, ..self }
     }
 
-    /// Converts the selected objects.
+    /// Makes the source apply `conversion`, if given, to the selected objects of each page before it returns them.
     pub(crate) fn converted(self, conversion: Option<Arc<impl Convert + 'static>>) -> Self {
         let conversion = conversion.map(|it| it as Arc<dyn Convert>);
         CollectionSource { conversion, ..self }
@@ -174,12 +174,12 @@ impl CollectionSource {
     /// still loads the objects into its memory, so the limit depends on their size.
     pub fn keys_at_once(&self) -> Option<u32> {
         const MAX_KEYS: usize = 10_000;
-        const LEAST: usize = 100;
+        const MIN_KEYS: usize = 100;
         const OBJECT_BYTES: usize = 64 << 20;
         let is_cheap = self.plan == ReadPlan::KeysOverGrpc
             && self.client.confirmed_grpc_for(&self.name).is_some();
         let fitting = OBJECT_BYTES / self.client.typical_object_bytes().max(1);
-        is_cheap.then_some(fitting.clamp(LEAST, MAX_KEYS) as u32)
+        is_cheap.then_some(fitting.clamp(MIN_KEYS, MAX_KEYS) as u32)
     }
 
     /// The number of objects that a tenant had a moment ago. `recent` has counts that are newer than those of the
@@ -290,7 +290,8 @@ impl CollectionSource {
         }
     }
 
-    /// Adds the objects of a page to the evidence about replicas.
+    /// Adds the counts, ids and creation times of a page to the collection's evidence, which later shows whether the
+    /// replica that answered lacks objects.
     fn add_to_replica_evidence(&self, page: &Page) -> Result<()> {
         let Some(collection) = self.client.collection_if_replicas_checked(&self.name) else {
             return Ok(());
@@ -510,7 +511,8 @@ impl CollectionSource {
     }
 }
 
-/// True if one object may be the cause: it makes its page fail, or exceeds the maximum size of a message.
+/// True if one unreadable object may be the cause of this error: it makes its page fail, or exceeds the maximum size of
+/// a message.
 fn is_unreadable(error: &Error) -> bool {
     matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge)
 }

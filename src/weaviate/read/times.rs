@@ -21,11 +21,11 @@ const MAX_BYTES_IN_FLIGHT: usize = 16 << 20;
 /// The clocks of the nodes of one server may differ by this, in milliseconds.
 pub(crate) const MAX_CLOCK_SKEW_MS: i64 = 60_000;
 
-/// Gets sorted keys with their update times, and moves back those times that the caller's own writes explain. The last
-/// argument is the time after which writes count.
+/// A callback that lowers the update times of objects that the caller has written itself, so that those writes are not
+/// taken for new ones. Its arguments are sorted keys, their update times, and the time after which writes count.
 type DiscountOwnWrites<'a> = dyn Fn(&[Key], &mut [i64], i64) -> Result<()> + Sync + 'a;
 
-/// An active tenant that may have been written to.
+/// A tenant to check for writes since a given time. The tenant must be active.
 pub(crate) struct TenantWriteCheck {
     pub tenant: Tenant,
     /// The time of our own clock after which writes count, in Unix milliseconds.
@@ -52,8 +52,8 @@ impl ClockOffset {
 }
 
 impl Client {
-    /// For each of these tenants, whether one of its objects was stored after its time. The tenants are listed at the
-    /// same time, and the server's clock is read once for all that have only older objects.
+    /// Checks for each tenant whether one of its objects was stored after the tenant's `since` time. The tenants are
+    /// listed at the same time, and the server's clock is read once for all that have only older objects.
     pub(crate) async fn are_written_since(
         &self,
         name: &CollectionName,
@@ -86,7 +86,8 @@ impl Client {
         run_tenant_requests_concurrently(checks).await
     }
 
-    /// True if the update time `suspect`, or an earlier one in the same tenant, shows a write since the tenant's time.
+    /// True if the update time `suspect` shows a write after `watched.since`. A time in the server's future comes from
+    /// a wrong clock; the tenant is then listed again, and its newest plausible update time decides.
     async fn confirm_suspected_write(
         &self,
         name: &CollectionName,
@@ -143,7 +144,7 @@ impl Client {
         }
     }
 
-    /// The last update time that is not after `until`. The tenant is listed in pages of `limit` objects.
+    /// Lists a tenant in pages of `limit` objects, and returns the newest update time that is not after `until`.
     async fn newest_update(
         &self,
         collection: &CollectionName,

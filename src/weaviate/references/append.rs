@@ -87,7 +87,7 @@ impl ReferenceSink {
         let began = Instant::now();
         let mut failures = match self.client.append_references(&self.name, &links).await {
             Ok(failures) => failures.into_iter(),
-            Err(error) if is_refused(&error) => return Ok(()),
+            Err(error) if is_whole_request_refused(&error) => return Ok(()),
             Err(error) => {
                 for at in chosen {
                     batch.objects[*at].is_doubted = true;
@@ -142,7 +142,7 @@ impl ReferenceSink {
 }
 
 /// True if the whole request was refused and nothing was changed, for a reason that may lie in one object.
-fn is_refused(error: &Error) -> bool {
+fn is_whole_request_refused(error: &Error) -> bool {
     let reaction = error.reaction();
     matches!(
         reaction,

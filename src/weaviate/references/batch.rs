@@ -28,7 +28,8 @@ pub(super) enum ReferenceWriteState {
     Settled,
 }
 
-/// How far the server is with the centroids of an object.
+/// Whether the server has computed the centroids of an object: the vectors that it derives from the object's
+/// references.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CentroidState {
     Due,
@@ -37,7 +38,7 @@ pub(super) enum CentroidState {
     Done,
 }
 
-/// An object with references.
+/// The references of one object, and how far writing them has progressed.
 #[derive(Debug)]
 pub(super) struct ObjectWriteProgress {
     pub links: ObjectReferences,

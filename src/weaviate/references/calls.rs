@@ -15,7 +15,7 @@ use crate::weaviate::write::outcomes::{
     ObjectWriteOutcome, StoredResult, is_temporary, outcome_from_rest_result,
 };
 
-/// The server's reaction to one property of an object.
+/// The result of a request that writes the references of one object.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ReferenceWriteOutcome {
     Done,
@@ -38,7 +38,7 @@ pub(super) fn is_deleted_tenant_message(words: &str) -> bool {
 }
 
 impl Client {
-    /// The path of an object at every replica, followed by `rest`.
+    /// The REST path for a write to an object, followed by `rest`, with the tenant and the consistency level of writes.
     fn path_to_write(&self, name: &CollectionName, key: &Key, rest: &str) -> String {
         let tenant = key.tenant.name().map(|tenant| format!("?tenant={tenant}"));
         let path = format!(
@@ -64,7 +64,7 @@ impl Client {
         self.interpret_write_reply("replace references", &reply, StatusCode::OK)
     }
 
-    /// Removes a property with references.
+    /// Removes all references in one property of an object, by setting the property to null.
     pub(super) async fn remove_references(
         &self,
         name: &CollectionName,

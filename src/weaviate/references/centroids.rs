@@ -30,8 +30,9 @@ struct WholeObject {
 }
 
 impl Client {
-    /// Writes an object as it is stored. If it `is_in_doubt`, its centroid may be stored and not indexed, and only a changed
-    /// vector is indexed again. Then it is first written without the references; after an error, write these again.
+    /// Makes the server compute the centroids of an object, by writing the stored object again without them. If it
+    /// `is_in_doubt`, its centroid may be stored and not indexed, and only a changed vector is indexed again. Then it
+    /// is first written without the references; after an error, write these again.
     pub(super) async fn compute_centroids(
         &self,
         name: &CollectionName,

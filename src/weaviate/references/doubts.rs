@@ -11,8 +11,9 @@ use crate::weaviate::references::links::ReferenceList;
 use crate::weaviate::references::sink::ReferenceSink;
 
 impl ReferenceSink {
-    /// Has the objects indexed again whose write had an unknown outcome. Their references must be complete. A new
-    /// object without a vector loses its references instead. True if some must be written again.
+    /// Makes the server index those objects again whose write had an unknown outcome. Their references must be
+    /// complete. A new object without a vector has its references cleared instead. True if the references of some
+    /// objects must be written again.
     pub(super) async fn reindex_after_uncertain_writes(
         &self,
         objects: &mut [ObjectWriteProgress],

@@ -96,7 +96,8 @@ struct Reference<'a> {
     beacon: Cow<'a, str>,
 }
 
-/// The targets in a value, or why it is invalid.
+/// Parses the JSON value of the reference property `name`, and returns its beacons with the collections renamed. The
+/// error says why the value is invalid.
 pub(super) fn parse_and_rename_beacons(
     name: &str,
     json: &str,
@@ -162,9 +163,9 @@ impl ObjectReferences {
         self.lists.iter().map(|list| list.targets.len()).sum()
     }
 
-    /// True if the server returns `shown` after `self` was written. It adds the collection to beacons without one if
-    /// the property can refer to only one.
-    pub fn match_stored(&self, shown: &ObjectReferences) -> bool {
+    /// True if the references that the server has `shown` contain each of these lists as it was written. The server
+    /// adds the collection to beacons without one if the property can refer to only one.
+    pub fn matches_stored(&self, shown: &ObjectReferences) -> bool {
         self.lists.iter().all(|list| {
             let mut found = shown.lists.iter();
             found.any(|found| {
@@ -180,7 +181,7 @@ impl ObjectReferences {
     }
 
     /// True if a property has a target in `shown` that it does not have in `self`.
-    pub fn lack_targets_of(&self, shown: &ObjectReferences) -> bool {
+    pub fn lacks_targets_of(&self, shown: &ObjectReferences) -> bool {
         self.lists.iter().any(|list| {
             let mut same = shown.lists.iter();
             let shown = same.find(|shown| shown.property == list.property);
@@ -283,10 +284,10 @@ mod tests {
             (vec![b.clone()], false),
             (vec![beacon("C")], true),
         ] {
-            assert_eq!(both.lack_targets_of(&by(&shown)), expected, "{shown:?}");
+            assert_eq!(both.lacks_targets_of(&by(&shown)), expected, "{shown:?}");
         }
-        assert!(by(&[]).lack_targets_of(&by(&[b])));
-        assert!(!gathered("by", "null").lack_targets_of(&by(&[a])));
+        assert!(by(&[]).lacks_targets_of(&by(&[b])));
+        assert!(!gathered("by", "null").lacks_targets_of(&by(&[a])));
     }
 
     #[test]
@@ -295,10 +296,10 @@ mod tests {
         let long = format!("weaviate://localhost/B/{ID}");
         let other = format!("weaviate://localhost/C/{ID}");
         let of = |beacon: &str| by(&[beacon.to_owned()]);
-        assert!(of(&short).match_stored(&of(&long)));
-        assert!(!of(&long).match_stored(&of(&short)));
-        assert!(!of(&long).match_stored(&of(&other)));
-        assert!(!by(&[]).match_stored(&gathered("by", "null")));
-        assert!(!by(&[long.clone(), long.clone()]).match_stored(&of(&long)));
+        assert!(of(&short).matches_stored(&of(&long)));
+        assert!(!of(&long).matches_stored(&of(&short)));
+        assert!(!of(&long).matches_stored(&of(&other)));
+        assert!(!by(&[]).matches_stored(&gathered("by", "null")));
+        assert!(!by(&[long.clone(), long.clone()]).matches_stored(&of(&long)));
     }
 }

@@ -79,7 +79,7 @@ impl ReferenceSink {
         let key = object.links.key.clone();
         let is_shown = |shown: &[ObjectReferences]| {
             let found = shown.binary_search_by(|links| links.key.cmp(&key));
-            found.map(|at| object.links.match_stored(&shown[at]))
+            found.map(|at| object.links.matches_stored(&shown[at]))
         };
         if is_shown(shown) == Ok(true) {
             object.state = ReferenceWriteState::Settled;
@@ -87,7 +87,8 @@ impl ReferenceSink {
         }
         if object.state == ReferenceWriteState::Unseen {
             let found = shown.iter().find(|links| links.key == key);
-            if self.keeps_others && found.is_some_and(|found| object.links.lack_targets_of(found)) {
+            if self.keeps_others && found.is_some_and(|found| object.links.lacks_targets_of(found))
+            {
                 object.give_up(super::sink::REFERENCES_CHANGED_REASON)
             } else {
                 object.plan_write_from_stored_links(found)

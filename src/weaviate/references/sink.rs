@@ -31,14 +31,15 @@ use crate::weaviate::references::links::{
 };
 use crate::weaviate::write::lookout::Lookout;
 
-/// The reason for an object that no longer exists.
+/// The reason that is reported for an object that was deleted before its references were written.
 pub(super) const OBJECT_DELETED_REASON: &str = "it was deleted before its references were written";
 
-/// The reason for an object whose references another program has written.
+/// The reason that is reported for an object whose references another program has written.
 pub(super) const REFERENCES_CHANGED_REASON: &str =
     "its references were changed in the meantime and are kept";
 
-/// The reason for an object that another program has written between the passes.
+/// The reason that is reported for an object that another program has changed after the job stored it, and before its
+/// references were written.
 const OBJECT_REWRITTEN_REASON: &str =
     "it has changed since the job wrote it, so its references were not written";
 
@@ -420,7 +421,8 @@ async fn must_skip(lookout: Option<&dyn Lookout>, key: &Key) -> Result<bool> {
     }
 }
 
-/// Gives up those of the next objects that must no longer be written. True if there are any.
+/// Asks the [`Lookout`] which of the next `count` unsent objects must no longer be written, and marks them as failed.
+/// True if there are any.
 async fn skip_changed(batch: &mut ReferenceBatch, count: usize) -> Result<bool> {
     let Some(lookout) = &batch.lookout else {
         return Ok(false);

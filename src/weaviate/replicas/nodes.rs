@@ -20,7 +20,7 @@ impl Client {
         self.replicated.get(name).map(|it| it.settings())
     }
 
-    /// The collection, if its pages are checked against other replicas.
+    /// The client's state for a replicated collection; `None` unless its pages are checked against other replicas.
     pub(in crate::weaviate) fn collection_if_replicas_checked(
         &self,
         name: &CollectionName,
@@ -54,7 +54,7 @@ impl Client {
         Some(rest)
     }
 
-    /// Makes later pages add to the evidence that another process has gathered.
+    /// Replaces the collection's [`Evidence`] by that which another process has gathered. Later pages add to it.
     pub(crate) fn replace_evidence(&self, name: &CollectionName, evidence: Evidence) {
         if let Some(collection) = self.replicated.get(name) {
             *collection.evidence.lock() = evidence;
@@ -73,7 +73,7 @@ impl Client {
         }
     }
 
-    /// Adds to the evidence that the replica which answered lacks objects.
+    /// Records in the collection's [`Evidence`] that the replica which answered lacks objects, and `why`.
     pub(crate) fn note_replica_lacks_objects(&self, name: &CollectionName, why: String) {
         if let Some(collection) = self.replicated.get(name) {
             collection.evidence.lock().lacking = Some(why);
@@ -99,12 +99,13 @@ impl Client {
         Capability::MajorityCount.is_in(self.version())
     }
 
-    /// True if the replicas of a collection are compared, and its count is that of any one of them.
-    pub(crate) fn counts_one_replica(&self, name: &CollectionName) -> bool {
+    /// True if the replicas of a collection are compared, but the server answers a count from any one replica instead
+    /// of the majority.
+    pub(crate) fn counts_by_single_replica(&self, name: &CollectionName) -> bool {
         self.checks_replicas(name) && !self.counts_by_replica_majority()
     }
 
-    /// True if a read has the ids of every replica, from the address of each node.
+    /// True if the client has the address of each node, so that a read can list the ids of every replica.
     pub(crate) fn has_node_urls(&self) -> bool {
         !self.nodes.is_empty()
     }
@@ -169,7 +170,7 @@ impl Client {
         Ok(shards.into_iter().map(|shard| shard.name).collect())
     }
 
-    /// The answer of a node; `None` if it is down and that is allowed.
+    /// Calls `ask` for the answer of one node; `None` if the node is down and the client may continue without it.
     pub(in crate::weaviate) async fn tolerate_down_node<T, F>(
         &self,
         ask: impl Fn() -> F,
@@ -229,9 +230,10 @@ impl Client {
         Ok(names)
     }
 
-    /// Fails with a transient error if a node with a replica in this tenant may be down, unless that is allowed. Level ALL
-    /// does not: it means all nodes that are up. False if the server does not tell this key.
-    pub(in crate::weaviate) async fn check_all_up(
+    /// Fails with a transient error if a node with a replica in this tenant may be down, unless that is allowed. A
+    /// request at level ALL would not fail, because ALL means all nodes that are up. Returns false if the server does
+    /// not tell this key whether the nodes are up.
+    pub(in crate::weaviate) async fn check_replica_nodes_up(
         &self,
         collection: &ReplicatedCollection,
         tenant: &Tenant,
@@ -259,7 +261,8 @@ impl Client {
         Ok(self.nodes.len() >= factor)
     }
 
-    /// Why no read of this collection can be proven with this server and key; `None` if one can.
+    /// Why no read of this collection can be verified against its other replicas with this server and key; `None` if a
+    /// read can be verified.
     pub(crate) async fn why_reads_are_unverifiable(
         &self,
         name: &CollectionName,
@@ -284,10 +287,11 @@ impl Client {
         Ok((names.len() < collection.settings().factor).then(|| why.to_owned()))
     }
 
-    /// Fails with a transient error until every node has applied a block. Returns the shards that a node reports as
-    /// writable. From 1.40 on the list of shards has the status of each replica, so that nothing is asked here.
-    /// `are_replicas_listed` is true if the caller has their states from the list of nodes.
-    pub(crate) async fn writable_on_other_nodes(
+    /// Returns the shards that a node still reports as writable after writes were blocked. Where the nodes are not
+    /// asked one by one, it fails with a transient error until every node has applied the block. From 1.40 on the list
+    /// of shards has the status of each replica, so that nothing is asked here. `are_replicas_listed` is true if the
+    /// caller has their states from the list of nodes.
+    pub(crate) async fn shards_still_writable(
         &self,
         name: &CollectionName,
         are_replicas_listed: bool,

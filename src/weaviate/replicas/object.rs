@@ -81,7 +81,8 @@ impl ReplicaVersions {
 }
 
 impl Client {
-    /// One object, as the server returned it; `None` if it does not exist.
+    /// Fetches one object as the server returns it; `None` if it does not exist. In a replicated collection, it is
+    /// normally the newest version that a quorum has.
     pub(in crate::weaviate) async fn newest_object(
         &self,
         request: ObjectRequest<'_>,
@@ -125,7 +126,8 @@ impl Client {
             .await
     }
 
-    /// The true version of an object. Where the server may, it repairs the replicas of this level.
+    /// Reads the version of an object that counts when its replicas differ; `None` if the object does not exist. Where
+    /// the server may, it repairs the replicas of this level.
     pub(in crate::weaviate) async fn read_true_version(
         &self,
         collection: &ReplicatedCollection,

@@ -12,8 +12,8 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
-    /// The options for the second server of a command, with these nodes. Without any, it has those of the first one if
-    /// it is the same server.
+    /// The options for the second server of a command, with `node_urls` as the addresses of its nodes. If none are
+    /// given and it is the same server as the first, it gets the addresses of the first.
     pub fn for_second_server(&self, node_urls: &[String], is_same_server: bool) -> Replicas {
         let is_shared = node_urls.is_empty() && is_same_server;
         Replicas {
@@ -28,7 +28,7 @@ impl Replicas {
     }
 }
 
-/// What a read of a replicated collection must show.
+/// How strictly a read of a replicated collection is checked against the other replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Consistency {

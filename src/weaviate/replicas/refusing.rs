@@ -14,7 +14,8 @@ use crate::weaviate::http::client::Client;
 const MAINTENANCE_REASON: &str = "a node with a replica is in maintenance mode";
 
 impl Client {
-    /// Learns from a failed request whether a replica refuses.
+    /// Makes the client continue without a replica, if `error` says that the replica refuses requests and missing
+    /// replicas are allowed.
     pub(in crate::weaviate) fn note_refusing_replica(&self, error: &Error) {
         if let Some(why) = replica_refusal_reason(error.message())
             && self.allows_degraded()
@@ -31,7 +32,8 @@ impl Client {
             .fetch_or(why == MAINTENANCE_REASON, Ordering::Relaxed);
     }
 
-    /// True if the job continues without a replica that no write can repair.
+    /// True if the job continues without a replica whose node is up but refuses requests. No write can repair that
+    /// replica.
     pub(in crate::weaviate) fn has_refusing_replica(&self) -> bool {
         self.missing.is_refusing.load(Ordering::Relaxed)
     }

@@ -56,7 +56,10 @@ impl Client {
         if self.has_refusing_replica() {
             return Ok(Vec::new());
         }
-        if !self.check_all_up(&collection, &first.tenant).await? {
+        if !self
+            .check_replica_nodes_up(&collection, &first.tenant)
+            .await?
+        {
             self.note_unknown_nodes(name);
         }
         let mut rewritten = Vec::new();
@@ -78,12 +81,13 @@ impl Client {
             }
         }
         // Level ALL leaves out a node that went down in the meantime.
-        self.check_all_up(&collection, &first.tenant).await?;
+        self.check_replica_nodes_up(&collection, &first.tenant)
+            .await?;
         Ok(rewritten)
     }
 
-    /// Repairs the objects on which the replicas disagreed during a block, after it has ended. It is a favour to later
-    /// readers, so the first failure ends it.
+    /// Repairs the objects on which the replicas disagreed while writes were blocked. Call it after the block has
+    /// ended. It only helps later readers, so it stops at the first failure and reports nothing.
     pub(crate) async fn repair_disputed(&self, name: &CollectionName) {
         let Some(collection) = self
             .collection_if_replicas_checked(name)

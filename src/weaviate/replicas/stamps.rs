@@ -26,13 +26,14 @@ use crate::weaviate::replicas::state::ReplicatedCollection;
 pub(in crate::weaviate) type UpdateTimesById = BTreeMap<ObjectId, Option<i64>>;
 
 impl Client {
-    /// The level that reaches every replica that must answer.
+    /// The consistency level that reaches every replica that must answer.
     pub(in crate::weaviate) fn highest_consistency_level(&self) -> ConsistencyLevel {
         self.degraded()
             .map_or(ConsistencyLevel::All, |_| ConsistencyLevel::Quorum)
     }
 
-    /// True if the repairs of a listing above level ONE do no harm.
+    /// True if this collection may safely be listed at a consistency level above ONE. The server repairs replicas
+    /// during such a listing, which can do harm in older versions, and if the collection deletes objects on a conflict.
     pub(in crate::weaviate) fn may_list_above_level_one(
         &self,
         collection: &CollectionName,

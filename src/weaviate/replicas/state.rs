@@ -45,7 +45,7 @@ impl ReplicationSettings {
     }
 }
 
-/// What the pages of a collection have shown about its replicas.
+/// What the pages that were read from a collection have shown about whether its replicas are complete and agree.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Evidence {
     /// The number of objects that were read in each tenant, before any selection.
@@ -74,15 +74,16 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
-    /// True if every listed object existed at a count that was made after `time`, by the server's clock, and before this
-    /// read. Otherwise an inserted object may stand for one that the replica lacks, and a deletion may keep the count still.
-    pub fn lists_nothing_new(&self, time: Option<i64>) -> bool {
+    /// True if every listed object already existed when the collection was counted. The count must have been made after
+    /// `time`, by the server's clock, and before this read. Otherwise an inserted object may make up for one that the
+    /// replica lacks, and a deletion may keep the count unchanged.
+    pub fn all_objects_predate_count(&self, time: Option<i64>) -> bool {
         time.is_some_and(|time| self.newest < time) || self.earlier_ids == Some(self.ids)
     }
 
-    /// True if the majority counts more objects than all addresses of nodes have listed. Then some of them lead to the
-    /// same node.
-    pub fn misses_a_node(&self, listed: u64, count: u64) -> bool {
+    /// True if the `count` of the majority exceeds what was `listed` through the addresses of the nodes. Then some of
+    /// these addresses lead to the same node, and another node was left out.
+    pub fn shows_omitted_node(&self, listed: u64, count: u64) -> bool {
         self.deleted.is_some_and(|deleted| count > listed + deleted)
     }
 }
@@ -98,7 +99,7 @@ pub(in crate::weaviate) struct ReplicatedCollection {
     pub is_cost_reported: AtomicBool,
 }
 
-/// What is known since this run has blocked writes.
+/// Whether this run blocks writes to a replicated collection, and what it has learned about the replicas meanwhile.
 #[derive(Default)]
 pub(in crate::weaviate) struct WriteBlockState {
     /// True while every replica refuses writes.
@@ -120,7 +121,7 @@ impl ReplicatedCollection {
         self.block.lock().is_on
     }
 
-    /// Remembers an object that later pages must read by its id.
+    /// Remembers an object on which the replicas disagree while writes are blocked. Later pages must read it by its id.
     pub fn record_replica_disagreement(&self, key: &Key) {
         let mut block = self.block.lock();
         if block.is_on && block.disputed.len() < MAX_DISPUTED_OBJECTS {

@@ -96,7 +96,8 @@ struct UnlistedIdSearch<'a> {
 }
 
 impl UnlistedIdSearch<'_> {
-    /// The unknown ids; `None` if the counts contradict each other.
+    /// Finds the unknown ids in a range by halving it and counting the ids in the halves; `None` if the counts
+    /// contradict each other.
     async fn bisect_for_unknown_ids(
         &self,
         whole: RangeWithUnknownIds,
@@ -219,12 +220,13 @@ fn id_prefixes_covering(mut first: u128, last: u128) -> Vec<String> {
     }
 }
 
-/// A number whose last hexadecimal digits are `f`.
+/// A bit mask for the lowest `digits` hexadecimal digits of an id.
 fn low_hex_digits_mask(digits: u32) -> u128 {
     u128::MAX.checked_shr(128 - 4 * digits).unwrap_or(0)
 }
 
-/// The id in a range that ends with the most `f`. A page that ends there needs few prefixes, and so does the next one.
+/// The id in a range whose hexadecimal form ends with the most digits `f`. A page that ends there can be described by
+/// few prefixes of ids, and so can the next page.
 pub(in crate::weaviate) fn prefix_aligned_end(range: RangeInclusive<ObjectId>) -> ObjectId {
     let first = range.start().to_u128();
     let last = range.end().to_u128();

@@ -14,11 +14,11 @@ pub(in crate::weaviate) fn for_each_json_member(
     take: impl FnMut(&str, &str) -> Result<()>,
     wrong: impl FnOnce(serde_json::Error) -> Error,
 ) -> Result<()> {
-    struct Members<F> {
+    struct JsonMemberVisitor<F> {
         take: F,
         failed: Option<Error>,
     }
-    impl<'de, F: FnMut(&str, &str) -> Result<()>> Visitor<'de> for &mut Members<F> {
+    impl<'de, F: FnMut(&str, &str) -> Result<()>> Visitor<'de> for &mut JsonMemberVisitor<F> {
         type Value = ();
 
         fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -39,7 +39,7 @@ pub(in crate::weaviate) fn for_each_json_member(
     if json == "null" {
         return Ok(());
     }
-    let mut members = Members { take, failed: None };
+    let mut members = JsonMemberVisitor { take, failed: None };
     let parsed = serde_json::Deserializer::from_str(json).deserialize_map(&mut members);
     match (members.failed.take(), parsed) {
         (Some(error), _) => Err(error),

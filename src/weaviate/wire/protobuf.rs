@@ -132,7 +132,7 @@ impl<'a> ProtobufFields<'a> {
 impl<'a> Iterator for ProtobufFields<'a> {
     type Item = Result<(u64, WireValue<'a>)>;
 
-    /// Returns no more fields after an error.
+    /// Parses the next field. After an error, it returns no more fields.
     #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.0.is_empty() {

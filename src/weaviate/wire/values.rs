@@ -42,16 +42,16 @@ const POSSIBLY_INEXACT_INTS: [i64; 2] = [i64::MIN, i64::MAX];
 /// False if these bytes cannot contain one of [`POSSIBLY_INEXACT_INTS`]. Searches for its encodings as a varint and as
 /// the eight bytes in a list.
 pub(in crate::weaviate) fn may_hold_inexact_int(properties: &[u8]) -> bool {
-    const LEAST: [u8; 10] = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1];
-    const LEAST_OF_LIST: [u8; 8] = i64::MIN.to_le_bytes();
+    const MIN_INT_VARINT: [u8; 10] = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1];
+    const MIN_INT_IN_LIST: [u8; 8] = i64::MIN.to_le_bytes();
     /// The bytes of the largest `int` in a list. Its varint has one more 0xff at the start.
-    const MOST: [u8; 8] = i64::MAX.to_le_bytes();
-    static SPELLINGS: LazyLock<[Finder<'static>; 3]> = LazyLock::new(|| {
-        let spellings: [&[u8]; 3] = [&LEAST, &LEAST_OF_LIST, &MOST];
+    const MAX_INT_IN_LIST: [u8; 8] = i64::MAX.to_le_bytes();
+    static ENCODING_FINDERS: LazyLock<[Finder<'static>; 3]> = LazyLock::new(|| {
+        let spellings: [&[u8]; 3] = [&MIN_INT_VARINT, &MIN_INT_IN_LIST, &MAX_INT_IN_LIST];
         spellings.map(|spelling| Finder::new(spelling).into_owned())
     });
     let holds = |spelling: &Finder<'_>| spelling.find(properties).is_some();
-    SPELLINGS.iter().any(holds)
+    ENCODING_FINDERS.iter().any(holds)
 }
 
 /// Calls `take` with the name and the Value of each entry in Properties.
@@ -325,7 +325,7 @@ fn write_phone(phone: &[u8], json: &mut String) -> Result<()> {
     Ok(())
 }
 
-/// The bytes in NumberValues or IntValues.
+/// The packed bytes of the numbers in a gRPC `NumberValues` or `IntValues` message.
 fn packed_number_bytes(values: &[u8]) -> Result<&[u8]> {
     match ProtobufFields::of(values).last() {
         Some(field) => Ok(field?.1.bytes()),

@@ -196,7 +196,8 @@ pub(in crate::weaviate) fn outcomes_from_rest_reply<'a>(
     Ok(outcomes)
 }
 
-/// Evaluates the REST result for an object or a reference.
+/// Converts the result that a REST batch reply has for one object or reference to an outcome. Fails if the reason for a
+/// rejection is transient.
 pub(in crate::weaviate) fn outcome_from_rest_result(
     result: &StoredResult,
 ) -> Result<ObjectWriteOutcome> {

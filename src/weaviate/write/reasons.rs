@@ -65,7 +65,8 @@ pub(in crate::weaviate) fn is_vector_length_mismatch(words: &str) -> bool {
     SIGNS.iter().any(|sign| words.contains(sign))
 }
 
-/// Determines the cause from the text for one object.
+/// Turns the text with which an object was rejected into a reason without the object's values, with a hint if one is
+/// known.
 pub fn reason_of(words: &str) -> Reason {
     if let Some((what, _)) = words.split_once(": ")
         && what.contains(CANNOT_BECOME)
@@ -133,7 +134,8 @@ fn leading_quoted_text(text: &str, quote: char, is_value: bool) -> &str {
     }
 }
 
-/// The word at the start with its replacement, or a single character that is not part of a word.
+/// Returns the first word of `text` and its replacement: `…` for a UUID, `#` for a number, otherwise the word itself. A
+/// character that is not part of a word is returned alone.
 fn leading_word_and_replacement(text: &str) -> (&str, &str) {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     let end = text.find(|letter| !is_part(letter)).unwrap_or(text.len());

@@ -20,7 +20,7 @@ mod rest;
 
 pub use requirements::Requirements;
 
-/// The format of a request.
+/// The protocol for which a batch request is encoded: REST or gRPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::weaviate) enum Protocol {
     Rest,
@@ -53,7 +53,7 @@ impl Protocol {
 /// The approximate size of a page, in bytes.
 const TYPICAL_PAGE_BYTES: usize = 2 << 20;
 
-/// Consecutive encoded objects.
+/// The body of a batch request for REST or gRPC, with the key and the position of each encoded object.
 pub(in crate::weaviate) struct EncodedBatchRequest {
     protocol: Protocol,
     /// The start of the request and the objects written so far.

@@ -46,7 +46,8 @@ pub use batch::Batch;
 
 /// An object is rejected after it has failed this many times while the server accepted another one.
 const FAILURES_BEFORE_REJECTION: u32 = 6;
-/// No proxy limits requests to fewer bytes, so the refusal of a smaller one has another cause.
+/// The lowest limit on the size of a request that a proxy is assumed to have, in bytes. The refusal of a smaller
+/// request has another cause.
 const MIN_PROXY_SIZE_LIMIT: usize = 4 << 10;
 
 /// Writes the objects of one collection.
@@ -255,8 +256,8 @@ impl CollectionSink {
         range.start..end
     }
 
-    /// Decides about failing objects. An object is the cause only if the server accepts another one after its
-    /// failure; otherwise the server is.
+    /// Rejects each of the `suspects` that causes its own failure. An object is the cause only if the server accepts
+    /// another one after its failure; otherwise the server is.
     async fn reject_objects_causing_failure(
         &self,
         batch: &mut Batch,

@@ -30,7 +30,7 @@ impl InterleavedPage {
         self.base.is_some()
     }
 
-    /// Adds an object of the base. All of them must be of the same page.
+    /// Appends the object at position `at` of a `page` of the base. All base objects must come from the same page.
     pub fn add_base_object(&mut self, page: &Arc<UnitPage>, at: usize) {
         let hidden = || (page.clone(), vec![false; page.keys.len()]);
         let (_, shown) = self.base.get_or_insert_with(hidden);

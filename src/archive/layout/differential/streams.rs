@@ -121,7 +121,7 @@ impl PartCursor {
     }
 }
 
-/// The objects of the base.
+/// Reads the objects of a differential's base, in the order of their keys.
 #[derive(Default)]
 pub(super) struct BaseObjectStream {
     parts: PartCursor,
@@ -139,7 +139,7 @@ impl BaseObjectStream {
         self.key().is_none()
     }
 
-    /// The next key in the range.
+    /// Returns the key of the next base object in `range` without consuming it; `None` at the end of the range.
     pub fn peek(
         &mut self,
         base: &SortedParts,
@@ -173,7 +173,7 @@ impl BaseObjectStream {
     }
 }
 
-/// The objects that the differential stores.
+/// Reads the new and changed objects that a differential stores, in the order of their keys.
 #[derive(Default)]
 pub(super) struct ChangedObjectStream {
     parts: PartCursor,
@@ -181,7 +181,7 @@ pub(super) struct ChangedObjectStream {
 }
 
 impl ChangedObjectStream {
-    /// The next key in the range.
+    /// Returns the key of the next changed object in `range` without consuming it; `None` at the end of the range.
     pub fn peek(&mut self, parts: &SortedParts, range: &Range) -> Result<Option<&Key>> {
         loop {
             match self.objects.front() {
@@ -206,7 +206,7 @@ impl ChangedObjectStream {
     }
 }
 
-/// The keys of the base that are gone.
+/// Tells whether an object of the base was deleted, by reading the differential's files of deleted keys one at a time.
 #[derive(Default)]
 pub(super) struct DeletedKeyStream {
     /// The file that `keys` are from.

@@ -40,7 +40,7 @@ struct AppendPosition {
 }
 
 impl FrameAppender {
-    /// Continues the document `file` with `frames` frames in the range `written`.
+    /// Creates an appender for the document `file`, which already holds `frames` frames in the byte range `written`.
     pub fn new(
         at: &Location,
         file: Box<dyn AppendFile>,
@@ -63,7 +63,7 @@ impl FrameAppender {
     }
 }
 
-/// An encoder for frames with a separator in front.
+/// Creates an encoder for the frames of a document. Each frame begins with the separator between frames.
 pub(super) fn frame_encoder(class: &str, codec: Codec) -> Result<Box<dyn Encoder>> {
     Ok(Box::new(LineEncoder::new(
         LineEncoder::json_array_writer(class),
@@ -108,7 +108,7 @@ impl UnitWriter for FrameAppender {
         })
     }
 
-    fn origin(&self) -> Option<u64> {
+    fn next_offset(&self) -> Option<u64> {
         Some(self.state.lock().end)
     }
 

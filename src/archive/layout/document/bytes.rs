@@ -107,7 +107,7 @@ fn recompressed_error(written: &str, found: Codec) -> Error {
     ))
 }
 
-/// The maximum length of a damaged header.
+/// The maximum number of bytes that are read to recover a damaged header.
 const MAX_TORN_HEADER_BYTES: usize = 16 << 20;
 /// The number of bytes that are read first to recover a header. Most headers are shorter.
 const USUAL_HEADER_BYTES: usize = 256 << 10;
@@ -222,9 +222,13 @@ fn read(handle: &dyn Handle, offset: u64, length: u64) -> Result<Vec<u8>> {
 /// arena. With the table of contents of 100,000 tenants, that costs a job about 40 MB. So a large buffer reserves more
 /// than 32 MiB, of which the unused part takes no memory.
 fn short_lived_buffer(length: usize) -> Vec<u8> {
-    const LARGE: usize = 8 << 20;
-    const NEVER_KEPT: usize = 33 << 20;
-    let reserved = if length > LARGE { NEVER_KEPT } else { 0 };
+    const LARGE_BUFFER_BYTES: usize = 8 << 20;
+    const ALWAYS_RELEASED_BYTES: usize = 33 << 20;
+    let reserved = if length > LARGE_BUFFER_BYTES {
+        ALWAYS_RELEASED_BYTES
+    } else {
+        0
+    };
     let mut bytes = vec![0; length.max(reserved)];
     bytes.truncate(length);
     bytes

@@ -46,7 +46,7 @@ impl<'a> ContiguousReceipts<'a> {
         })
     }
 
-    /// The entries of the table of contents.
+    /// The entries for the table of contents, one frame for each receipt.
     pub(crate) fn frames(&self) -> Vec<Frame> {
         let frame = |receipt: &&Receipt| Frame::of(receipt, String::new());
         self.receipts.iter().map(frame).collect()

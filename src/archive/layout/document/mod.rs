@@ -13,7 +13,7 @@ use contiguity::ContiguousReceipts;
 
 use super::lines::LineReader;
 use super::sealed_units::{ChecksummedUnits, OpenUnitReader};
-use super::{Layout, LayoutContents, Location, SealInputs, Sealed, UnitWriter};
+use super::{ArchiveContents, Layout, Location, SealInputs, Sealed, UnitWriter};
 use crate::archive::header::Header;
 use crate::archive::trailer::{Trailer, broken_seal_error, check_counts, complete_header, hex};
 use crate::error::{Error, Kind, Restart, Result};
@@ -21,7 +21,7 @@ use crate::format::{Codec, InMemoryLineReader, SEPARATOR, damaged};
 use crate::job::Receipt;
 use crate::storage::AppendFile;
 
-/// A document with frames of this codec.
+/// The layout of an archive that is a single JSON document, whose frames are compressed with this codec.
 pub(crate) struct DocumentLayout(pub Codec);
 
 impl DocumentLayout {
@@ -107,13 +107,13 @@ impl Layout for DocumentLayout {
         })
     }
 
-    fn open(&self, at: &Location) -> Result<LayoutContents> {
+    fn open(&self, at: &Location) -> Result<ArchiveContents> {
         open_if_ours(at)?.ok_or_else(broken_seal_error)
     }
 }
 
 /// Opens a document that starts like one of ours; otherwise `None`.
-pub(in crate::archive) fn open_if_ours(at: &Location) -> Result<Option<LayoutContents>> {
+pub(in crate::archive) fn open_if_ours(at: &Location) -> Result<Option<ArchiveContents>> {
     let Some(mut opening) = read_document_header(&*at.storage, &at.key)? else {
         return Ok(None);
     };
@@ -139,7 +139,7 @@ pub(in crate::archive) fn open_if_ours(at: &Location) -> Result<Option<LayoutCon
             Ok(Box::new(LineReader::new(codec, stored, start, buffers)?))
         }
     });
-    Ok(Some(LayoutContents {
+    Ok(Some(ArchiveContents {
         units: Box::new(ChecksummedUnits::new(at, &trailer, decode)),
         header: opening.header,
         object_count: trailer.object_count,

@@ -104,7 +104,7 @@ impl UnitWriter for Arc<StreamedDocument> {
         })
     }
 
-    fn origin(&self) -> Option<u64> {
+    fn next_offset(&self) -> Option<u64> {
         Some(self.state.lock().end)
     }
 

@@ -22,7 +22,7 @@ pub(super) fn metadata_file_text(header: &Header, is_sealed: bool) -> String {
     header.to_unclosed_json(is_sealed) + "}"
 }
 
-/// The header of a folder, as read.
+/// The parsed `metadata.json` of a folder archive, with its stored bytes.
 pub(in crate::archive) struct FolderHeader {
     pub header: Header,
     pub is_sealed: bool,

@@ -23,14 +23,14 @@ use parts::{
 };
 
 use super::sealed_units::{ChecksummedUnits, OpenUnitReader};
-use super::{Layout, LayoutContents, Location, SealInputs, Sealed, UnitWriter};
+use super::{ArchiveContents, Layout, Location, SealInputs, Sealed, UnitWriter};
 use crate::archive::header::{Contents, Header};
 use crate::archive::trailer::{Ending, Trailer, check_counts, hex};
 use crate::error::Result;
 use crate::format::Codec;
 use crate::job::Receipt;
 
-/// A folder with parts of this format.
+/// The layout of an archive that is a folder, whose part files have this format.
 pub(crate) struct FolderLayout(pub Arc<dyn PartFormat>);
 
 impl FolderLayout {
@@ -110,7 +110,7 @@ impl Layout for FolderLayout {
         write_metadata_and_manifest(at, header, &trailer)
     }
 
-    fn open(&self, at: &Location) -> Result<LayoutContents> {
+    fn open(&self, at: &Location) -> Result<ArchiveContents> {
         let head = read_folder_header(at)?.ok_or_else(not_an_archive)?;
         self.open_with(at, head)
     }
@@ -118,7 +118,7 @@ impl Layout for FolderLayout {
 
 impl FolderLayout {
     /// Like [`Layout::open`], with the header that was just read.
-    pub fn open_with(&self, at: &Location, head: FolderHeader) -> Result<LayoutContents> {
+    pub fn open_with(&self, at: &Location, head: FolderHeader) -> Result<ArchiveContents> {
         let (trailer, seal) = read_and_verify_manifest(at, &head, self.0.folder())?;
         check_counts(&head.header, head.is_sealed, &trailer)?;
         let trailer = Arc::new(trailer);
@@ -126,7 +126,7 @@ impl FolderLayout {
         let header = head.header.without_skipped_tenants();
         let decode: OpenUnitReader =
             Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));
-        Ok(LayoutContents {
+        Ok(ArchiveContents {
             header: head.header,
             hash: hex(&seal),
             object_count: trailer.object_count,

@@ -24,14 +24,14 @@ pub(crate) trait PartFormat: Send + Sync {
     fn extension(&self) -> String;
 
     /// The format within the encryption, if parts are encrypted.
-    fn plain(&self) -> Option<&dyn PartFormat> {
+    fn unencrypted_format(&self) -> Option<&dyn PartFormat> {
         None
     }
 
     /// An encoder for parts that are full at `part_bytes`. A part without objects must be readable.
     fn encoder(&self, header: &Header, part_bytes: u64) -> Result<Box<dyn Encoder>>;
 
-    /// Reads the bytes of a part.
+    /// Creates a reader for the objects in the `stored` bytes of a part.
     fn reader(
         &self,
         header: &Header,

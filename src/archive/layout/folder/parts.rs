@@ -15,7 +15,7 @@ use crate::pipe::Buffers;
 use crate::storage::{Storage, Written};
 use crate::sync::Mutex;
 
-/// The parts of an unfinished archive.
+/// Writes each unit of an unfinished folder archive as a part file.
 pub(super) struct PartFileWriter {
     at: Location,
     impatient: Option<Arc<dyn Storage>>,
@@ -61,7 +61,7 @@ impl PartFileWriter {
 }
 
 impl UnitUploader for PartFileWriter {
-    fn offer(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement> {
+    fn try_upload(&self, lane: LaneId, seq: u64, stored: &[u8]) -> Result<UnitPlacement> {
         let storage = self.impatient.as_ref().unwrap_or(&self.at.storage);
         self.write(&**storage, lane, seq, stored)
     }
@@ -71,7 +71,7 @@ impl UnitUploader for PartFileWriter {
         let buffers = Buffers::default();
         let mut bytes = buffers.take(plain.len());
         bytes.extend_from_slice(plain);
-        let format = self.format.plain().unwrap_or(&*self.format);
+        let format = self.format.unencrypted_format().unwrap_or(&*self.format);
         format.reader(&self.header, bytes, &buffers)
     }
 }
@@ -85,7 +85,7 @@ impl UnitWriter for PartFileWriter {
         self.write(&*self.at.storage, lane, seq, stored)
     }
 
-    fn uploads(&self) -> Option<&dyn UnitUploader> {
+    fn uploader(&self) -> Option<&dyn UnitUploader> {
         self.impatient.is_some().then_some(self)
     }
 
@@ -100,7 +100,8 @@ impl UnitWriter for PartFileWriter {
     }
 }
 
-/// The path of a part within its archive. Where a repeated batch must not replace its part, the checksum tells them apart.
+/// The path of a part within its archive. In a storage where a repeated batch must not replace its earlier part, the
+/// name also has the start of the part's checksum.
 fn part_file_path(
     at: &Location,
     format: &dyn PartFormat,
@@ -117,7 +118,7 @@ fn part_file_path(
     stem + &extension
 }
 
-/// The parts of `receipts`, by lane and sequence.
+/// The entries of the table of contents for the `receipts` that have objects, sorted by lane and sequence.
 pub(super) fn frames_from_receipts(
     at: &Location,
     receipts: &[&Receipt],
@@ -163,7 +164,8 @@ pub(super) fn list_file_lengths(at: &Location, folder: &str) -> Result<BTreeMap<
     Ok(files.into_iter().map(path).collect())
 }
 
-/// False for what file managers and copy tools leave in a folder, such as `.DS_Store` and `Thumbs.db`.
+/// True if the file name looks like that of a part. False for what file managers and copy tools leave in a folder, such
+/// as `.DS_Store` and `Thumbs.db`.
 pub(super) fn can_be_part(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path);
     let mut extensions = name.split('.').skip(1);
@@ -171,7 +173,7 @@ pub(super) fn can_be_part(path: &str) -> bool {
     name.starts_with("part-") || is_data && !name.starts_with('.')
 }
 
-/// Removes all files except those of `frames`, where that is allowed.
+/// Removes the files in `folder` that `frames` does not list. Does nothing in an append-only storage.
 pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
     if at.storage.is_append_only() {
         return Ok(());

@@ -39,7 +39,7 @@ pub(super) fn reseal(
     write_metadata_and_manifest(at, &sealed, &Trailer::of(tallies, frames, ending, true))
 }
 
-/// Reads a part and returns its new entry.
+/// Reads a part, adds its objects to `tallies`, and returns its new entry for the table of contents.
 fn tally_and_checksum_part(
     format: &dyn PartFormat,
     at: &Location,

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::format::values::json::{JsonObjectWriter, MAX_COLUMNS, elements_of, members_of};
 
-/// The maximum size of the text, in bytes.
+/// The maximum size of a JSON text that is read as a column-oriented table, in bytes.
 pub(super) const MAX_TEXT_BYTES: u64 = 256 << 20;
 
 /// A table whose columns are lists, or objects by row number.

@@ -94,7 +94,8 @@ fn names_of(definitions: &[Definition]) -> Result<BTreeSet<CollectionName>> {
     definitions.iter().map(Definition::name).collect()
 }
 
-/// All collections of a file with several, of which the user has chosen none. Empty if the owner of an object is unclear.
+/// The collections of a file that has several, if the user has chosen none of them. Empty if the user's schema lacks
+/// one of them, or if it is unclear to which collection an object belongs.
 pub(super) fn collections_restorable_together(
     outline: &DocumentStructure,
     reading: &Reading,
@@ -105,7 +106,7 @@ pub(super) fn collections_restorable_together(
         all = named_collections(outline);
     }
     let is_clear = |list: &ObjectList| {
-        let name = name_of(list);
+        let name = collection_named_by_list(list);
         list.findings.all_have_class()
             || !has_generic_name(list)
                 && list
@@ -235,7 +236,7 @@ fn has_generic_name(list: &ObjectList) -> bool {
     }
 }
 
-fn name_of(list: &ObjectList) -> Option<CollectionName> {
+fn collection_named_by_list(list: &ObjectList) -> Option<CollectionName> {
     CollectionName::parse(list.path.last()?).ok()
 }
 
@@ -248,7 +249,7 @@ pub(super) fn owner_of_list(
 ) -> ListOwner {
     let findings = &list.findings;
     let is_classed = findings.recognised > 0 && findings.all_have_class();
-    match name_of(list) {
+    match collection_named_by_list(list) {
         _ if has_generic_name(list) => ListOwner::Collection,
         Some(name) if name == *own => ListOwner::Collection,
         _ if is_classed && findings.named_collections.names().any(|it| it == own) => {
@@ -270,7 +271,9 @@ pub(super) fn drop_other_collections(
     reading: &Reading,
     own: &CollectionName,
 ) -> Result<Option<String>> {
-    let is_own = |list: &ObjectList| !has_generic_name(list) && name_of(list).as_ref() == Some(own);
+    let is_own = |list: &ObjectList| {
+        !has_generic_name(list) && collection_named_by_list(list).as_ref() == Some(own)
+    };
     if !reading.collections.contains(own) || !outline.lists.iter().any(is_own) {
         return Ok(None);
     }
@@ -283,7 +286,8 @@ pub(super) fn drop_other_collections(
         !has_generic_name(list)
             && list.findings.recognised > 0
             && list.findings.named_collections.names().all(|it| it != own)
-            && name_of(list).is_some_and(|name| name != *own && is_collection(&name))
+            && collection_named_by_list(list)
+                .is_some_and(|name| name != *own && is_collection(&name))
     };
     let dropped = Vec::from_iter(outline.lists.extract_if(.., is_unchosen));
     if dropped.is_empty() {
@@ -312,7 +316,9 @@ pub(super) fn hint_for_tenant_lists(
     }
     let mut lists = outline.lists.iter().filter(|it| it.findings.recognised > 0);
     let may_be_tenant = |list: &ObjectList| {
-        list.path.len() == 1 && !has_generic_name(list) && name_of(list).as_ref() != Some(&own)
+        list.path.len() == 1
+            && !has_generic_name(list)
+            && collection_named_by_list(list).as_ref() != Some(&own)
     };
     if !lists.clone().all(may_be_tenant) {
         return None;

@@ -60,7 +60,8 @@ impl FlagSuggestions {
         self.hint()
     }
 
-    /// Like [`Self::hint_if_any_flags`], for a file without usable ids. Unless a flag finds the ids, the hint also derives them.
+    /// Like [`Self::hint_if_any_flags`], for a file without usable ids. Also suggests `--derive-ids`, unless the ids
+    /// are already derived or a suggested flag supplies them.
     pub fn hint_with_id_flag(&self) -> Option<String> {
         let mut advice = self.clone();
         if !(self.flags.is_empty() || self.derives_ids || self.supplies_ids) {
@@ -117,7 +118,7 @@ fn unstored_id_column_warning(name: &str) -> String {
     format!("`{shown}` is {UNSTORED_ID_COLUMN_REASON}; to keep it, {remedy}")
 }
 
-/// The columns of a file, each with the first value that it has.
+/// What the first pass has seen of each column of a file, such as its first value and its likely data type.
 #[derive(Clone, Default)]
 pub(super) struct ObservedColumns {
     by_name: BTreeMap<String, ObservedColumn>,
@@ -252,8 +253,8 @@ impl ObservedColumns {
         list_first_names_for_message(self.by_name.keys())
     }
 
-    /// Refuses a flag that names a column that no row has. If the file has its own definition and no flat objects
-    /// (`is_defined`), a property need not have values.
+    /// Refuses a flag that names a column that no row has. `--property` may name a property without a column if the
+    /// file has its own definition and no flat objects (`is_defined`).
     pub fn check_flagged_columns_exist(
         &self,
         mapping: &ColumnMapping,
@@ -436,7 +437,8 @@ impl ObservedColumns {
             .filter(|name| !renames.get(*name).is_some_and(String::is_empty))
     }
 
-    /// The properties that the definition lacks, with their types. `keys` is a column of ids that needs a property, too.
+    /// The properties that columns fill but the definition lacks, with their guessed types. `keys` names a column of
+    /// ids whose values need a property, too.
     fn undeclared_property_types(
         &self,
         mapping: &ColumnMapping,

@@ -120,7 +120,8 @@ impl Converter {
         }
     }
 
-    /// Makes a line of one object, and adds its columns to `seen`. Text that is no JSON object is an error.
+    /// Converts one object to a JSON line in our archive format, and records its columns in `seen`. Fails if the text
+    /// is not a JSON object.
     pub fn convert<'a>(
         &self,
         row: &'a Row,
@@ -143,8 +144,8 @@ impl Converter {
         !siblings.is_empty() && class().is_some_and(|it| siblings.contains(&it))
     }
 
-    /// Converts an object with `NaN` or `Infinity`, which are not JSON. It cannot be restored, but its key is still
-    /// read.
+    /// Converts an object with `NaN` or `Infinity`, which are not JSON, to a refused object that keeps only its key.
+    /// `None` if the text has no such value, or has another fault.
     fn reject_non_finite_numbers<'a>(
         &self,
         row: &Row,
@@ -167,7 +168,8 @@ impl Converter {
         })
     }
 
-    /// True if the object is spelled as ours are, apart from its properties.
+    /// True if the object's members already have the names and forms of our archive format, and no option changes them.
+    /// The values of its properties are not checked.
     fn is_in_archive_format(&self, members: &[RawJsonMember<'_>]) -> bool {
         let has = |name: &str| members.iter().any(|(member, _)| member == name);
         let reading = &self.mapping.file_options.reading;

@@ -54,7 +54,8 @@ pub(super) fn load_folder_schema_and_metadata(
     Ok(())
 }
 
-/// The `metadata.json` of a folder that was saved without objects, to be read as a document.
+/// The location of `metadata.json`, to be read as a document, if another program saved this folder without objects.
+/// `None` for any other folder.
 pub(in crate::archive) fn schema_only_document(at: &Location) -> Result<Option<Location>> {
     let entries = at.storage.list(&at.key)?;
     let is_bare = entries

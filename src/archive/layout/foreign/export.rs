@@ -14,7 +14,7 @@ use crate::archive::layout::Location;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::ForeignReader;
-use crate::format::{damaged, unreadable_text};
+use crate::format::{damaged, unreadable_text_error};
 use crate::storage::{Storage, Stream, if_found};
 
 pub(in crate::archive) const EXPORT_METADATA_FILE: &str = "export_metadata.json";
@@ -217,7 +217,8 @@ fn read_json_if_exists<T: serde::de::DeserializeOwned>(
     parsed.map(Some).map_err(|cause| {
         let path = storage.path(key);
         if cause.is_io() {
-            return unreadable_text(cause.into(), 0).within(format_args!("`{}`", path.display()));
+            return unreadable_text_error(cause.into(), 0)
+                .within(format_args!("`{}`", path.display()));
         }
         damaged(format!("`{}` is damaged: {cause}", path.display())).with_cause(cause)
     })

@@ -9,7 +9,8 @@ use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::values::json::list_first_names_for_message;
 use crate::model::CollectionName;
 
-/// The collection whose name the file has, apart from its extensions and the case of its letters.
+/// Finds the collection in `all` that `file` is named after, ignoring extensions and case. If several match, only the
+/// exact spelling counts.
 pub(super) fn collection_named_like<'a>(
     file: &str,
     all: &'a [CollectionName],

@@ -10,7 +10,7 @@ use crate::archive::layout::Location;
 use crate::archive::layout::document::bytes::detect_codec;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::Input;
-use crate::format::{Codec, Decoder, if_well_formed, unreadable_text};
+use crate::format::{Codec, Decoder, if_well_formed, unreadable_text_error};
 use crate::storage::{Handle, Stream};
 use crate::sync::Mutex;
 
@@ -50,7 +50,7 @@ impl InputFile {
         let mut start = Vec::new();
         // Those who read the text report what is wrong with it.
         let read = text.take(size as u64).read_to_end(&mut start);
-        if_well_formed(read.map_err(|cause| unreadable_text(cause, 0)))?;
+        if_well_formed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
         let unsupported = |what: &str, hint: &str| {
             Err(Error::new(Kind::Incompatible, format!("the file is {what}")).with_hint(hint))
         };
@@ -74,7 +74,7 @@ impl InputFile {
                     "save the table as CSV in UTF-8, or unpack the file",
                 );
             }
-            _ if is_server_backup(&at.key) && start.starts_with(b"{\"startedAt\":") => {
+            _ if is_server_backup_file(&at.key) && start.starts_with(b"{\"startedAt\":") => {
                 return Err(server_backup_error("the file belongs to"));
             }
             _ if table::is_csv(&start, &at.key, &file_options.reading) => {
@@ -105,7 +105,7 @@ impl InputFile {
 }
 
 /// True for the names of the files that describe a server's physical backup.
-pub(super) fn is_server_backup(key: &str) -> bool {
+pub(super) fn is_server_backup_file(key: &str) -> bool {
     matches!(
         key.rsplit('/').next(),
         Some("backup_config.json" | "backup.json")
@@ -118,7 +118,7 @@ pub(super) fn server_backup_error(subject: &str) -> Error {
         .with_hint("only a server can restore it, with `POST /v1/backups/BACKEND/ID/restore`")
 }
 
-/// Files whose bytes count as one sequence.
+/// The input files of another program, which are hashed as one sequence of bytes while they are read.
 pub(super) struct HashedInputFiles {
     pub all: Vec<InputFile>,
     /// Where each file starts in the sequence, and where the last one ends.
@@ -188,7 +188,8 @@ impl HashedInputFiles {
     }
 }
 
-/// One of the [`HashedInputFiles`], with the length that it had when it was recognised.
+/// An open file of the [`HashedInputFiles`] that adds what is read to their hash. It reports the length that the file
+/// had when it was recognised.
 pub(super) struct HashingFileHandle {
     handle: Box<dyn Handle>,
     files: Arc<HashedInputFiles>,

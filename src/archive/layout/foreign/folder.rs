@@ -1,7 +1,7 @@
 //! Finds the tables in a folder. A data set has them in subfolders, beside a file that describes it.
 
 use super::export::EXPORT_METADATA_FILE;
-use super::files::{TABLE_EXTENSIONS, is_server_backup, server_backup_error};
+use super::files::{TABLE_EXTENSIONS, is_server_backup_file, server_backup_error};
 use super::table::extension_without_compression;
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
@@ -20,7 +20,8 @@ const SERVER_DATA_NAMES: [&str; 5] = [
     "indexcount",
 ];
 
-/// Names that mark a folder whose tables only their own program can read: some are deleted, or others are missing.
+/// Names that mark a folder whose tables only the program that wrote them can read correctly, such as a Delta Lake
+/// table. Its files may hold deleted rows, or lack rows.
 const MANAGED_TABLE_MARKERS: [&str; 6] = [
     "objects",
     "objects.parquet",
@@ -72,7 +73,7 @@ impl FolderEntries {
                  the same CLUSTER_HOSTNAME), then run `col backup` or `col copy`",
             ));
         }
-        if found.others.iter().any(|name| is_server_backup(name)) {
+        if found.others.iter().any(|name| is_server_backup_file(name)) {
             return Err(server_backup_error("the folder is"));
         }
         if found.folders.iter().any(|name| name.contains('=')) {

@@ -14,7 +14,7 @@ use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::KeyValue;
 use serde_json::value::RawValue;
 
-use super::{ColumnOptions, EXPORT_METADATA, ForeignFileOptions, Reading};
+use super::{ColumnMappingOptions, EXPORT_METADATA, ForeignFileOptions, Reading};
 use crate::archive::tests::fuzz::{holding, read_whole};
 use crate::format::parquet::{ColumnNames, ForeignReader};
 use crate::format::values::cells::{ValueConversion, ValueOrigin};
@@ -53,7 +53,7 @@ fn reader(name: &'static str) -> impl FnMut(&[u8]) -> bool {
                 id_column: name_if(4, "t"),
                 vector_column: name_if(5, "ns"),
             },
-            columns: ColumnOptions {
+            columns: ColumnMappingOptions {
                 siblings: Default::default(),
                 renames: name_if(6, "t").into_iter().zip(["ts".to_owned()]).collect(),
                 properties_from: name_if(7, "o"),

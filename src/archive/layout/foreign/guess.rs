@@ -64,7 +64,7 @@ impl DataTypeGuess {
         })
     }
 
-    /// The type that holds the values of both.
+    /// The narrowest type that fits the values of both guesses; `Nothing` if no type does.
     pub fn common_type_with(self, other: DataTypeGuess) -> Self {
         let wider = |one: &'static str, two: &'static str| match (one.min(two), one.max(two)) {
             ("int", "number") => Some("number"),

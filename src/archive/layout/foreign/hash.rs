@@ -16,7 +16,7 @@ use crate::error::Result;
 const BLOCK_BYTES: u64 = 16 << 10;
 /// The maximum number of incomplete blocks. One that is dropped is read again at the end.
 const MAX_INCOMPLETE_BLOCKS: usize = 512;
-/// The maximum number of bytes that are read at once at the end.
+/// The maximum number of bytes in one read when the hasher finishes and reads the bytes that it has not seen.
 const MAX_READ_BYTES: u64 = 1 << 20;
 
 /// Returns the bytes at an offset, as many as the second number says.

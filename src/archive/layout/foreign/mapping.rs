@@ -12,14 +12,16 @@ use super::reading::ForeignFileOptions;
 use crate::error::Result;
 use crate::format::parquet::{ArchiveColumnRecognizer, SpecialArchiveColumn};
 use crate::format::values::cells::{ValueConversion, ValueOrigin};
-use crate::format::values::json::{RawJsonMember, is_client_metadata, unquote_if_json_string};
+use crate::format::values::json::{
+    RawJsonMember, is_python_client_metadata, unquote_if_json_string,
+};
 use crate::model::{CollectionName, Definition, PropertyType, stored_name};
 
 /// The names of the metadata members that a dump of another database adds to an object.
 pub(super) const DUMP_METADATA_NAMES: [&str; 6] =
     ["_index", "_type", "_score", "_version", "score", "version"];
 
-/// The reason for a column that the user has left out.
+/// The reason that the column plan gives for a column that the user has left out with `--column`.
 pub(super) const LEFT_OUT_BY_FLAG: &str = "by --column";
 
 /// What a column is used for.
@@ -81,7 +83,8 @@ pub(super) struct ColumnMapping {
     collections: BTreeSet<CollectionName>,
 }
 
-/// The properties that columns fill: each with its type after the patch, and with its name before it.
+/// The properties of `definition` with the `patched` changes applied. Columns are mapped to these properties, so each
+/// has its type after the patch, and its name before it.
 fn declared_properties(
     definition: Option<&Definition>,
     patched: Option<&Value>,
@@ -243,7 +246,7 @@ impl ColumnMapping {
         }
     }
 
-    /// The target of a column, and the declared property that it fills as well.
+    /// Decides what a column is used for. Also returns a declared property that gets the same value, if there is one.
     pub fn target(
         &self,
         column: &str,
@@ -372,7 +375,7 @@ impl ColumnMapping {
             "lastUpdateTimeUnix" => ColumnTarget::Updated,
             "vectorWeights" => ColumnTarget::Unknown,
             "additional" | "_additional" => ColumnTarget::Additional,
-            "metadata" if context.has_properties && is_client_metadata(value) => {
+            "metadata" if context.has_properties && is_python_client_metadata(value) => {
                 ColumnTarget::LeftOut("")
             }
             "" | "Unnamed: 0" | "__index_level_0__" if is_table => ColumnTarget::Index,
@@ -390,8 +393,8 @@ impl ColumnMapping {
         }
     }
 
-    /// True if a cell may be the name of the object's collection. A cell never names another collection than the user
-    /// does.
+    /// True if a cell may be the name of the object's collection: it names one of the expected collections, or none is
+    /// known.
     fn may_be_collection(&self, value: &str) -> bool {
         let name = CollectionName::parse(&unquote_if_json_string(value));
         self.collections.is_empty() || name.is_ok_and(|name| self.collections.contains(&name))

@@ -40,22 +40,23 @@ pub(in crate::archive) use export::collections as exported;
 pub(in crate::archive) use folder::is_folder_of_foreign_tables;
 pub(in crate::archive) use objects::ForeignObjectReader;
 pub use reading::Reading;
-pub(crate) use reading::{ColumnOptions, ForeignFileOptions};
+pub(crate) use reading::{ColumnMappingOptions, ForeignFileOptions};
 use survey::FirstPass;
 pub use survey::Foreign;
 pub(crate) use survey::ForeignFileAnalysis;
 
-use super::{ArchiveUnits, LayoutContents, Location, UnitReader};
+use super::{ArchiveContents, ArchiveUnits, Location, UnitReader};
 use crate::archive::trailer::broken_seal_error;
 use crate::error::{Kind, Remedy, Result};
 use crate::model::CollectionName;
 use crate::pipe::Buffers;
 
-/// Opens a document that another program wrote. One that was ours and no longer has our layout is refused.
+/// Opens a file that another program wrote. Refuses an archive of ours that no longer has our layout, for example after
+/// an edit.
 pub(in crate::archive) fn open_document(
     at: &Location,
     file_options: &ForeignFileOptions,
-) -> Result<LayoutContents> {
+) -> Result<ArchiveContents> {
     open_after_first_pass(FirstPass::of(at, file_options)?, file_options)
 }
 
@@ -73,7 +74,7 @@ pub(in crate::archive) fn collections_in(
 fn open_after_first_pass(
     pass: FirstPass,
     file_options: &ForeignFileOptions,
-) -> Result<LayoutContents> {
+) -> Result<ArchiveContents> {
     let survey =
         ForeignFileAnalysis::from_first_pass(pass.clone(), file_options).map_err(|error| {
             match choice::hint_for_tenant_lists(&pass.outline, &file_options.reading) {
@@ -94,7 +95,7 @@ fn open_after_first_pass(
         .refuse_if_all_wrong(survey.object_count)?;
     survey.check_first_batch()?;
     let own = (survey.wrong_class.count > 0).then(|| survey.header.collection.clone());
-    Ok(LayoutContents {
+    Ok(ArchiveContents {
         bytes: pass.source.files.length(),
         trailer: None,
         hash: pass.source.files.hash()?,
@@ -102,7 +103,7 @@ fn open_after_first_pass(
         doubt: survey.doubt.clone(),
         foreign: Some(survey.foreign.clone()),
         header: survey.header.clone(),
-        units: Box::new(WholeDocument {
+        units: Box::new(ForeignFileUnits {
             pass,
             survey,
             own,
@@ -111,8 +112,8 @@ fn open_after_first_pass(
     })
 }
 
-/// A document as one unit. It has no checksums.
-struct WholeDocument {
+/// Presents the whole file of another program as a single unit, which has no checksum.
+struct ForeignFileUnits {
     pass: FirstPass,
     survey: ForeignFileAnalysis,
     /// If set, objects of another collection than this one are returned as unreadable.
@@ -120,7 +121,7 @@ struct WholeDocument {
     buffers: Buffers,
 }
 
-impl ArchiveUnits for WholeDocument {
+impl ArchiveUnits for ForeignFileUnits {
     fn count(&self) -> u64 {
         1
     }
@@ -141,7 +142,7 @@ impl ArchiveUnits for WholeDocument {
         self.survey.doubt_beside_objects.as_deref()
     }
 
-    fn defined_by(&self, file_options: &ForeignFileOptions) -> Option<Result<LayoutContents>> {
+    fn reinterpret(&self, file_options: &ForeignFileOptions) -> Option<Result<ArchiveContents>> {
         Some(open_after_first_pass(self.pass.clone(), file_options))
     }
 

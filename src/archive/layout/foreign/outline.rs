@@ -30,7 +30,7 @@ const ARCHIVE_MEMBER_NAMES: [&str; 8] = [
     "integrity",
 ];
 
-/// What programs call the list of their objects.
+/// The member names under which other programs commonly store their list of objects.
 pub(super) const OBJECT_LIST_NAMES: [&str; 9] = [
     "objects",
     "data",
@@ -62,7 +62,7 @@ pub(super) struct ListLocation {
     pub count: u64,
 }
 
-/// A list of objects.
+/// A list of objects that the first pass has found in a file: where it is, and what it holds.
 #[derive(Clone)]
 pub(super) struct ObjectList {
     /// The member names that lead to the list; empty if the list is the whole file.
@@ -132,7 +132,8 @@ impl DocumentStructure {
         }
     }
 
-    /// The outline of a document with only a schema, if the text is nothing but the schema of one collection.
+    /// If the text is nothing but the schema of one collection, returns a structure with only that schema. Otherwise
+    /// returns `self`.
     fn or_bare_schema(self, source: &ForeignSource) -> Result<Self> {
         let is_properties = |list: &ObjectList| list.path == ["properties"];
         let may_have_objects = |list: &ObjectList| {
@@ -414,7 +415,7 @@ fn is_object_sequence(source: &ForeignSource) -> Result<bool> {
     Ok(!is_document(&names) && (is_object || matches!(text.peek_token(), Ok(Some(b'{')))))
 }
 
-/// The names of an object's members; what cannot be read has none.
+/// The names of the top-level members of a JSON object, up to the first syntax error.
 fn top_level_member_names(mut text: Scanner<impl std::io::Read>) -> Result<Vec<String>> {
     let mut names = Vec::new();
     let mut read = || -> Result<()> {

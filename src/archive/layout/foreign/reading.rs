@@ -33,7 +33,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// True if the user says nothing that changes the objects.
+    /// True if no option is set that changes the objects of a file. Definitions and collection names do not count.
     pub fn is_plain(&self) -> bool {
         let said = Reading {
             definitions: Vec::new(),
@@ -43,7 +43,8 @@ impl Reading {
         said == Reading::default()
     }
 
-    /// The only one of `all` that the user names. The objects of a file that names no collection may belong to any.
+    /// The collection that the user names, if the user names exactly one of `all`. If `all` is empty, any name counts,
+    /// because the objects of a file that names no collection may belong to any.
     pub(super) fn only_requested_collection(
         &self,
         all: &BTreeSet<CollectionName>,
@@ -57,10 +58,11 @@ impl Reading {
     }
 }
 
-/// The user's options for the columns of a file, in addition to a [`Reading`].
+/// The user's options for mapping the columns of another program's file: new names, the member with the properties, and
+/// the decoding of vectors. They add to a [`Reading`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct ColumnOptions {
+pub(crate) struct ColumnMappingOptions {
     /// The new names of columns. A column whose new name is empty is left out.
     pub renames: BTreeMap<String, String>,
     /// The member that holds the properties; without it `properties`.
@@ -72,7 +74,7 @@ pub(crate) struct ColumnOptions {
     pub siblings: BTreeSet<CollectionName>,
 }
 
-impl ColumnOptions {
+impl ColumnMappingOptions {
     /// True if the user has passed no option for columns.
     pub fn has_no_user_options(&self) -> bool {
         self.renames.is_empty() && self.properties_from.is_none() && self.vector_type.is_none()
@@ -83,7 +85,7 @@ impl ColumnOptions {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ForeignFileOptions {
     pub reading: Reading,
-    pub columns: ColumnOptions,
+    pub columns: ColumnMappingOptions,
     /// The properties that are restored; empty means all.
     pub selected: Vec<String>,
     /// The `properties` of a patch: a list that replaces that of the definition, or changes by name.

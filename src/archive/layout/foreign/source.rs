@@ -16,11 +16,11 @@ use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::{ArchiveColumnRecognizer, ForeignReader};
 use crate::format::values::cells::ValueOrigin;
-use crate::format::values::json::{MAX_COLUMNS, too_many_columns};
-use crate::format::{Codec, Decoder, Scanner, if_well_formed, unreadable_text};
+use crate::format::values::json::{MAX_COLUMNS, too_many_columns_error};
+use crate::format::{Codec, Decoder, Scanner, if_well_formed, unreadable_text_error};
 use crate::storage::Stream;
 
-/// Where the text of objects comes from.
+/// The input that another program wrote, and how it is read: a single file, a folder of tables, or a server's export.
 #[derive(Clone)]
 pub(super) struct ForeignSource {
     pub kind: SourceKind,
@@ -80,7 +80,7 @@ impl ForeignSource {
             .open_decompressed(0)?
             .take(by_columns::MAX_TEXT_BYTES)
             .read_to_string(&mut text);
-        let read = if_well_formed(read.map_err(|cause| unreadable_text(cause, 0)))?;
+        let read = if_well_formed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
         let table = read.and_then(|_| ColumnOrientedTable::parse(text));
         Ok(table.map(|table| ForeignSource {
             kind: SourceKind::ColumnOrientedTable(Arc::new(table)),
@@ -101,7 +101,8 @@ impl ForeignSource {
         !matches!(self.kind, SourceKind::File(InputFileFormat::Json))
     }
 
-    /// Adapts the user's options to this kind of source: the cells of a table are the properties.
+    /// Returns the user's options adjusted to this kind of source. For example, the cells of a table are always read as
+    /// properties, and an export ignores the options for id and vector columns.
     pub fn adapt_file_options(&self, file_options: &ForeignFileOptions) -> ForeignFileOptions {
         let mut file_options = file_options.clone();
         let reading = &mut file_options.reading;
@@ -137,7 +138,7 @@ impl ForeignSource {
         }
     }
 
-    /// Opens the text in front of its first value.
+    /// Opens a scanner at the start of the source's JSON text.
     pub fn open(&self) -> Result<JsonScanner> {
         self.open_beginning(u64::MAX)
     }
@@ -219,7 +220,7 @@ enum FileRowReader {
 }
 
 impl MultiFileRowReader {
-    /// Takes the next row; false at the end. `row` is the previous one.
+    /// Reads the next row into `row`, which must still hold the previous row. Returns false after the last file.
     pub fn next(&mut self, row: &mut Row) -> Result<bool> {
         self.advance(row).map_err(|error| match row.file.as_str() {
             "" => error,
@@ -245,7 +246,7 @@ impl MultiFileRowReader {
             row.own_names = reader.archive_column_names();
             self.current = Some(reader);
             if self.names.len() > MAX_COLUMNS {
-                return Err(too_many_columns());
+                return Err(too_many_columns_error());
             }
         }
     }
@@ -275,7 +276,8 @@ impl MultiFileRowReader {
 }
 
 impl FileRowReader {
-    /// What the header of the table shows about the column names of our own archives; `None` if it has no header.
+    /// Recognises, from the table's header, which columns have the special names that our own archives use. `None` for
+    /// a file without a header.
     fn archive_column_names(&self) -> Option<ArchiveColumnRecognizer> {
         match self {
             FileRowReader::Csv(table) => Some(ArchiveColumnRecognizer::from_column_names(

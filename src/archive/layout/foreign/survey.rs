@@ -33,7 +33,8 @@ use crate::model::{CollectionName, Definition};
 /// The number of objects that are tried first. A file is refused if all of them fail.
 const FIRST_BATCH_OBJECTS: u64 = 1_000;
 
-/// What an archive of another program says and lacks.
+/// What is known about a file of another program: its tenants and aliases, whether it lacks a definition, and notes on
+/// how it is read.
 #[derive(Clone, Debug, Default)]
 pub struct Foreign {
     /// What a user should know of how the file is understood, one sentence each.
@@ -73,7 +74,8 @@ pub(crate) struct ForeignFileAnalysis {
     pub(super) columns: ColumnPlan,
 }
 
-/// What the first pass has read. It knows only the definition that the user gave.
+/// The result of the first scan of another program's file: its source and its structure. The scan uses only a
+/// definition that the user gave, not one from the file.
 #[derive(Clone)]
 pub(super) struct FirstPass {
     pub(super) source: ForeignSource,
@@ -345,7 +347,9 @@ impl ForeignFileAnalysis {
         })
     }
 
-    /// Refuses a file whose first objects all fail: the mapping or the definition is wrong then.
+    /// Refuses a file without a definition if none of its first [`FIRST_BATCH_OBJECTS`] objects can be converted,
+    /// because the column mapping or the definition in use is wrong then. Checks nothing if the file has its own
+    /// definition, or if its sample object converts.
     pub(super) fn check_first_batch(&self) -> Result<()> {
         if !self.foreign.lacks_definition || self.object_count == 0 {
             return Ok(());
@@ -464,8 +468,8 @@ fn join_first_few(places: &[String]) -> String {
     }
 }
 
-/// The warning for a document that states another number of objects than `count`. A count is all the integrity that
-/// such a document may have.
+/// The warning for a document that states a number of objects other than `count`. That number may be the only way to
+/// notice that such a document is incomplete.
 fn count_mismatch_warning(
     outline: &DocumentStructure,
     header: &Header,

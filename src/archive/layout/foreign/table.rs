@@ -10,22 +10,22 @@ use super::convert::Row;
 use super::reading::{ForeignFileOptions, Reading};
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::ValueOrigin;
-use crate::format::values::json::{MAX_COLUMNS, quoted, short_excerpt, too_many_columns};
-use crate::format::{damaged, unreadable_text};
+use crate::format::values::json::{MAX_COLUMNS, quoted, short_excerpt, too_many_columns_error};
+use crate::format::{damaged, unreadable_text_error};
 
 /// The maximum size of a row with the empty rows before it, in bytes.
 const MAX_ROW_BYTES: usize = 128 << 20;
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// True for the `start` of a table. A file without the name of a table must have a header with ids, or with names of
-/// properties if the user lets ids be derived.
+/// True if the file `key`, which begins with the bytes `start`, is a CSV or TSV table. A file with another extension
+/// must have a header with an id column, or with names of properties if the user lets ids be derived.
 pub(super) fn is_csv(start: &[u8], key: &str, reading: &Reading) -> bool {
     let start = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(start);
     if let Some(b'{' | b'[') = start.trim_ascii_start().first() {
         return false;
     }
     matches!(extension_without_compression(key).as_str(), "csv" | "tsv")
-        || is_header(start, reading)
+        || starts_with_csv_header(start, reading)
 }
 
 /// The extension of a file in lower case, before that of its compression.
@@ -35,7 +35,7 @@ pub(super) fn extension_without_compression(key: &str) -> String {
     found.unwrap_or_default().to_ascii_lowercase()
 }
 
-fn is_header(start: &[u8], reading: &Reading) -> bool {
+fn starts_with_csv_header(start: &[u8], reading: &Reading) -> bool {
     let Ok(CsvReader { names, .. }) = CsvReader::open(start) else {
         return false;
     };
@@ -113,7 +113,8 @@ fn is_id_column(name: &str, reading: &Reading) -> bool {
     }
 }
 
-/// The character that separates the cells of the header, or those below a title.
+/// Guesses the cell separator of a table (comma, semicolon, tab or `|`) from its first lines. Looks past a line that
+/// seems to be a title.
 fn detect_separator(start: &[u8]) -> u8 {
     let lines = start.split(|byte| matches!(byte, b'\n' | b'\r'));
     for line in lines.filter(|line| !line.trim_ascii().is_empty()).take(3) {
@@ -128,7 +129,7 @@ fn detect_separator(start: &[u8]) -> u8 {
     b','
 }
 
-/// Reads the rows of a table.
+/// Reads the rows of a CSV or TSV file.
 pub(super) struct CsvReader<R> {
     input: BufReader<R>,
     separator: u8,
@@ -161,12 +162,12 @@ enum CellParserState {
 }
 
 impl<R: Read> CsvReader<R> {
-    /// Reads the header.
+    /// Starts to read a table: detects its separator and reads its header.
     pub fn open(input: R) -> Result<Self> {
         let mut input = BufReader::with_capacity(64 << 10, input);
         let start = input
             .fill_buf()
-            .map_err(|cause| unreadable_text(cause, 0))?;
+            .map_err(|cause| unreadable_text_error(cause, 0))?;
         let text = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(start);
         // Excel understands a first line that names the separator.
         let (separator, rest) = match text {
@@ -287,7 +288,7 @@ impl<R: Read> CsvReader<R> {
         }
     }
 
-    /// Reads the cells of one row; false if the text ends with it.
+    /// Reads the cells of the next row into the reader's buffer. Returns false if the input ends with this row.
     fn read_row(&mut self) -> Result<bool> {
         self.bytes.clear();
         self.ends.clear();
@@ -335,7 +336,7 @@ impl<R: Read> CsvReader<R> {
                 _ if ends_line || byte == self.separator => {
                     self.ends.push(self.bytes.len());
                     if self.ends.len() > MAX_COLUMNS {
-                        return Err(too_many_columns());
+                        return Err(too_many_columns_error());
                     }
                     if ends_line {
                         return Ok(true);
@@ -373,7 +374,7 @@ impl<R: Read> CsvReader<R> {
     fn peek(&mut self) -> Result<Option<u8>> {
         let line = self.line;
         let buffer = self.input.fill_buf().map_err(|cause| {
-            unreadable_text(cause, self.size as u64).within(format_args!("line {line}"))
+            unreadable_text_error(cause, self.size as u64).within(format_args!("line {line}"))
         })?;
         Ok(buffer.first().copied())
     }

@@ -8,7 +8,7 @@ use crate::format::{Scanner, damaged};
 
 pub(super) type JsonScanner = Scanner<Box<dyn Read + Send>>;
 
-/// How the objects of a list stand one after another.
+/// How a list of objects is written in JSON: as an array, as a map, or one object after another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ListShape {
     Array,
@@ -18,7 +18,8 @@ pub(super) enum ListShape {
     Lines,
 }
 
-/// Takes the object after the first `done` of a list, and its name if it has one; false at the end.
+/// Reads the next object of a list into `row`, with its member name if the list is a map. `done` is the number of
+/// objects read before. Returns false at the end of the list.
 pub(super) fn next_object(
     text: &mut JsonScanner,
     shape: ListShape,

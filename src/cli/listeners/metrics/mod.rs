@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::archive::{Outline, ReplicaReadGuarantee};
+use crate::archive::{FeatureOutline, ReplicaReadGuarantee};
 use crate::catalog::DrillMark;
 use crate::cli::exit::ExitCode;
 use crate::cli::listeners::{Ending, Listener, Slots};
@@ -24,7 +24,7 @@ use crate::job::{JobKind, LaneId, Verdict};
 use crate::model::CollectionName;
 use crate::sync::Mutex;
 use numbers::{Labels, MetricsRegistry};
-use server::Server;
+use server::MetricsServer;
 use textfile::MetricsTextFile;
 
 /// The label `kind` of a drill.
@@ -37,7 +37,7 @@ pub struct Metrics {
     running_jobs: Mutex<Slots<JobMetrics>>,
     collections: Mutex<RunCollectionFacts>,
     file: Option<MetricsTextFile>,
-    server: Option<Server>,
+    server: Option<MetricsServer>,
 }
 
 /// What is known about the collections of the run.
@@ -83,12 +83,12 @@ impl Metrics {
     /// Starts the server and opens the file, if they are wanted. Fails if the address is in use, or if the file cannot
     /// be written.
     pub fn open(listen: Option<SocketAddr>, file: Option<&Path>, clock: Clock) -> Result<Self> {
-        let (metrics, failures) = Metrics::open_available(listen, file, clock);
+        let (metrics, failures) = Metrics::open_best_effort(listen, file, clock);
         failures.into_iter().next().map_or(Ok(metrics), Err)
     }
 
     /// Like [`Metrics::open`], but does without a file or an address that cannot be used, and returns why.
-    pub(crate) fn open_available(
+    pub(crate) fn open_best_effort(
         listen: Option<SocketAddr>,
         file: Option<&Path>,
         clock: Clock,
@@ -105,7 +105,7 @@ impl Metrics {
         if let Some(file) = &file {
             numbers.carry_over_from_file(&file.read(), |_| false);
         }
-        let server = listen.map(|address| Server::start(address, numbers.clone()));
+        let server = listen.map(|address| MetricsServer::start(address, numbers.clone()));
         let server = server.and_then(|started| started.map_err(|it| failures.push(it)).ok());
         let metrics = Metrics {
             clock,
@@ -120,7 +120,7 @@ impl Metrics {
 
     /// The address of the server, with the port that it got.
     pub fn address(&self) -> Option<SocketAddr> {
-        self.server.as_ref().map(Server::address)
+        self.server.as_ref().map(MetricsServer::address)
     }
 
     /// Records which collections exist, so that the metrics file drops the backups of deleted ones.
@@ -128,7 +128,8 @@ impl Metrics {
         self.collections.lock().existing = Some(names);
     }
 
-    /// Records the collections before their jobs start, because one that is refused has no job.
+    /// Records the collections of `work` before their jobs start, because a collection that is refused gets no job. For
+    /// a backup, it also writes the metrics file.
     pub(crate) fn record_planned_work(&self, work: &Work) -> Result<()> {
         self.collections.lock().selected = work.collections_with_own_job().len();
         self.collections.lock().own_kind = match work {
@@ -166,8 +167,9 @@ impl Metrics {
         }
     }
 
-    /// Records what a new archive of a collection has saved, if it is a differential.
-    pub(crate) fn record_if_differential(&self, collection: &str, outline: &Outline) {
+    /// If a new archive is a differential, records its counts of stored, deleted and unchanged objects, and the bytes
+    /// that it has saved.
+    pub(crate) fn record_if_differential(&self, collection: &str, outline: &FeatureOutline) {
         if let Some((base, changes)) = outline.features.base.as_ref().zip(outline.changes) {
             let labels = numbers::kind_labels(&JobKind::Backup.to_string(), collection);
             self.numbers.record_differential(&labels, base, &changes);

@@ -32,7 +32,7 @@ const DRILL_RECALL_METRIC: &str = "elysiactl_drill_recall_ratio";
 
 type FloatGauges = Family<Labels, Gauge<f64, AtomicU64>>;
 
-/// The upper limits of the buckets, in seconds.
+/// The upper limits of the buckets in the histogram of batch durations, in seconds.
 const BATCH_SECONDS_BUCKETS: [f64; 12] = [
     0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0,
 ];
@@ -85,7 +85,7 @@ fn labels_without_job_id(labels: &Labels) -> Labels {
 }
 
 /// Sets the gauge to `time`, unless it has a later one.
-fn keep_later(times: &Family<Labels, Gauge>, labels: &Labels, time: i64) {
+fn set_if_later(times: &Family<Labels, Gauge>, labels: &Labels, time: i64) {
     let gauge = times.get_or_create(labels);
     gauge.set(time.max(gauge.get()));
 }
@@ -252,14 +252,14 @@ impl MetricsRegistry {
         histogram.observe(time.as_secs_f64());
     }
 
-    /// Records a success, unless a later one is known.
+    /// Records `time` as that of the last successful job with these labels, unless a later one is known.
     pub fn record_success(&self, labels: &Labels, time: i64) {
-        keep_later(&self.successes, &labels_without_job_id(labels), time);
+        set_if_later(&self.successes, &labels_without_job_id(labels), time);
     }
 
-    /// Records that a success is unproven, unless a later one is known.
+    /// Records `time` as that of the last success whose read of replicas was not proven, unless a later one is known.
     pub fn record_unproven_success(&self, labels: &Labels, time: i64) {
-        keep_later(&self.unproven, &labels_without_job_id(labels), time);
+        set_if_later(&self.unproven, &labels_without_job_id(labels), time);
     }
 
     pub fn record_differential(&self, labels: &Labels, base: &Base, changes: &Changes) {
@@ -279,7 +279,7 @@ impl MetricsRegistry {
 
     /// Records the start of a complete sync, unless a later one is known.
     pub fn record_standby_sync(&self, labels: &Labels, time: i64) {
-        keep_later(&self.synced, labels, time);
+        set_if_later(&self.synced, labels, time);
     }
 
     /// Sets the lag of a standby at this time, if it ever had a complete sync.
@@ -292,7 +292,7 @@ impl MetricsRegistry {
         }
     }
 
-    /// Records an attempt, unless an earlier one is known.
+    /// Records `time` as that of a collection's first backup attempt, unless an earlier one is known.
     pub fn record_first_attempt(&self, labels: &Labels, time: i64) {
         let gauge = self.first_attempts.get_or_create(labels);
         if gauge.get() == 0 || time < gauge.get() {
@@ -317,7 +317,8 @@ impl MetricsRegistry {
         }
     }
 
-    /// Takes over the times in the text of an earlier run, except those of backups of deleted collections.
+    /// Copies the timestamps and the drill results from `text`, the metrics file of an earlier run. Drops the
+    /// timestamps of the backups of deleted collections.
     pub fn carry_over_from_file(&self, text: &str, is_deleted: impl Fn(&str) -> bool) {
         for line in text.lines().filter_map(MetricsFileLine::parse) {
             let labels = kind_labels(line.kind, line.collection);

@@ -29,12 +29,12 @@ const OPEN_METRICS_CONTENT_TYPE: &str =
     "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// A running server. Dropping it stops the server.
-pub(super) struct Server {
+pub(super) struct MetricsServer {
     address: SocketAddr,
     _stop: oneshot::Sender<()>,
 }
 
-impl Server {
+impl MetricsServer {
     /// Listens on `address`. Fails with [`Kind::Usage`] if that is not possible.
     pub fn start(address: SocketAddr, numbers: Arc<MetricsRegistry>) -> Result<Self> {
         let doing = || format!("cannot serve metrics on {address}");
@@ -66,7 +66,7 @@ impl Server {
             .name("metrics".to_owned())
             .spawn(move || runtime.block_on(serving))
             .doing(doing)?;
-        Ok(Server {
+        Ok(MetricsServer {
             address,
             _stop: stop,
         })

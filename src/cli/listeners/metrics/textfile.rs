@@ -55,7 +55,7 @@ impl MetricsTextFile {
         fs::read_to_string(&self.path).unwrap_or_default()
     }
 
-    /// Replaces the file.
+    /// Replaces the metrics file with `text` atomically.
     pub fn write(&self, text: &str) -> Result<()> {
         let doing = || format!("cannot write the metrics to `{}`", self.path.display());
         // Two runs may write at the same time. The name must not end in `.prom`, which node_exporter would read.

@@ -11,7 +11,7 @@ use crate::cli::flags::backups::{BackupsPruneArgs, BackupsRmArgs, destination};
 use crate::cli::flags::retention_time;
 use crate::cli::numbers;
 use crate::cli::render::render_table;
-use crate::cli::run::{CommandContext, CommandOutcome, GRACE};
+use crate::cli::run::{CommandContext, CommandOutcome, DEFAULT_GRACE_PERIOD};
 use crate::commands::{
     self, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope, Session, Verdict, format_to_minute,
     run_on_blocking_thread,
@@ -35,7 +35,10 @@ pub(super) async fn prune(run: &CommandContext, args: &BackupsPruneArgs) -> Resu
         run.screen.warn_despite_quiet(&warning);
     }
     // The jobs are only read, and their disk may be the one that is full.
-    let session = run.plain_session(StateDir::look(&run.state_dir()?), Some(GRACE))?;
+    let session = run.base_session(
+        StateDir::look(&run.state_dir()?),
+        Some(DEFAULT_GRACE_PERIOD),
+    )?;
     let mut scope = scope(&args.scope);
     // The retention of a profile is that of its own server.
     scope.cluster = scope.cluster.or(run.from_profile.server.clone());
@@ -55,7 +58,10 @@ pub(super) async fn prune(run: &CommandContext, args: &BackupsPruneArgs) -> Resu
 }
 
 pub(super) async fn remove(run: &CommandContext, args: &BackupsRmArgs) -> Result<CommandOutcome> {
-    let session = run.plain_session(StateDir::look(&run.state_dir()?), Some(GRACE))?;
+    let session = run.base_session(
+        StateDir::look(&run.state_dir()?),
+        Some(DEFAULT_GRACE_PERIOD),
+    )?;
     let request = PruneRequest {
         from: destination(&args.from)?,
         scope: Scope::default(),
@@ -85,7 +91,7 @@ pub(super) async fn remove(run: &CommandContext, args: &BackupsRmArgs) -> Result
     Ok(CommandOutcome::default())
 }
 
-/// Asks, deletes, and prints the result.
+/// Asks the user to confirm the deletion of the planned archives, deletes them, and prints the result.
 async fn confirm_and_delete(
     run: &CommandContext,
     session: &Session,
@@ -224,7 +230,7 @@ fn plan_to_confirm(request: &PruneRequest, plan: &PrunePlan) -> Plan {
 }
 
 impl CommandContext {
-    /// Says which archives are kept only for now.
+    /// Prints a note for each archive that retention keeps only because something still needs it.
     pub(in crate::cli::run) fn show_temporarily_kept(&self, plan: &PrunePlan) {
         for verdict in &plan.verdicts {
             if let Fate::Needed(by) = &verdict.fate {

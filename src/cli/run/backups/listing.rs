@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::rows::{HEADING, NUMERIC_COLUMNS, archive_as_json, archive_row_cells, contents_label};
 use super::scope;
-use crate::archive::Outline;
+use crate::archive::FeatureOutline;
 use crate::cli::flags::backups::{BackupsLsArgs, BackupsShowArgs, destination};
 use crate::cli::flags::restore::split_archive_path;
 use crate::cli::numbers;
@@ -103,9 +103,9 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
 /// Like [`contents_label`], but describes the whole restore point, and adds the features of the archive.
 fn contents_with_features(
     archived: &Archived,
-    Outline {
+    FeatureOutline {
         features, changes, ..
-    }: &Outline,
+    }: &FeatureOutline,
 ) -> String {
     let changes = changes.map(|it| format!("+{} -{}", grouped(it.stored), grouped(it.deleted)));
     let entry = &archived.entry;
@@ -124,12 +124,13 @@ fn contents_with_features(
     Vec::from_iter(words.into_iter().flatten()).join(", ")
 }
 
-/// Adds the members of an archive of version 2.0.
+/// Adds to the JSON object of an archive the members for the features of format 2.0: `differential`, `is_base` and
+/// `encrypted_for`.
 fn with_feature_fields(
     mut members: Value,
-    Outline {
+    FeatureOutline {
         features, changes, ..
-    }: &Outline,
+    }: &FeatureOutline,
 ) -> Value {
     if let Some((base, changes)) = features.base.as_ref().zip(*changes) {
         members["differential"] = base.differential_as_json(&changes);
@@ -164,7 +165,7 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
         }
         _ => error,
     })?;
-    let Outline {
+    let FeatureOutline {
         features, changes, ..
     } = &details.outline;
     let entry = &archived.entry;

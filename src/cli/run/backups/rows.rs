@@ -21,7 +21,7 @@ pub(super) const HEADING: [&str; 7] = [
 /// The columns with numbers.
 pub(super) const NUMERIC_COLUMNS: [usize; 2] = [4, 5];
 
-/// The row of an archive; the last column depends on the command.
+/// The table cells of an archive. `last` is the text of the last column, which depends on the command.
 pub(super) fn archive_row_cells(archived: &Archived, last: &str) -> Vec<String> {
     let entry = &archived.entry;
     vec![

@@ -15,7 +15,7 @@ use crate::cli::flags::pages::VARIABLE;
 use crate::cli::flags::{self, Environment};
 use crate::cli::output::{Out, Paint};
 
-/// True if the program was started by a completion script. Then the answer is printed.
+/// Prints the completions if a shell's completion script has started the program. Returns true in that case.
 pub(in crate::cli) fn print_completions_if_requested(
     words: &[OsString],
     environment: &Environment,

@@ -29,7 +29,7 @@ const TIMEOUT_VARIABLE: &str = "ELYSIACTL_COMPLETION_LIMIT";
 /// A value with a description.
 type ValueWithDescription = (String, String);
 
-/// What the values of an argument are.
+/// The kind of values that shell completion offers for an argument.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ArgumentKind {
     Collections,
@@ -222,7 +222,8 @@ impl PartialCommandLine {
         )
     }
 
-    /// The jobs, the newest first.
+    /// The ids of the jobs for shell completion, the newest first, each with a description. With `is_unfinished`, only
+    /// those of unfinished jobs.
     fn jobs(&self, is_unfinished: bool) -> Option<Vec<ValueWithDescription>> {
         let path = connect::state_dir(&self.globals()?, &self.environment).ok()?;
         let jobs = JobList::all(&StateDir::look(&path)).ok()?;
@@ -240,7 +241,7 @@ impl PartialCommandLine {
         Some(jobs.collect())
     }
 
-    /// The archives of a local folder, the newest first. Others are too slow to ask.
+    /// The archives of a local folder for shell completion, the newest first. A remote destination is too slow to ask.
     fn archives(
         &self,
         value: impl Fn(&str, &Entry) -> String,

@@ -6,7 +6,7 @@ use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::backup::inactive_tenant_policy;
 use crate::cli::run::ends::names::{self, SourceAndTargetNames};
 use crate::cli::run::ends::{SecondSideSettings, SideConnector};
-use crate::cli::run::replicas::replace_nodes;
+use crate::cli::run::replicas::override_node_addresses;
 use crate::cli::run::request::Connections;
 use crate::cli::run::restore::requested_definition_changes;
 use crate::cli::run::{CommandContext, CommandOutcome};
@@ -67,7 +67,7 @@ pub(in crate::cli::run) async fn run(
     request.is_forced = args.force;
     request.access = args.access.options()?;
     request.limits.skips_index_wait = args.write.no_wait_for_index;
-    replace_nodes(&mut request.limits.target_node_urls, &args.target_node_url)?;
+    override_node_addresses(&mut request.limits.target_node_urls, &args.target_node_url)?;
     let ends = Connections {
         main: target,
         source: Some(source),

@@ -14,7 +14,7 @@ use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
 use crate::cli::run::archives::hint_for_latest;
 use crate::cli::run::ends::{SecondSideSettings, SideArgument, SideConnector};
-use crate::cli::run::replicas::replace_nodes;
+use crate::cli::run::replicas::override_node_addresses;
 use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::run_on_blocking_thread;
 use crate::commands::{self, AccessDifferences, Comparison, DiffRequest, Difference, End};
@@ -53,7 +53,7 @@ pub(in crate::cli::run) async fn diff(
 
 async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome> {
     let request = build_diff_request(run, args).await?;
-    let mut session = run.comparing_session()?;
+    let mut session = run.session_for_comparison()?;
     session.policy.patience = (!args.retry_for.is_zero()).then_some(args.retry_for);
     session.policy.first_contact = None;
     let first = args.replicas.applied_over(Replicas::default())?;
@@ -70,7 +70,7 @@ async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome
         _ => true,
     };
     let mut nodes = Vec::new();
-    replace_nodes(&mut nodes, &args.target_node_url)?;
+    override_node_addresses(&mut nodes, &args.target_node_url)?;
     let second = first.for_second_server(&nodes, is_same_server);
     let access = if args.with_access {
         Some(AccessDifferences::read_and_compare(&session, &request).await?)
@@ -91,7 +91,8 @@ async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome
 /// The maximum number of differences that a verification prints.
 const MAX_PRINTED_DIFFERENCES: usize = 20;
 
-/// `col verify FILE --live [NAME]`, after the archive was checked for damage.
+/// Compares an archive with the collection on the server, for `col verify FILE --live [NAME]`. The caller has checked
+/// the archive for damage.
 pub(in crate::cli::run) async fn verify_live(
     run: &CommandContext,
     args: &VerifyArgs,
@@ -115,7 +116,7 @@ pub(in crate::cli::run) async fn verify_live(
     };
     servers.refuse_unused_connection_flags(&[&written])?;
     let live = open_side(&servers, &written, None)?;
-    let mut session = run.comparing_session()?;
+    let mut session = run.session_for_comparison()?;
     session.policy.first_contact = None;
     session.policy.patience = match args.retry_for {
         None => Policy::default().patience,
@@ -284,7 +285,7 @@ fn differing_part_as_json(part: &Part) -> Value {
     }
 }
 
-fn verdict(code: u8) -> &'static str {
+fn verdict_label(code: u8) -> &'static str {
     match code {
         0 => "identical",
         13 => "different",
@@ -319,7 +320,7 @@ fn summary_fields(found: &Comparison, code: u8) -> Vec<(String, String)> {
     if code == 0 {
         fields.push(("digest".to_owned(), found.one.digest.to_string()));
     }
-    fields.push(("verdict".to_owned(), verdict(code).to_owned()));
+    fields.push(("verdict".to_owned(), verdict_label(code).to_owned()));
     fields
 }
 
@@ -327,7 +328,7 @@ fn totals_as_json(found: &Comparison, code: u8) -> Value {
     let counts = &found.counts;
     let end = |end: &commands::EndTally| json!({"title": end.title, "objects": end.objects, "digest": end.digest.to_string()});
     json!({
-        "a": end(&found.one), "b": end(&found.two), "verdict": verdict(code),
+        "a": end(&found.one), "b": end(&found.two), "verdict": verdict_label(code),
         "is_identical": code == 0, "differences": counts.differences(), "differences_shown": found.shown.len(),
         "different_settings": counts.settings, "different_aliases": counts.aliases, "different_tenants": counts.tenants,
         "objects_only_in_a": counts.missing, "objects_only_in_b": counts.extra, "different_objects": counts.different,

@@ -84,8 +84,8 @@ pub(super) struct SecondSideSettings<'a> {
     pub headers: &'a [HeaderArg],
 }
 
-/// The server of an end: that of its profile; else `--target-url` for the second end; else the flags, the environment
-/// or the default.
+/// Connects to the server of one side of a copy or a comparison. That is the server of the side's profile; else that of
+/// `--target-url` for the second side; else that of the flags, the environment or the default.
 pub(super) struct SideConnector<'a> {
     pub run: &'a CommandContext,
     pub target: &'a TargetArgs,

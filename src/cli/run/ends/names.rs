@@ -11,7 +11,7 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Selector};
 use crate::weaviate::Connection;
 
-/// One collection of a copy.
+/// The names of one collection of a copy: on the source, on the target, and of the alias to switch.
 pub(super) struct SourceAndTargetNames {
     pub source: CollectionName,
     pub target: CollectionName,
@@ -54,7 +54,7 @@ pub(super) fn is_named_literally(args: &CopyArgs, name: &CollectionName) -> bool
     args.to.is_none() || args.ends.iter().any(is_it)
 }
 
-/// The profile and the name or pattern.
+/// Splits `PROFILE:NAME` into the profile, if there is one, and the name or pattern of the collection.
 fn split_profile_and_name(end: &str) -> (Option<&str>, &str) {
     end.split_once(':')
         .map_or((None, end), |(profile, name)| (Some(profile), name))
@@ -161,7 +161,8 @@ async fn select_copy_group(
     Ok(all)
 }
 
-/// Adds a value of `--switch-alias`. Aliases follow the rules of collection names.
+/// Parses a value of `--switch-alias`, `ALIAS` or `ALIAS=SOURCE`, and sets the alias of that collection in `all`.
+/// Aliases follow the rules of collection names.
 fn add_alias(all: &mut [SourceAndTargetNames], typed: &str) -> Result<()> {
     let (alias, source) = match (typed.split_once('='), &*all) {
         (Some((alias, source)), _) => (alias, CollectionName::parse(source)?),

@@ -44,7 +44,7 @@ const VARIABLES_HIDDEN_FROM_HOOKS: [&str; 9] = [
     "ELYSIACTL_METRICS_LISTEN",
 ];
 
-/// A program with its arguments.
+/// The program of `--on-success` or `--on-failure`, with its arguments and its time limit.
 #[derive(Debug)]
 pub(super) struct Hook {
     words: Vec<String>,
@@ -52,7 +52,7 @@ pub(super) struct Hook {
 }
 
 impl Hook {
-    /// Splits the words as a shell does; nothing is expanded.
+    /// Parses the command of a hook. It splits the words as a shell does, and expands nothing.
     pub fn parse(command: &str, time_limit: Duration) -> Result<Self> {
         let words = shlex::split(command).unwrap_or_default();
         if words.is_empty() {
@@ -154,7 +154,7 @@ async fn run_to_end(child: &mut Child, input: String) -> std::result::Result<(),
     out.extend(err);
     match status {
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(with_output(&format!("failed: {status}"), out)),
+        Ok(status) => Err(with_hook_output(&format!("failed: {status}"), out)),
         Err(cause) => Err(format!("cannot be observed: {cause}")),
     }
 }
@@ -170,7 +170,7 @@ async fn keep_tail(stream: Option<impl AsyncRead + Unpin>, end: &mut VecDeque<u8
     }
 }
 
-fn with_output(why: &str, output: VecDeque<u8>) -> String {
+fn with_hook_output(why: &str, output: VecDeque<u8>) -> String {
     let output: Vec<u8> = output.into();
     let output = String::from_utf8_lossy(&output);
     let lines: Vec<String> = output.trim().lines().map(clean).collect();

@@ -43,7 +43,8 @@ pub(super) struct OutcomeNotifier {
 }
 
 impl OutcomeNotifier {
-    /// Starts what the flags and the profile ask for. Only a command that runs a job does that, and no dry run.
+    /// Starts the metrics, the progress file and the ping, and prepares the hooks, as the flags and the profile ask.
+    /// Does nothing for a dry run, or for a command that runs no job.
     pub(super) fn start(
         command: &Command,
         of_profile: HookSettings,
@@ -95,8 +96,8 @@ impl OutcomeNotifier {
         Ok(monitor)
     }
 
-    /// Runs the hook and sends the ping. `code` is the exit code of the process, whatever happens here. A step of a
-    /// partitioned job only runs the hook for its own failure.
+    /// Sends the ping and runs the hook for the exit code `code`, which nothing here changes. With `is_step`, another
+    /// task reports the result of the partitioned job, so only the failure hook can run.
     pub(super) fn finish(mut self, code: ExitCode, is_step: bool, screen: &Screen) {
         if is_step {
             self.on_success = None;
@@ -151,7 +152,7 @@ fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) {
         return;
     }
     let file = args.metrics_file.as_deref();
-    let (metrics, failures) = Metrics::open_available(args.metrics_listen, file, Clock::system());
+    let (metrics, failures) = Metrics::open_best_effort(args.metrics_listen, file, Clock::system());
     for failure in failures {
         screen.warn_despite_quiet(&format!("the job runs without these metrics: {failure}"));
     }

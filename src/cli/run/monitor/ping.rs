@@ -12,10 +12,10 @@ use tokio::sync::oneshot;
 use crate::cli::exit::ExitCode;
 use crate::error::{Error, Kind, Result};
 
-/// The time limit of one attempt.
+/// The time limit of one attempt to send a ping.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
-/// The number of attempts at the end of a run.
-const TRIES: usize = 3;
+/// The maximum number of attempts to send the ping at the end of a run.
+const MAX_PING_ATTEMPTS: usize = 3;
 /// The delay between two attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// What healthchecks.io answers, with status 200, to a ping that it ignores.
@@ -23,7 +23,7 @@ const IGNORED_PING_REPLIES: [&str; 2] = ["OK (not found)", "OK (rate limited)"];
 /// The maximum number of bytes that are read from the reply to a ping.
 const MAX_REPLY_BYTES: usize = 64;
 
-/// A service that is told about this run.
+/// Reports the start and the end of this run to the monitoring service at `--ping-url`.
 pub(super) struct Ping {
     url: Url,
     /// Resolved after the message about the start, which must arrive before that about the end.
@@ -71,7 +71,7 @@ impl Ping {
         };
         let mut tries = 1;
         while let Err(why) = send(&url).await {
-            if tries == TRIES {
+            if tries == MAX_PING_ATTEMPTS {
                 return Err(format!(
                     "cannot send the ping to {}: {why}",
                     scheme_and_host(&url)
@@ -147,7 +147,7 @@ async fn send(url: &Url) -> std::result::Result<(), String> {
     }
 }
 
-/// The innermost cause. The outer ones repeat the address.
+/// The message of the innermost cause of a request's error. The outer errors repeat the address.
 fn innermost_cause(cause: &reqwest::Error) -> String {
     if cause.is_timeout() {
         return "no answer within 10s".to_owned();

@@ -24,7 +24,7 @@ use crate::journal::history::{AttemptEnd, AttemptRecord, History, MOVING};
 use crate::journal::{Holder, Listed, State, StateDir};
 use crate::printed;
 
-/// The time between two looks at the job.
+/// The time between two reads of the state of the watched job.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time between two polls of a job at a checkpoint, where each poll takes requests.
 const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -33,9 +33,9 @@ const NEXT_TASK_TIMEOUT: Duration = Duration::from_mins(1);
 /// The minimum time between two lines in a pipe.
 const PIPED_LINE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The members of the progress that are shown.
+/// The members of a job's progress file that `jobs watch` shows.
 #[derive(Deserialize)]
-struct Progress {
+struct ProgressFileFields {
     schema: u64,
     stage: Option<String>,
     stopping: bool,
@@ -59,7 +59,7 @@ pub(in crate::cli::run) async fn watch(
     reload_partition_progress(&jobs, None)?;
     let id = match args.id.as_ref().or(args.run_id.as_ref()) {
         Some(id) => commands::find_job(&jobs, id)?,
-        None => only_running(&jobs)?,
+        None => only_running_job(&jobs)?,
     };
     let mut view = JobProgressView::new(run);
     let mut holder: Option<Holder> = None;
@@ -87,7 +87,8 @@ pub(in crate::cli::run) async fn watch(
     Ok(CommandOutcome::default())
 }
 
-/// Reads the shares of the jobs in a checkpoint again, or one job with its shares.
+/// Reads the progress of partitioned jobs from the checkpoint again, and adds up their shares. With `id`, reads only
+/// that job. Does nothing without a checkpoint.
 fn reload_partition_progress(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
     let Some(checkpoint) = jobs.checkpoint() else {
         return Ok(());
@@ -103,7 +104,7 @@ fn job_deleted_error(id: &JobId) -> Error {
 }
 
 /// The only running job. With none or several, the user must choose.
-fn only_running(jobs: &StateDir) -> Result<JobId> {
+fn only_running_job(jobs: &StateDir) -> Result<JobId> {
     let mut running = named::running(jobs)?;
     let names = running.iter().map(|job| match &job.state {
         Ok(state) => format!(
@@ -127,7 +128,7 @@ fn only_running(jobs: &StateDir) -> Result<JobId> {
     }
 }
 
-/// How the job is shown: lines that are drawn again, or lines in a pipe, or JSON.
+/// Shows the progress of the job that `jobs watch` follows: redrawn on a terminal, as lines in a pipe, or as JSON.
 struct JobProgressView<'a> {
     run: &'a CommandContext,
     bar: Option<ProgressBar>,
@@ -159,7 +160,7 @@ impl<'a> JobProgressView<'a> {
     fn show(&mut self, state: &State, progress: Option<Vec<u8>>, history: &History) -> Result<()> {
         let bytes = progress.unwrap_or_default();
         // Without a readable file, for example just after the start, there is only the state.
-        let progress: Option<Progress> = serde_json::from_slice(&bytes).ok();
+        let progress: Option<ProgressFileFields> = serde_json::from_slice(&bytes).ok();
         let progress = progress.filter(|progress| progress.schema == 1);
         let is_readable = progress.is_some();
         let stage = progress.as_ref().and_then(|it| it.stage.clone());
@@ -190,7 +191,9 @@ impl<'a> JobProgressView<'a> {
         Ok(())
     }
 
-    /// Prints the progress as the job wrote it. The sum of shares has no speed, which is measured here.
+    /// Prints the job's progress file, whose content is `bytes`, as a JSON `status` line, unless it is unchanged or
+    /// unreadable. The summed progress of a partitioned job has no speed, so the line gets the speed that this view
+    /// measures.
     fn print_json(&mut self, bytes: Vec<u8>, is_readable: bool, history: &History) -> Result<()> {
         if !is_readable || bytes == self.last {
             return Ok(());
@@ -208,7 +211,7 @@ impl<'a> JobProgressView<'a> {
         self.run.screen.data_of("status", String::new, all)
     }
 
-    fn update(&mut self, state: &State, progress: Option<Progress>) {
+    fn update(&mut self, state: &State, progress: Option<ProgressFileFields>) {
         let now = self.began.elapsed();
         if self.state.job.is_none() {
             self.state.update(
@@ -251,7 +254,8 @@ impl<'a> JobProgressView<'a> {
         });
     }
 
-    /// Takes the stage from the history, which also knows those before the job has started, and their counts.
+    /// Updates the shown stage, its counts and the outage from the `attempt`. The history is the source because it also
+    /// has the stages before the job has started.
     fn follow_stage(&mut self, attempt: &AttemptRecord) {
         let now = self.began.elapsed();
         self.state
@@ -266,7 +270,8 @@ impl<'a> JobProgressView<'a> {
         }
     }
 
-    /// The progress, what the job uses and has met, and its last error.
+    /// The lines that show the job: its progress; its workers, memory, attempts and retries; a current outage; and its
+    /// last error.
     fn lines(&self, history: &History) -> Vec<String> {
         let state = &self.state;
         let attempt = history.runs.last();

@@ -42,7 +42,7 @@ impl Recreation {
         if tenants.len() < planned.tenants.len() {
             return Err(self.changed_collection_error("some of its tenants were deleted"));
         }
-        if planned.archive.is_some() && self.client.counts_one_replica(&self.name) {
+        if planned.archive.is_some() && self.client.counts_by_single_replica(&self.name) {
             // The counts of single replicas differ without any write, and the archive was just seen to hold every
             // object.
             return Ok(());

@@ -18,7 +18,7 @@ use crate::commands::inventory::runs::prune_run_records;
 use crate::commands::inventory::{open_existing_destination, protected};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::storage::{Storage, is_locked, old_revisions};
+use crate::storage::{Storage, is_locked, open_revision_pruner};
 
 /// What a prune has done.
 #[derive(Debug, Default)]
@@ -141,7 +141,7 @@ fn remove_old_revisions(
     request: &PruneRequest,
     storage: &dyn Storage,
 ) -> Result<()> {
-    let old = old_revisions(&request.from, &session.context().policy)?;
+    let old = open_revision_pruner(&request.from, &session.context().policy)?;
     let names = old.names_with_revisions()?;
     let names: Vec<&String> = names.iter().collect();
     let remove = |name: &String| session.stop.check().and_then(|()| old.remove(name));

@@ -34,7 +34,7 @@ use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::sync::Mutex;
-use crate::weaviate::{Client, Embedding, Index, Reindexer, VectorAndGeoIndexes};
+use crate::weaviate::{Client, CollectionIndexSettings, Embedding, Index, Reindexer};
 pub(crate) use confirmation::OtherWriters;
 pub(crate) use interrupted::{
     DOUBTS, has_nudges_to_undo, read_recorded_doubts, reindexer_with_recorded_doubts, undo_nudges,
@@ -203,7 +203,7 @@ impl CheckGaps {
 pub(crate) struct IndexCheck<'a> {
     session: &'a Session,
     pub live: CollectionHandle,
-    indexes: VectorAndGeoIndexes,
+    indexes: CollectionIndexSettings,
     /// The most results that a search may ask for. It is lowered when the server refuses a search as too large.
     limit: AtomicUsize,
     /// For each of the tenants that were examined last and each index, a vector to search it with (a probe).
@@ -246,7 +246,7 @@ impl<'a> IndexCheck<'a> {
         let mut live = CollectionHandle::new(session, &client, &definition.name()?, &definition);
         live.policy = live.policy.apart();
         Ok(IndexCheck {
-            indexes: VectorAndGeoIndexes::of(&definition)?,
+            indexes: CollectionIndexSettings::of(&definition)?,
             limit: AtomicUsize::new(MAX_RESULTS),
             reached: Mutex::default(),
             split: Mutex::default(),

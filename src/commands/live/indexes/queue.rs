@@ -37,7 +37,7 @@ impl IndexCheck<'_> {
             return Ok(Some(Vec::new()));
         }
         let server = self.live.server_handle();
-        server.shard_indexes_of(&self.live.name, tenants).await
+        server.shard_index_states_of(&self.live.name, tenants).await
     }
 
     /// True if the server says that it has no indexing queue; the answer is cached. The server is asked only for a

@@ -109,7 +109,7 @@ impl CompressionTrainer {
         if only.is_some_and(|only| !only.iter().any(is_wanted)) {
             return Ok(outcome);
         }
-        let shards = self.live.server_handle().shard_indexes(name).await?;
+        let shards = self.live.server_handle().shard_index_states(name).await?;
         let trained = self.trained_tenants(shards.as_deref());
         if trained.is_none() && matches!(filled, FillProgress::Earlier) {
             // The server does not show which tenants are trained, so every sync would request the training again.
@@ -324,7 +324,7 @@ impl CompressionTrainer {
         let name = &self.live.name;
         let began = Instant::now();
         loop {
-            let shards = self.live.server_handle().shard_indexes(name).await?;
+            let shards = self.live.server_handle().shard_index_states(name).await?;
             let is_busy = match &shards {
                 Some(shards) => shards.iter().any(ShardIndexes::is_read_only),
                 None => (client.read_only_shards(name).await).is_ok_and(|it| !it.is_empty()),
@@ -356,7 +356,7 @@ impl CompressionTrainer {
     /// The tenants whose vector compression is trained, according to the states of their shards; `None` if the server
     /// does not show that.
     fn trained_tenants(&self, shards: Option<&[ShardIndexes]>) -> Option<BTreeSet<Tenant>> {
-        self.quantizers.trained_by_update(shards?)
+        self.quantizers.tenants_trained_by_update(shards?)
     }
 
     async fn count_objects_per_tenant(&self, tenants: Vec<Tenant>) -> Result<Vec<(Tenant, u64)>> {

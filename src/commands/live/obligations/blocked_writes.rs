@@ -249,7 +249,7 @@ impl WriteBlock<'_> {
         if ready.is_empty() {
             ready.extend(
                 client
-                    .writable_on_other_nodes(name, are_replicas_listed)
+                    .shards_still_writable(name, are_replicas_listed)
                     .await?,
             );
         }

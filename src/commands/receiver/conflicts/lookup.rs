@@ -284,7 +284,7 @@ impl TargetObjectReader {
         known.retain(|key| unknown.binary_search(key).is_err());
         let mut pages = vec![self.record_found_keys(keys, source.these(&known).await?)?];
         // The filter comes last, so that its answer is fresh when the new objects are written.
-        let created = erased(source.without_unindexed(&unknown)).await?;
+        let created = erased(source.keys_possibly_in_id_index(&unknown)).await?;
         self.remember_keys(&created)?;
         pages.push(self.record_found_keys(keys, source.these(&created).await?)?);
         Ok(pages)

@@ -17,7 +17,7 @@ use crate::commands::recorded::notes::SKIPS_INDEX_WAIT;
 use crate::error::Result;
 use crate::job::Member;
 use crate::journal::{Note, Obligation};
-use crate::weaviate::{Index, VectorAndGeoIndexes};
+use crate::weaviate::{CollectionIndexSettings, Index};
 
 /// The note for a target whose geo indexes await the server's cleanup: the end of the wait, in Unix milliseconds by the
 /// server's clock, or [`NOT_BEGUN`].
@@ -31,7 +31,9 @@ impl Target<'_> {
     /// True if the target has a geo index on a replica that the job cannot search, and so could not repair.
     fn has_unsearchable_geo_index(&self) -> Result<bool> {
         Ok(self.client.has_unsearchable_replicas(&self.name)
-            && !VectorAndGeoIndexes::of(&self.definition)?.geo.is_empty())
+            && !CollectionIndexSettings::of(&self.definition)?
+                .geo
+                .is_empty())
     }
 }
 
@@ -61,8 +63,8 @@ impl MakeSearchableStage<'_> {
         let target = self.target;
         if misses.iter().any(|it| matches!(it.index, Index::Geo(_)))
             && target.client.has_unsearchable_replicas(&target.name)
-            && VectorAndGeoIndexes::of(&self.check.live.definition)?
-                .lose_replaced_coordinates(&target.client)
+            && CollectionIndexSettings::of(&self.check.live.definition)?
+                .server_forgets_replaced_coordinates(&target.client)
         {
             let note = CLEANUP_DUE.of_member(target.member);
             target

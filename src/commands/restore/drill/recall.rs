@@ -20,7 +20,7 @@ use crate::commands::restore::facts::MemberFacts;
 use crate::error::Result;
 use crate::model::{Key, ObjectId};
 use crate::pipe::Page;
-use crate::weaviate::{self, Embedding, IndexQuery, ObjectEmbeddings, VectorAndGeoIndexes};
+use crate::weaviate::{self, CollectionIndexSettings, Embedding, IndexQuery, ObjectEmbeddings};
 
 /// The recall of one vector index.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,7 +79,7 @@ pub(super) async fn measure_recall(
 ) -> Result<Vec<Recall>> {
     let source = member.open_archive_source(facts).await?;
     let mut indexes = BTreeMap::new();
-    for index in VectorAndGeoIndexes::of(&facts.result_of_create_stage()?.definition)?.vectors {
+    for index in CollectionIndexSettings::of(&facts.result_of_create_stage()?.definition)?.vectors {
         let vector = index.name;
         let distance_name = index.distance;
         let Some(distance) = Distance::from_name(&distance_name) else {

@@ -34,7 +34,7 @@ pub(in crate::weaviate) use signs::UnloadedPart;
 
 /// The time after which a count is slow. A count that takes longer may be waiting for a shard that does not load.
 const SLOW_COUNT_THRESHOLD: Duration = Duration::from_secs(3);
-/// No server restarts within this time, so an index that it had is still there.
+/// The shortest time in which a server can restart. An index that it had within this time is still there.
 const MIN_SERVER_RESTART_TIME: Duration = Duration::from_secs(2);
 /// The maximum number of tenants that one check makes the server load.
 const MAX_TENANTS_TO_LOAD: usize = 1_000;
@@ -87,7 +87,8 @@ enum UnloadedEvidence {
 }
 
 impl Client {
-    /// The first steps for the user of a collection that is not loaded. Nothing may be deleted before them.
+    /// The hint that tells the user what to try first if a collection is not loaded. Nothing may be deleted before
+    /// these steps.
     pub(crate) const FIRST_STEPS_IF_UNLOADED: &str = UNLOADED_COLLECTION_HINT;
 
     /// From now on, a collection that is not loaded gives a permanent error.
@@ -302,7 +303,8 @@ impl Client {
         Ok(all.iter().map(|it| Tenant::named(&it.name)).collect())
     }
 
-    /// Makes the server load one replica of each of these tenants.
+    /// Lists one object of each of these tenants, which makes the server load one of its replicas. Returns evidence if
+    /// a reply says that loading has failed.
     async fn probe_tenant_loading(
         &self,
         name: &CollectionName,
@@ -336,7 +338,8 @@ impl Client {
         }))
     }
 
-    /// Makes the server load every replica. No reply says why another node fails to, so only its silence tells.
+    /// Counts these tenants, which makes the server load every replica, and looks for shards that stay unloaded. No
+    /// reply says why another node fails to load one, so a count that gets no answer is the only sign.
     async fn probe_replica_loading(
         &self,
         name: &CollectionName,

@@ -16,7 +16,8 @@ const MISSING_INDEX_TEXTS: [&str; 3] = [
 ];
 /// The texts that precede the name of a shard in the server's errors about loading it.
 const SHARD_NAME_PREFIXES: [&str; 2] = ["Unable to load shard ", "init shard "];
-/// A shard also fails to load for these reasons, which say nothing about its files.
+/// Texts in the server's errors for a shard that fails to load for a temporary reason. They say nothing about its
+/// files.
 const TRANSIENT_LOAD_ERRORS: [&str; 4] = [
     "memory pressure",
     "too many open files",

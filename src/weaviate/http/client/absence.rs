@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 
-/// The path of the single object that a request writes to, if it does.
+/// The path of the object that a request writes to; `None` unless the request writes to a single object.
 pub(super) fn written_object_path(path: &str, patience: TimeoutKind) -> Option<String> {
     let (route, query) = path.split_at(path.find('?').unwrap_or(path.len()));
     let mut parts = route.strip_prefix("objects/")?.split('/');

@@ -16,10 +16,10 @@ use crate::weaviate::http::throttle::RateLimitSignal;
 const MAX_RETRIES: u32 = 10;
 /// How long a refused write is repeated. The time is short, because a write relies on checks that came before it.
 const WRITE_RETRY_TIME: Duration = Duration::from_secs(10);
-/// How long a request is repeated if a limit is only suspected. No server restarts in this time.
+/// How long a read is retried if a rate limit is only suspected. No server restarts in this time.
 const SUSPECTED_LIMIT_RETRY_TIME: Duration = Duration::from_secs(2);
 
-/// The repetitions of one request.
+/// Counts and delays the retries of one request that a rate limit has refused.
 pub(in crate::weaviate) struct RateLimitRetries<'a> {
     tries: Option<Tries<'a>>,
     patience: TimeoutKind,
@@ -48,7 +48,7 @@ impl Client {
 }
 
 impl RateLimitRetries<'_> {
-    /// Waits for the next attempt; false if there is none.
+    /// Waits until the refused request may be sent again. Returns false if no further retry is allowed.
     pub async fn wait_if_retry_allowed(&mut self, limit: RateLimitSignal, refusal: Error) -> bool {
         let asked = match refusal.reaction() {
             Reaction::Transient { after } => after.unwrap_or_default(),
@@ -64,7 +64,7 @@ impl RateLimitRetries<'_> {
     }
 }
 
-/// How long a request is repeated.
+/// How long a request that a rate limit has refused may be retried.
 fn longest_retry_time(limit: RateLimitSignal, patience: TimeoutKind) -> Duration {
     match (limit, patience) {
         (RateLimitSignal::Stated, TimeoutKind::Write) => WRITE_RETRY_TIME,

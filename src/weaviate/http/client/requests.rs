@@ -263,7 +263,8 @@ impl Client {
         self.key.current()
     }
 
-    /// Makes the refusal of a key transient while a new key may arrive. It stays final if it concerns only some requests.
+    /// Turns the refusal of an API key into a transient error while a new key may arrive. The error stays permanent if
+    /// the server refuses the key only for some requests.
     pub(in crate::weaviate) async fn transient_if_key_renewable(&self, refusal: Error) -> Error {
         if !self.key.note_refusal_and_check_renewable() {
             return refusal;

@@ -8,9 +8,9 @@ use super::Client;
 use crate::error::Result;
 use crate::weaviate::http::connection::IDLE_CONNECTION_TIMEOUT;
 
-/// A server whose quickest answer takes longer than this is far away.
+/// The round-trip time above which a server counts as remote. The server's quickest answer is compared with it.
 pub(super) const LONG_ROUND_TRIP: Duration = Duration::from_millis(30);
-/// The most questions that the last checks of a job ask at once.
+/// The maximum number of parallel requests in the final checks of a job.
 const MAX_PARALLEL_CHECKS: usize = 4;
 
 impl Client {
@@ -19,7 +19,7 @@ impl Client {
         self.has_answered.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
     }
 
-    /// Runs two independent requests. A far server gets both at once; a near one gets the second only if the first
+    /// Runs two independent requests. A remote server gets both at once; a local one gets the second only if the first
     /// succeeds.
     pub(crate) async fn run_concurrently_if_high_latency<A, B>(
         &self,
@@ -53,7 +53,8 @@ impl Client {
         Ok((done, answer))
     }
 
-    /// Opens connections in the background for the checks at the end. Those of the start are closed by now.
+    /// Opens connections to a remote server in the background, so that the final checks of a job need not wait for
+    /// them. The connections from the start of the job are closed by now. Does nothing if they are still recent.
     pub(in crate::weaviate) fn reopen_connections_for_checks(self: &Arc<Self>) {
         let mut opened = self.connections_opened.lock();
         if !self.has_high_latency() || opened.elapsed() < IDLE_CONNECTION_TIMEOUT / 2 {

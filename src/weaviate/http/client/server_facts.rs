@@ -24,21 +24,22 @@ pub(crate) struct SharedServerState {
     pub(in crate::weaviate) activations: TenantActivationThrottle,
     pub(in crate::weaviate) abandoned: Arc<AbandonedRequests>,
     pub(in crate::weaviate) routes: AnsweredRoutes,
-    pub(in crate::weaviate) readiness: Readiness,
+    pub(in crate::weaviate) readiness: ReadinessCache,
     /// True if a node has refused gRPC's check of health because of its operational mode.
     pub(in crate::weaviate) has_refused_health: AtomicBool,
 }
 
-/// What the statistics of the cluster have said about nodes that are loading.
+/// Remembers when all nodes were last known to be ready, and whether the key may not read the cluster's statistics.
 #[derive(Default)]
-pub(in crate::weaviate) struct Readiness {
+pub(in crate::weaviate) struct ReadinessCache {
     /// When every node was last known to be ready.
     pub all_ready: Mutex<Option<Instant>>,
     /// True if the key may not read the statistics.
     pub are_statistics_hidden: AtomicBool,
 }
 
-/// The routes on which the server has answered. A gateway that no longer knows one of them has lost the server for a while.
+/// Remembers whether the server has answered over REST, and for which gRPC methods. A gateway that no longer knows one
+/// of these routes has lost the server for a while.
 #[derive(Default)]
 pub(in crate::weaviate) struct AnsweredRoutes {
     pub has_rest: AtomicBool,
@@ -93,7 +94,7 @@ impl CountMethodAvailability {
     }
 }
 
-/// Whether replicas were missing and this was allowed, and whether it was reported.
+/// What a client knows about the missing replicas that it may continue without, and whether it has reported them.
 #[derive(Default)]
 pub(in crate::weaviate) struct MissingReplicas {
     pub lacking: OnceLock<String>,
@@ -105,7 +106,8 @@ pub(in crate::weaviate) struct MissingReplicas {
     pub are_asked: AtomicBool,
 }
 
-/// When gRPC is tried again after it was unreachable. The cost of the attempts stays a small share of the job.
+/// Decides when gRPC is tried again after it was unreachable, mainly by the bytes moved over REST since then. The cost
+/// of the attempts stays a small share of the job.
 #[derive(Clone, Copy)]
 pub(in crate::weaviate) struct NextGrpcAttempt {
     /// The maximum message size that the server reported.
@@ -129,8 +131,9 @@ impl NextGrpcAttempt {
         }
     }
 
-    /// Schedules the next attempt after one that has failed. An attempt at a silent port takes long, and is followed by
-    /// a much longer pause.
+    /// Schedules the next attempt after one that has failed. It is due when the bytes moved over REST have doubled, but
+    /// after at least 512 KiB and at most 64 MiB more. If the failed attempt `took` more than 4 seconds, as at a silent
+    /// port, the next one also waits 20 times the excess.
     pub fn rescheduled_after_failure(self, took: Duration) -> Self {
         NextGrpcAttempt {
             due: self.moved.saturating_add(self.moved.clamp(

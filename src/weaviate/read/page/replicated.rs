@@ -18,7 +18,8 @@ use crate::weaviate::replicas::unlisted::prefix_aligned_end;
 
 /// The number of objects that are requested one by one at the same time.
 const PARALLEL_OBJECT_READS: usize = 8;
-/// If the server calls more objects of a page inconsistent, the cause may be a node that has just gone down.
+/// The number of objects in a page that the server may call inconsistent before the nodes are checked. With more, the
+/// cause may be a node that has just gone down.
 const MAX_EXPECTED_INCONSISTENT: usize = 32;
 
 /// The id up to which a page searches for objects that no listing shows. If the `longest` listing has reached the
@@ -145,7 +146,7 @@ impl Client {
         Ok(page.mark_too_deep_unreadable())
     }
 
-    /// The id at which the first of the `page` and the replicas' `lists` ends. The others cannot be compared beyond it.
+    /// The last id that the `page` and all of the replicas' `lists` reach. They cannot be compared beyond it.
     fn last_comparable_id(
         &self,
         lists: &[UpdateTimesById],
@@ -183,12 +184,14 @@ impl Client {
             .flat_map(UpdateTimesById::values)
             .filter(|it| it.is_none());
         if inconsistent.count() > MAX_EXPECTED_INCONSISTENT {
-            self.check_all_up(collection, request.tenant).await?;
+            self.check_replica_nodes_up(collection, request.tenant)
+                .await?;
         }
         Ok(Vec::from_iter(stamps))
     }
 
-    /// Removes the objects that a list lacks or has in another version. True if one of them is older than this run.
+    /// Removes the objects from the page that one of the replicas' `lists` lacks or has in another version. True if
+    /// that shows a stale replica: one that has missed a write from before this run.
     pub(super) fn keep_where_replicas_agree(
         &self,
         page: &mut ReadPage,
@@ -214,7 +217,8 @@ impl Client {
         was_stale
     }
 
-    /// Adds the true version of these objects. Returns their update times.
+    /// Reads the objects with these ids one by one, each checked against its replicas, and adds those that exist to the
+    /// page. Returns their update times.
     async fn fetch_and_add_by_id(
         &self,
         collection: &ReplicatedCollection,

@@ -14,7 +14,8 @@ use crate::weaviate::read::source::{CollectionSource, combine_pages};
 
 /// The maximum number of ids in one request.
 const MAX_IDS_PER_REQUEST: usize = 1_000;
-/// The size of the objects in one request.
+/// The intended maximum size of the objects in one request by ids, in bytes. After a larger reply, fewer ids are
+/// requested.
 const OBJECT_BYTES_PER_REQUEST: usize = 16 << 20;
 
 /// The whole collection is read instead of single ids if it has fewer than this many objects for each wanted id.
@@ -26,13 +27,13 @@ const DELETED_FROM_SOURCE_REASON: &str = "it was deleted from the source in the 
 impl CollectionSource {
     /// The selected objects with these keys, which must be sorted and of active tenants. Missing objects are left out.
     pub async fn these(&self, keys: &[Key]) -> Result<Page> {
-        let page = self.by_keys(&self.stored_keys(keys)).await?;
+        let page = self.fetch_by_keys(&self.stored_keys(keys)).await?;
         Ok(self.to_output_page(self.selection.of(page)?))
     }
 
-    /// Leaves out those `keys` for which the server's filter has answered that it finds no object, in any common
-    /// spelling. That alone does not prove an object missing. The keys must be of one active tenant; the result is sorted.
-    pub(crate) async fn without_unindexed(&self, keys: &[Key]) -> Result<Vec<Key>> {
+    /// Returns `keys`, sorted, without those that a filter on the id does not find in any common spelling. That alone
+    /// does not prove an object missing. The keys must be of one active tenant.
+    pub(crate) async fn keys_possibly_in_id_index(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let mut unanswered = keys.to_vec();
         let mut found = Vec::new();
         let mut at_once = MAX_IDS_PER_REQUEST;
@@ -80,7 +81,7 @@ impl CollectionSource {
         self.selection.ids.as_ref().filter(is_faster)
     }
 
-    /// The next objects with these ids.
+    /// Reads the next page of the objects with these `ids`, between the keys `from` and `until`.
     pub(super) async fn page_of_ids(
         &self,
         ids: &IdSet,
@@ -104,7 +105,8 @@ impl CollectionSource {
         })
     }
 
-    /// Skips the next of these ids, which makes every request fail.
+    /// Returns a page that reports the next of these ids as unreadable and continues after it; `None` if no id is left.
+    /// Call it if that object makes every request fail.
     pub(super) fn skip_unreadable_id(
         &self,
         ids: &IdSet,
@@ -128,7 +130,7 @@ impl CollectionSource {
             .clamp(1, MAX_IDS_PER_REQUEST)
     }
 
-    async fn by_keys(&self, keys: &[Key]) -> Result<Page> {
+    async fn fetch_by_keys(&self, keys: &[Key]) -> Result<Page> {
         erased(async move {
             let mut pages = Vec::new();
             for mut rest in keys.chunk_by(|one, two| one.tenant == two.tenant) {
@@ -175,7 +177,7 @@ impl CollectionSource {
         let mut sorted = keys.to_vec();
         sorted.sort();
         // They were selected when they were read first.
-        let mut page = self.parts.of(self.by_keys(&sorted).await?)?;
+        let mut page = self.parts.of(self.fetch_by_keys(&sorted).await?)?;
         let unreadable = page.unreadable.iter().map(|reject| &reject.key);
         let known: HashSet<&Key> = page.keys.iter().chain(unreadable).collect();
         let deleted = sorted.iter().filter(|key| !known.contains(key));

@@ -13,7 +13,7 @@ use crate::weaviate::read::source::CollectionSource;
 /// The number of ids in a sample. The error of its density is about 4.5 %.
 const IDS_PER_SAMPLE: u32 = 500;
 
-/// Of a sample, only one id in this number is kept.
+/// Only every n-th id of a sample is kept; this is n.
 const SAMPLE_STRIDE: usize = 10;
 
 /// A range of ids of which the first ones were listed.
@@ -53,7 +53,7 @@ impl SampledRange {
         self.spacing.map_or(0.0, |spacing| width / spacing.max(1.0))
     }
 
-    /// Where to list next, in a tenant with this number of objects.
+    /// The id after which the next sample of this range is listed, in a tenant with `count` objects.
     fn next_listing_point(&self, count: f64) -> u128 {
         let last = self.last_id_and_count().0;
         if self.estimated_unlisted_objects() <= f64::from(IDS_PER_SAMPLE) {
@@ -108,9 +108,9 @@ fn quantiles(pieces: &[SampledRange], fractions: &[f64]) -> Vec<u128> {
 }
 
 impl CollectionSource {
-    /// At most `lanes` ranges that cover all keys, for `shares` processes. A tenant that was not counted is not read and
-    /// not cut, and counts as an average one.
-    pub(crate) async fn even_ranges(
+    /// Divides all keys into at most `lanes` ranges with about equal numbers of objects, for `shares` processes. A
+    /// tenant that was not counted is not read and not cut, and counts as an average one.
+    pub(crate) async fn divide_into_even_ranges(
         &self,
         policy: &Policy,
         (lanes, shares): (u32, u32),
@@ -246,7 +246,10 @@ mod tests {
         let source = CollectionSource::new(client, name, names, ReadPlan::KeysOverRest);
         let source = source.counted(counts);
         let policy = Policy::default();
-        let ranges = source.even_ranges(&policy, (shares, shares)).await.unwrap();
+        let ranges = source
+            .divide_into_even_ranges(&policy, (shares, shares))
+            .await
+            .unwrap();
         let up_to = |end: &Option<Key>, open: usize| {
             end.as_ref()
                 .map_or(open, |end| keys.partition_point(|key| key <= end))

@@ -80,7 +80,8 @@ impl CollectionSource {
         Ok(page.keys().next().map(|key| key.id))
     }
 
-    /// Finds the end of a tenant's data beyond `last` with an error of at most a quarter, and returns the middle.
+    /// Returns an id at which to split a lane: the middle between `last` and the end of the tenant's data. It finds
+    /// that end in growing steps, with an error of at most a quarter.
     async fn split_point_by_galloping(
         &self,
         tenant: &Tenant,

@@ -48,7 +48,7 @@ const NESTED_CONTAINERS: ContainerFieldNumbers = ContainerFieldNumbers {
     empty: 10,
 };
 
-/// The object that is being encoded.
+/// Encodes one object at a time for a gRPC batch request.
 pub(in crate::weaviate) struct GrpcObjectEncoder {
     head: Vec<u8>,
     properties: EncodedProperties,
@@ -189,7 +189,7 @@ impl EncodedProperties {
         Ok(())
     }
 
-    /// Adds an entry to the Struct.
+    /// Adds a string, number, boolean or null, given as JSON text, to the protobuf `Struct` of plain properties.
     fn add_plain(&mut self, name: &str, json: &str) -> Result<()> {
         const NULL: u32 = 1;
         const NUMBER: u32 = 2;

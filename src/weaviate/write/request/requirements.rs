@@ -5,7 +5,8 @@ use std::collections::HashSet;
 use crate::error::Result;
 use crate::model::Definition;
 
-/// Objects that do not meet these requirements are rejected without being sent.
+/// The properties that an object may have and the vectors that it must have. Other objects are rejected without being
+/// sent.
 #[derive(Clone, Debug, Default)]
 pub struct Requirements {
     /// The properties of the collection. The server would add others itself and guess their types. `None` allows all.
@@ -31,7 +32,7 @@ impl Requirements {
         })
     }
 
-    /// Leaves these properties out.
+    /// Makes the sink leave these properties out of every object that it sends.
     pub fn without(self, properties: impl IntoIterator<Item = String>) -> Self {
         Requirements {
             hidden: properties.into_iter().collect(),

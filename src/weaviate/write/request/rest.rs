@@ -5,7 +5,7 @@ use crate::model::{CollectionName, Key};
 use crate::pipe::Vector;
 use crate::weaviate::write::request::EncodeObject;
 
-/// The object that is being encoded.
+/// Encodes one object at a time as JSON for a REST batch request.
 #[derive(Default)]
 pub(in crate::weaviate) struct RestObjectEncoder {
     /// The object up to its properties, without their closing brace.

@@ -13,8 +13,8 @@ use crate::weaviate::write::lookout::Lookout;
 use crate::weaviate::write::outcomes::ObjectWriteOutcome;
 use crate::weaviate::write::request::EncodedBatchRequest;
 
-/// How many displacements of one size may be in vain in a row. A displacement changes or deletes stored objects, so
-/// that the next write indexes them again.
+/// How often in a row stored objects may be changed or deleted for reindexing, without the write that should index them
+/// again succeeding. The count restarts when the requests get smaller.
 pub(super) const MAX_FAILED_REINDEX_ATTEMPTS: u8 = 2;
 
 /// A batch of objects to write: its request, and the result of each object.
@@ -82,7 +82,8 @@ impl Batch {
         self.lookout = Some(lookout);
     }
 
-    /// Settles the objects of a range that must no longer be written. True if there are any.
+    /// Asks the [`Lookout`] which objects of a range must no longer be written, and marks them as skipped. True if
+    /// there are any.
     pub(super) async fn skip_changed(&mut self, range: Range<usize>) -> Result<bool> {
         let Some(lookout) = &self.lookout else {
             return Ok(false);
@@ -124,7 +125,8 @@ impl Batch {
         keys.filter(|key| doubted.contains(key)).cloned().collect()
     }
 
-    /// The number of finished objects, including those sent over the other protocol and those read back or mended.
+    /// The number of finished objects, including those sent over the other protocol and those read back or indexed
+    /// again.
     pub(super) fn finished_steps(&self) -> usize {
         let settled = self.settled.iter().flatten().count();
         settled
@@ -152,7 +154,8 @@ impl Batch {
             .collect()
     }
 
-    /// Takes the results of the second attempt. If a batch has a key twice, the last object is stored.
+    /// Copies the results of the objects that the `second` attempt has stored or skipped into this batch. If a batch
+    /// has a key twice, the last object is stored.
     pub(super) fn adopt_retry_outcomes(&mut self, second: &Batch) {
         let outcomes = second.request.keys().zip(&second.settled);
         let ended: BTreeMap<&Key, &Option<ObjectWriteOutcome>> = outcomes
@@ -249,7 +252,7 @@ fn tally_per_tenant(batch: &Batch) -> Vec<TenantTally> {
     tallies
 }
 
-/// Shows only the selected objects.
+/// A filter that passes on only the objects with these keys.
 pub(super) struct SelectionFilter<'a>(pub &'a BTreeSet<Key>);
 
 impl Mask for SelectionFilter<'_> {

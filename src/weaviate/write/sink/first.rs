@@ -23,7 +23,8 @@ pub(super) struct FirstBatchGate {
     state: Mutex<FirstBatchRejections>,
 }
 
-/// The results of the batches so far. A first batch with only a few objects is not enough to decide.
+/// Counts equal rejections over the first batches of a job, because one batch with only a few objects is not enough to
+/// decide.
 #[derive(Default)]
 struct FirstBatchRejections {
     /// Set after the job was refused.
@@ -39,7 +40,7 @@ pub(super) struct FirstBatchPermit<'a> {
     state: MutexGuard<'a, FirstBatchRejections>,
 }
 
-/// The error for a first batch without stored objects.
+/// The reason and the hint for stopping a job whose first objects were all rejected because of the definition.
 struct FirstBatchRefused {
     words: String,
     hint: Option<&'static str>,
@@ -56,7 +57,7 @@ impl FirstBatchRefused {
 }
 
 impl FirstBatchGate {
-    /// The state for a job that may have stored objects already. No batch waits.
+    /// Creates a gate that holds back no batch, for a job that may have stored objects already.
     pub fn already_open() -> Self {
         FirstBatchGate {
             is_over: AtomicBool::new(true),
@@ -65,7 +66,8 @@ impl FirstBatchGate {
         }
     }
 
-    /// The state for a job that has sent nothing, and will store this number of objects.
+    /// Creates a gate that holds back all batches but the first, for a job that has sent nothing and will store this
+    /// number of objects.
     pub fn closed_for_new_job(objects: u64) -> Self {
         FirstBatchGate {
             is_over: AtomicBool::new(false),
@@ -95,7 +97,9 @@ impl FirstBatchPermit<'_> {
         self.first.is_over.store(true, Ordering::Release);
     }
 
-    /// Evaluates the batch after each object has a result. A batch without objects proves nothing.
+    /// Fails once enough of a job's first objects were all rejected for the same mismatch with the definition. Any
+    /// other result lets the other lanes send. Call it after each object has a result. A batch without objects proves
+    /// nothing.
     pub fn fail_on_common_schema_rejection(mut self, batch: &Batch) -> Result<()> {
         if batch.request.len() == 0 {
             return Ok(());

@@ -11,10 +11,10 @@ use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::write::request::Protocol;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
-/// The maximum number of objects that are tried for this check.
+/// The maximum number of objects that are written in order to check that gRPC reaches the same server as REST.
 const MAX_PROBE_OBJECTS: usize = 4;
 
-/// The server that gRPC reaches, according to the effect of a write.
+/// Whether gRPC reaches the same server as REST, judged by reading an object over gRPC that was written over REST.
 #[derive(Debug, PartialEq)]
 pub(super) enum GrpcProbeResult {
     Unknown,

@@ -16,7 +16,7 @@ use crate::weaviate::write::outcomes::ObjectWriteOutcome;
 use crate::weaviate::write::sink::batch::SelectionFilter;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
-/// How a sink repeats writes with an unknown outcome.
+/// What a sink needs to have objects indexed again when it repeats a write whose outcome is unknown.
 pub(super) struct ReindexOnRetry {
     pub reindexer: Arc<Reindexer>,
     /// Whether objects may be deleted in order to index them again. True if the job has created the collection and has
@@ -25,8 +25,8 @@ pub(super) struct ReindexOnRetry {
 }
 
 impl CollectionSink {
-    /// Makes the server forget how far it has indexed the objects of this range that are in doubt. Returns those for
-    /// which that has worked.
+    /// Changes one bit of the objects in this range that may be missing from an index, or else deletes them if that is
+    /// allowed. The server then indexes them again at the next write. Returns those for which that has worked.
     pub(super) async fn alter_or_delete_for_reindex(
         &self,
         batch: &Batch,
@@ -179,7 +179,8 @@ impl CollectionSink {
             .map_or(Ok(()), |it| it.reindexer.mark_indexed(indexed))
     }
 
-    /// Has the stored objects indexed again that may still be missing from an index after every object has its result.
+    /// Makes the server index those stored objects of the batch again that may still be missing from an index. Call it
+    /// after every object has its result.
     pub(super) async fn reindex_remaining(&self, batch: &mut Batch) -> Result<()> {
         let Some(ReindexOnRetry { reindexer, .. }) = &self.repeats else {
             return Ok(());

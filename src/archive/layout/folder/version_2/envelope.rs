@@ -11,7 +11,7 @@ use super::{
     SCHEMA_FILE, TableOfContents, file_name,
 };
 use crate::archive::encryption::{ENCRYPTED_EXTENSION, PrivateKey, keyring};
-use crate::archive::features::Outline;
+use crate::archive::features::FeatureOutline;
 use crate::archive::header::{Contents, Header};
 use crate::archive::index::Index;
 use crate::archive::layout::differential::{
@@ -25,7 +25,7 @@ use crate::archive::layout::folder::manifest::{
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::list_file_lengths;
 use crate::archive::layout::sealed_units::{ChecksummedUnits, OpenUnitReader};
-use crate::archive::layout::{ArchiveUnits, LayoutContents, Location, UnitReader};
+use crate::archive::layout::{ArchiveContents, ArchiveUnits, Location, UnitReader};
 use crate::archive::trailer::{
     Frame, MAX_TRAILER_BYTES, Trailer, broken_seal_error, compute_seal_hash, hex,
 };
@@ -42,14 +42,14 @@ const MAX_KEY_FILE_BYTES: u64 = 1 << 20;
 /// The ending of the file with the checksum of a key file that was added after the seal.
 const CHECKSUM_EXTENSION: &str = ".blake3";
 
-/// What a finished archive shows without a key.
+/// The envelope of a finished archive of version 2.0: the header and the manifest, which can be read without a key.
 pub(crate) struct LockedArchive {
     at: Location,
     header: Header,
     format: Arc<dyn PartFormat>,
     manifest: Manifest,
     pub seal: String,
-    pub outline: Outline,
+    pub outline: FeatureOutline,
     bytes: u64,
     /// The added key files that have a checksum.
     added: Vec<String>,
@@ -101,7 +101,7 @@ impl LockedArchive {
             header,
             format: format.0,
             seal: hex(&said),
-            outline: Outline {
+            outline: FeatureOutline {
                 features: head.features.unwrap_or_default(),
                 changes: manifest.changes,
                 key_files,
@@ -170,7 +170,7 @@ impl LockedArchive {
             .try_for_each(|name| self.verify_added_key_file(name))
     }
 
-    /// The stored bytes of a file, with the right checksum.
+    /// Reads the stored bytes of a file. Fails if the file is missing or its checksum is wrong.
     fn read_checked_bytes(&self, file: &Frame) -> Result<Vec<u8>> {
         let path = &file.path;
         let key = self.at.key_of_file(path);
@@ -218,7 +218,7 @@ impl LockedArchive {
     }
 
     /// Opens the archive without decrypting it: its units are its files, which can be checked but not read.
-    pub(in crate::archive) fn into_contents(self) -> LayoutContents {
+    pub(in crate::archive) fn into_contents(self) -> ArchiveContents {
         let outline = Arc::new(self.manifest.outline.clone());
         let decode: OpenUnitReader = Box::new(|_, _, _| Err(keyring::no_matching_key_error()));
         let units = ChecksummedUnits::new(&self.at, &outline, decode);
@@ -267,7 +267,7 @@ impl LockedArchive {
         })
     }
 
-    /// The index of a base, from the folder `copy` if that has it.
+    /// Loads the index of this base archive: from the local folder `copy` if that has it, otherwise from the archive.
     pub(in crate::archive) fn load_base_index(self: Arc<Self>, copy: &Path) -> Result<BaseIndex> {
         type Load = dyn Fn(&str) -> Result<Vec<u8>> + Send + Sync;
         let path = self.manifest.index.clone();
@@ -297,7 +297,7 @@ impl LockedArchive {
     }
 }
 
-/// The versions of the objects in a base.
+/// The index of a base archive: the update time and hash of each object, against which a differential finds changes.
 pub(crate) struct BaseIndex {
     /// The server's time before the first object was read, in Unix milliseconds.
     pub read_after: i64,
@@ -364,7 +364,7 @@ impl UnlockedArchive {
     }
 
     /// The contents of the archive, with all objects that it restores. A differential needs its `base`.
-    pub fn into_contents(self, base: Option<UnlockedArchive>) -> LayoutContents {
+    pub fn into_contents(self, base: Option<UnlockedArchive>) -> ArchiveContents {
         self.into_contents_with(base, |sources| sources)
     }
 
@@ -373,7 +373,7 @@ impl UnlockedArchive {
         self,
         base: Option<UnlockedArchive>,
         change: impl FnOnce(BaseAndDifferentialFiles) -> BaseAndDifferentialFiles,
-    ) -> LayoutContents {
+    ) -> ArchiveContents {
         let state = Arc::new(self.contents.state.clone());
         let units = match base {
             None => self.units(&state),
@@ -412,7 +412,7 @@ fn parse_deleted_keys(bytes: &[u8]) -> Result<Vec<Key>> {
     keys.ok_or_else(|| damaged("a file of deleted keys is invalid"))
 }
 
-/// Units with the envelope of their archive.
+/// The units of an archive of version 2.0, together with the [`LockedArchive`] that they belong to.
 struct UnitsWithLockedArchive {
     envelope: Arc<LockedArchive>,
     units: Box<dyn ArchiveUnits>,
@@ -426,8 +426,8 @@ impl UnitsWithLockedArchive {
         trailer: Arc<Trailer>,
         units: Box<dyn ArchiveUnits>,
         is_readable: bool,
-    ) -> LayoutContents {
-        LayoutContents {
+    ) -> ArchiveContents {
+        ArchiveContents {
             header,
             hash: envelope.seal.clone(),
             object_count: trailer.object_count,

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use envelope::{BaseIndex, LockedArchive};
 pub(in crate::archive) use envelope::{UnlockedArchive, read_key_files};
-pub(crate) use opening::Opening;
+pub(crate) use opening::OpeningFiles;
 pub(in crate::archive) use writing::Version2Layout;
 
 use crate::archive::features::Changes;
@@ -28,8 +28,9 @@ const SCHEMA_FILE: &str = "schema.json";
 /// The subfolder with the index of a base.
 const INDEX_FOLDER: &str = "index";
 
-/// The subfolder with the deleted keys of a differential, and the first line of its files.
+/// The subfolder with the deleted keys of a differential.
 const DELETED_KEYS_FOLDER: &str = "deleted";
+/// The first line of each file with deleted keys.
 const DELETED_KEYS_FIRST_LINE: &str = "key\n";
 
 /// `manifest.json`, without its seal.

@@ -14,10 +14,10 @@ use crate::format::Codec;
 use crate::model::Definition;
 use crate::storage::small_file::to_bytes;
 
-/// Everything that is written at the start of an archive of version 2.0. Keys and encrypted bytes are random, so a job
-/// keeps this for its later runs.
+/// The files that are written at the start of an archive of version 2.0. Keys and encrypted bytes are random, so a job
+/// keeps these files for its later runs.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Opening {
+pub(crate) struct OpeningFiles {
     metadata: String,
     definition: String,
     pub features: Features,
@@ -27,7 +27,7 @@ pub(crate) struct Opening {
     pub read_after: i64,
 }
 
-impl Opening {
+impl OpeningFiles {
     /// Prepares the first files of a new archive; writes nothing. `key_files` belong to the encryption of the features,
     /// if they have one.
     pub fn new(
@@ -46,7 +46,7 @@ impl Opening {
             ),
         };
         let files = key_files.into_iter().chain([schema]).collect();
-        Ok(Opening {
+        Ok(OpeningFiles {
             metadata: header.metadata(false),
             definition,
             features,
@@ -72,14 +72,15 @@ impl Opening {
 /// The text of `metadata.json`.
 pub(super) fn metadata_json_text(shown: &Header, features: &Features) -> Result<String> {
     let features = String::from_utf8_lossy(&to_bytes(features)?).into_owned();
-    let metadata = shown.write_once_metadata();
+    let metadata = shown.version_2_metadata_json();
     let schema = shown.definition.text();
     Ok(format!(
         r#"{{"metadata":{metadata},"schema":{schema},"features":{features}}}"#
     ))
 }
 
-/// The header as anybody may see it. An encrypted archive shows only whether two selections are equal.
+/// The header as it is stored unencrypted. For an encrypted archive, it keeps only the collection's name of the
+/// definition, and a hash replaces the selection, which shows only whether two selections are equal.
 pub(super) fn public_header(header: &Header, features: &Features) -> Result<Header> {
     if features.encryption.is_none() {
         return Ok(header.clone());
@@ -111,7 +112,8 @@ impl Options {
     }
 }
 
-/// The table of contents as anybody may see it, with `files` in the place of its frames.
+/// A copy of the table of contents `state` with only what may be stored unencrypted. It lists `files` in place of the
+/// frames.
 pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Features) -> Trailer {
     let without_keys = |file: Frame| Frame {
         first: None,

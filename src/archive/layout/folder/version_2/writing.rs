@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::opening::{self, Opening};
+use super::opening::{self, OpeningFiles};
 use super::{
     DELETED_KEYS_FIRST_LINE, DELETED_KEYS_FOLDER, INDEX_FOLDER, IndexHead, LockedArchive, MANIFEST,
     Manifest, TableOfContents, file_name,
@@ -17,7 +17,7 @@ use crate::archive::layout::folder::manifest::{not_an_archive, read_folder_heade
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::{check_written, frames_from_receipts, remove_unlisted};
 use crate::archive::layout::{
-    Encoder, Layout, LayoutContents, Location, SealInputs, Sealed, UnitPlacement, UnitUploader,
+    ArchiveContents, Encoder, Layout, Location, SealInputs, Sealed, UnitPlacement, UnitUploader,
     UnitWriter,
 };
 use crate::archive::trailer::{self, Frame, KeyText, Trailer, hex};
@@ -33,12 +33,12 @@ use crate::sync::Mutex;
 /// The number of deleted keys in a full file.
 const DELETED_KEYS_PER_FILE: usize = 20_000;
 
-/// The layout of one archive of version 2.0.
+/// Writes one folder archive of version 2.0: a base, a differential or an encrypted archive.
 pub(in crate::archive) struct Version2Layout {
     plain: Arc<dyn PartFormat>,
     /// The folder layout of the parts as they are stored, with their encryption if they have one.
     parts: FolderLayout,
-    opening: Opening,
+    opening: OpeningFiles,
     /// The text of `metadata.json`, and the hash of the header in it.
     metadata: String,
     shown_hash: String,
@@ -49,7 +49,7 @@ pub(in crate::archive) struct Version2Layout {
 impl Version2Layout {
     pub fn new(
         plain: FolderLayout,
-        opening: Opening,
+        opening: OpeningFiles,
         workspace: Option<Workspace>,
     ) -> Result<Self> {
         let shown = opening::public_header(&opening.header()?, &opening.features)?;
@@ -95,7 +95,7 @@ impl Version2Layout {
         Ok(parts)
     }
 
-    /// Writes the index of a base, and returns the path of its head.
+    /// Writes the index files of a base archive. Returns the path of the head file, which lists the others.
     fn put_index(
         &self,
         files: &mut ArchiveFileWriter<'_>,
@@ -138,7 +138,8 @@ impl Version2Layout {
         put(&format!("{INDEX_FOLDER}/head"), ".json", &to_bytes(&head)?)
     }
 
-    /// The table of contents of a differential's whole state, in ranges that are about as large as the parts of the base.
+    /// Builds the table of contents of all objects that a differential restores, including the unchanged ones. Its
+    /// frames are key ranges that are about as large as the parts of the base.
     fn trailer_including_unchanged_objects(
         &self,
         base: &Base,
@@ -346,15 +347,16 @@ impl Layout for Version2Layout {
         })
     }
 
-    /// Opens only the envelope.
-    fn open(&self, at: &Location) -> Result<LayoutContents> {
+    /// Opens only what needs neither a key nor a base. The objects of the result cannot be read.
+    fn open(&self, at: &Location) -> Result<ArchiveContents> {
         let head = read_folder_header(at)?.ok_or_else(not_an_archive)?;
         let envelope = LockedArchive::read(at, head, FolderLayout(self.plain.clone()))?;
         Ok(envelope.require_all_files_present()?.into_contents())
     }
 }
 
-/// The files of an archive that is being sealed.
+/// Writes the last files of an archive that is being sealed, encrypted if the archive is, and collects their entries
+/// for the manifest.
 struct ArchiveFileWriter<'a> {
     at: &'a Location,
     encryption: Option<&'a Encryption>,
@@ -413,8 +415,8 @@ impl UnitWriter for IndexingWriter {
         self.parts.place(lane, seq, stored)
     }
 
-    fn uploads(&self) -> Option<&dyn UnitUploader> {
-        self.parts.uploads()
+    fn uploader(&self) -> Option<&dyn UnitUploader> {
+        self.parts.uploader()
     }
 
     fn wants_index(&self) -> bool {

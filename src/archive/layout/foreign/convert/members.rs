@@ -8,7 +8,8 @@ use crate::archive::layout::foreign::named_columns::PropertyAndVectorNames;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::{ValueConversion, as_missing_value_word};
 use crate::format::values::json::{
-    MAX_COLUMNS, RawJsonMember, is_map_of_vectors, members_of, short_excerpt, too_many_columns,
+    MAX_COLUMNS, RawJsonMember, is_map_of_vectors, members_of, short_excerpt,
+    too_many_columns_error,
 };
 
 /// The maximum length of the name of a column, in bytes.
@@ -34,7 +35,7 @@ const SEARCH_METADATA: [&str; 16] = [
     "semanticPath",
 ];
 
-/// The members of an object by their meaning.
+/// The members of one object from another program's file, sorted into id, class, tenant, vectors, times and properties.
 #[derive(Default)]
 pub(super) struct MembersByMeaning<'a> {
     pub id: Option<&'a str>,
@@ -63,7 +64,8 @@ pub(super) struct MembersByMeaning<'a> {
 }
 
 impl<'a> MembersByMeaning<'a> {
-    /// Puts each member where the mapping says.
+    /// Assigns each member of an object to the field that `mapping` chooses for it: id, vector, property and so on.
+    /// Also records the values in `seen`.
     pub fn assign(
         &mut self,
         mapping: &ColumnMapping,
@@ -72,7 +74,7 @@ impl<'a> MembersByMeaning<'a> {
         seen: &mut Option<&mut ObservedColumns>,
     ) -> Result<()> {
         if members.len() > MAX_COLUMNS {
-            return Err(too_many_columns());
+            return Err(too_many_columns_error());
         }
         for (name, value) in members.iter().cloned() {
             if name.len() > MAX_COLUMN_NAME_BYTES {
@@ -181,7 +183,8 @@ impl<'a> MembersByMeaning<'a> {
         .collect()
     }
 
-    /// Stores a member's value in the field that `place` selects. A different earlier value is reported as unknown.
+    /// Stores a member's value in the field that `place` selects. If the field already had a different value, that
+    /// earlier value is added to the unknown members.
     fn set_field_or_record_conflict(
         &mut self,
         place: fn(&mut Self) -> &mut Option<&'a str>,
@@ -194,7 +197,8 @@ impl<'a> MembersByMeaning<'a> {
         }
     }
 
-    /// Sorts the members of `_additional`, in which GraphQL replies keep everything that is not a property.
+    /// Takes the id, vectors and times from `_additional`, in which GraphQL replies keep everything that is not a
+    /// property. Ignores search metadata, and records other members as unknown.
     fn take_additional(&mut self, value: &'a str) -> Result<()> {
         if !value.starts_with('{') {
             self.unknown.push(("_additional".into(), value));

@@ -145,7 +145,10 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .live
             .new_object_source(Fields::KeysOverRest, [tenant.clone()]);
         let listed = Box::pin(keys.count_by_listing(tenant)).await?;
-        Ok(listed == Some(read) && !client.replica_evidence(name).misses_a_node(read, count))
+        Ok(listed == Some(read)
+            && !client
+                .replica_evidence(name)
+                .shows_omitted_node(read, count))
     }
 
     /// The number of objects in a tenant that this attempt has read and the job's filter has not selected, including
