@@ -3,8 +3,8 @@
 //! A hint is a sentence for people, and may be reworded at any time. Where a caller needs to know what a hint advises,
 //! or where `cli` words the advice for the command that is running, the error carries a [`Remedy`] beside the sentence.
 //!
-//! One exception searches hints, and decides only what is printed: before `driver` and the two `leftovers` modules add
-//! how to end a job, they look whether the hint already names that job or that command.
+//! No decision reads our own messages, with one exception that changes only what is printed: before `driver` and the two
+//! `leftovers` modules add how to end a job, they look whether the hint already names that job or that command.
 
 /// What the hint of an error advises.
 #[derive(Clone, Debug, PartialEq, Eq)]

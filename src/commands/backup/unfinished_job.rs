@@ -259,8 +259,7 @@ impl BackupOperation<'_> {
         }
         obligations::release_temporary_write_blocks(session, folder, client).await?;
         let owes = !folder.obligations()?.is_empty();
-        let home = state.address.as_deref();
-        if owes && !same.is_proven() && home.is_some_and(|home| home != client.address()) {
+        if owes && !same.is_proven() && !identity::is_at_job_address(state, client) {
             // At another address, only proof shows that this is the collection in which tenants were activated.
             let why = "the job belongs to another server";
             return Err(obligations::cannot_undo_error(state, folder, why));

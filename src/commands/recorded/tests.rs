@@ -537,3 +537,58 @@ fn a_recovery_counts_its_own_restores_and_verified_merges() {
     assert_eq!(find(HERE), [verified, partly_done]);
     assert_eq!(find(THERE), []);
 }
+
+#[test]
+fn earlier_successes_have_the_same_ends_and_exit_code_0() {
+    let mut jobs = Jobs::new();
+    let success = jobs.add_with(ExactKind::Backup, finish);
+    jobs.add_with(ExactKind::Backup, |job| {
+        finish(job);
+        job.exit_code = Some(3);
+    });
+    jobs.add_with(ExactKind::Clear, finish);
+    let mut later = jobs.add(ExactKind::Backup);
+    let wanted = identity_of(ExactKind::Backup);
+    let finished = past::finished_with_same_ends(&jobs.dir, &wanted).unwrap();
+    assert_eq!(kinds(finished), [ExactKind::Backup; 2]);
+    let before = |later: &State| past::successes_before(&jobs.dir, &wanted, later).unwrap();
+    assert_eq!(before(&later), [success]);
+    later.started = LONG_AGO.to_owned();
+    assert_eq!(before(&later), []);
+}
+
+#[test]
+fn a_backup_takes_up_the_unfinished_jobs_of_its_collections_and_destination() {
+    let mut jobs = Jobs::of_each_kind(finish);
+    let backup = jobs.add(ExactKind::Backup);
+    let listed = JobList::all(&jobs.dir).unwrap();
+    let taken =
+        |destination, name| continued::backups_taken_up(&listed, destination, &[name], None);
+    assert_eq!(taken("/vault", "Doc"), [&backup]);
+    assert!(taken("/vault", "Other").is_empty());
+    assert!(taken("/other", "Doc").is_empty());
+    assert!(listed.has_unfinished_unlabelled_backup(HERE));
+    assert!(!listed.has_unfinished_unlabelled_backup(THERE));
+}
+
+#[test]
+fn a_stopped_drill_concerns_every_server() {
+    let jobs = Jobs::of_each_kind(move_away);
+    let drill = unfinished::stopped_drill(&jobs.dir).unwrap();
+    assert_eq!(RecordedJob::of(&drill).kind(), ExactKind::Drill);
+    let listed = JobList::all(&jobs.dir).unwrap();
+    assert_eq!(listed.stopped_concerning(HERE), [&drill]);
+    assert_eq!(listed.stopped_concerning(THERE).len(), STORED_KINDS.len());
+}
+
+#[test]
+fn a_path_is_in_use_by_an_unfinished_job_that_names_it_or_cannot_be_read() {
+    let mut jobs = Jobs::of_each_kind(finish);
+    let is_used = |jobs: &Jobs, path| unfinished::any_may_use_path(&jobs.dir, path).unwrap();
+    assert!(!is_used(&jobs, "/vault/Doc.json"));
+    jobs.add(ExactKind::Restore);
+    assert!(is_used(&jobs, "/vault/Doc.json"));
+    assert!(!is_used(&jobs, "/other"));
+    jobs.add_unreadable();
+    assert!(is_used(&jobs, "/other"));
+}
