@@ -119,6 +119,23 @@ fn a_nudge_that_is_undone_after_a_long_pause_is_no_write_of_others() {
 }
 
 #[test]
+fn a_refused_attempt_hides_no_later_write_of_others() {
+    let world = World::with(30);
+    let words = format!("{COPY} --catch-up");
+    for number in [3, 1] {
+        world.run_killed(&words, number, BATCH, Moment::After);
+    }
+    world.store().advance_clock(Duration::from_hours(1));
+    world
+        .run(&format!("{words} --switch-alias Article"))
+        .with(7);
+    world.store().fill("Copy", 1, 4, 9);
+    let written = world.store().count("Copy");
+    world.run(&words).with(8).assert_says("others have written");
+    assert_eq!(world.store().count("Copy"), written);
+}
+
+#[test]
 #[ignore = "thorough"]
 fn a_job_that_has_left_its_source_blocked_is_kept_and_succeeds_again_only_while_the_block_lasts() {
     let world = World::with(10);

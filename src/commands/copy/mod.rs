@@ -32,6 +32,7 @@ mod unfinished_job;
 mod unloaded;
 mod verb;
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::access::{Transfer, WithAccess};
@@ -165,6 +166,8 @@ pub(super) struct CopyOperation<'a> {
     access: Option<&'a Transfer<'a>>,
     /// True once a job exists that may have filled its targets in part. Only that job can finish them.
     holds_targets: AtomicBool,
+    /// The target's time at which this attempt has found no writes of others, if it has looked before undoing nudges.
+    unused_at: OnceLock<i64>,
 }
 
 impl<'a> CopyOperation<'a> {
@@ -194,6 +197,7 @@ impl<'a> CopyOperation<'a> {
             requests: requests.to_vec(),
             access: None,
             holds_targets: AtomicBool::new(false),
+            unused_at: OnceLock::new(),
             session,
             source,
         })
@@ -288,12 +292,11 @@ impl Operation for CopyOperation<'_> {
                 .await?;
         }
         let target = &self.source_and_target_clients()?.target;
-        Box::pin(migration::target_in_use::record_heartbeat_before_undo(
-            self.session,
-            target,
-            earlier,
-        ))
-        .await?;
+        let look =
+            migration::target_in_use::time_if_unused_before_undo(self.session, target, earlier);
+        if let Some(time) = Box::pin(look).await? {
+            self.unused_at.get_or_init(|| time);
+        }
         receiver::undo_earlier_nudges_and_activations(self.session, target, earlier).await
     }
 
@@ -409,8 +412,14 @@ impl Operation for CopyOperation<'_> {
     ) -> Result<Fate> {
         let fate = unfinished_job::decide_earlier_job_fate(self.session, group, earlier).await?;
         if fate == Fate::Continues {
-            migration::target_in_use::check_targets_unused(self.session, group, &earlier.state)
-                .await?;
+            let unused_at = self.unused_at.get().copied();
+            migration::target_in_use::check_targets_unused(
+                self.session,
+                group,
+                &earlier.state,
+                unused_at,
+            )
+            .await?;
             if RecordedJob::of(&earlier.state).kind() == ExactKind::Sync {
                 Box::pin(sync::refuse_foreign_written_targets(
                     self.session,

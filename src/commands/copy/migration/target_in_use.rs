@@ -88,49 +88,48 @@ async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> 
     session.server_handle(client).server_time().await
 }
 
-/// Records that a resumed job is running before it undoes its nudges, so that [`check_targets_unused`] does not take
-/// those writes for an application's. If others have written to a target, the recorded time stays, and that check still
-/// finds them.
-pub(in crate::commands::copy) async fn record_heartbeat_before_undo(
+/// Looks for writes of others before a resumed job undoes its nudges, and returns the target's time if there are none.
+/// With that time, [`check_targets_unused`] does not take the undoing for an application's write.
+///
+/// The time must not be stored: this attempt may still be refused, and would then hide the writes of the next [`MARGIN`].
+pub(in crate::commands::copy) async fn time_if_unused_before_undo(
     session: &Session,
     client: &Arc<Client>,
     earlier: &Earlier,
-) -> Result<()> {
+) -> Result<Option<i64>> {
     let Some(last) = RUNNING_AT.of(&earlier.state)? else {
-        return Ok(());
+        return Ok(None);
     };
     if !earlier.will_be_resumed() || !has_nudges_to_undo(&earlier.folder)? {
-        return Ok(());
+        return Ok(None);
     }
     let policy = session.first_contact_retry_policy();
     ServerHandle::new(&policy, client).meta().await?;
     let Some(now) = server_time(session, client).await? else {
-        return Ok(());
+        return Ok(None);
     };
     for name in earlier.state.spec.identity.targets() {
         let name = CollectionName::parse(name)?;
         let Collection::Found(definition) = session.server_handle(client).collection(&name).await?
         else {
-            return Ok(());
+            return Ok(None);
         };
         let live = CollectionHandle::new(session, client, &name, &definition);
         let tenants = live.fetch_active_tenants().await?;
         if count_writes_since(session, &live, tenants, last.saturating_add(MARGIN)).await? > 0 {
-            return Ok(());
+            return Ok(None);
         }
     }
-    earlier
-        .folder
-        .update_state(|state| RUNNING_AT.set(state, &now))?;
-    Ok(())
+    Ok(Some(now))
 }
 
 /// Refuses to continue a live migration if others have written to a target since its last attempt, unless the user
-/// passes `--moved`.
+/// passes `--moved`. `unused_at` is the result of [`time_if_unused_before_undo`] in this attempt.
 pub(in crate::commands::copy) async fn check_targets_unused(
     session: &Session,
     group: &[CollectionPlan],
     state: &State,
+    unused_at: Option<i64>,
 ) -> Result<()> {
     // After the switch of an alias, the job expects such writes and keeps them.
     let is_switched = group.iter().any(|it| it.target.is_alias_already_switched());
@@ -142,7 +141,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     }
     // Standbys are not checked here, because their records show exactly what others have written.
     let watched = || group.iter().filter(|it| !it.is_standby);
-    let since = last.saturating_add(MARGIN);
+    let since = unused_at.unwrap_or(last).saturating_add(MARGIN);
     let now = server_time(session, &first_entry_or_error(group)?.ends.target).await?;
     if now.is_some_and(|now| now < since) {
         return Ok(());
