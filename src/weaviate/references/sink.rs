@@ -457,6 +457,14 @@ impl Sink for ReferenceSink {
             .into_iter()
             .for_each(|links| batch.add(links));
         batch.lookout = self.watch.as_ref().map(|watch| watch(page)).transpose()?;
+        if batch.is_repeated
+            && let Some(lookout) = &batch.lookout
+        {
+            // An earlier run may have sent an append, which a crash of the server can cut short.
+            for object in &batch.objects {
+                lookout.note_append_request(&object.links.key);
+            }
+        }
         batch.keys.extend_from_slice(&page.keys);
         batch.unreadable += page.unreadable.len();
         Ok(Appetite::Full)

@@ -22,7 +22,7 @@ pub(crate) trait Lookout: Send + Sync {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// Learns that the references of this object are about to be appended.
+    /// Learns that the references of this object are about to be appended, or may have been appended by an earlier run.
     fn note_append_request(&self, _key: &Key) {}
 
     /// Learns whether the server has accepted all references that were appended to this object.

@@ -206,6 +206,19 @@ fn a_list_that_a_crash_of_the_server_has_cut_short_is_completed() {
 }
 
 #[test]
+fn a_resume_completes_a_list_that_was_cut_short_and_keeps_any_other_change() {
+    for (found, code, expected) in [(&[1, 2][..], 0, &TARGETS[..]), (&[1, 4], 3, &[1, 4])] {
+        let scene = Scene::new("archive", 3);
+        scene
+            .world
+            .run_killed(&scene.merge, 1, APPEND, Moment::Before);
+        change(scene.world.store(), "ours", found);
+        scene.run("").with(code);
+        assert_eq!(scene.targets(""), expected);
+    }
+}
+
+#[test]
 fn a_refused_reference_is_not_reported_as_the_change_of_an_application() {
     let scene = Scene::with_schema(
         "archive",

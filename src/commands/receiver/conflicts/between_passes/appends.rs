@@ -45,7 +45,7 @@ struct AppendLookout {
     existing: Arc<TargetObjectReader>,
     /// The contents that the batch's objects have in the source; `None` if the target may store other contents.
     ours: Option<BTreeMap<Key, HashedContent>>,
-    /// The outcome of each append that this attempt has sent for the batch.
+    /// The outcome of each append that may have been sent for the batch.
     outcomes: Mutex<BTreeMap<Key, AppendOutcome>>,
 }
 
