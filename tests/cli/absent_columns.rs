@@ -366,6 +366,39 @@ fn the_edited_table_of_a_parquet_archive_changes_one_column() {
 }
 
 #[test]
+fn an_empty_column_for_the_unnamed_vector_removes_no_named_one() {
+    for vector in ["default", "shape"] {
+        let mut schema = schema(&["shelf"]);
+        schema.as_object_mut().unwrap().remove("vectorizer");
+        schema["vectorConfig"] =
+            json!({vector: {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"}});
+        let object =
+            json!({"id": POPPY, "properties": {"shelf": "top"}, "vectors": {vector: [1, 2]}});
+        let world = world_with(&schema, &object);
+        let before = world.store().dump("Seed");
+        let row = json!({"id": "@", "properties": {"shelf": "low"}, "vector": null});
+        merge(&world, "a.jsonl", &row.to_string(), "").with(14);
+        assert_eq!(world.store().dump("Seed"), before);
+        merge(&world, "a.csv", "id,shelf,vector\n@,low,\"[3,4]\"", "").with(0);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_check_of_new_rows_reads_ranges_where_the_merge_does() {
+    let world = World::with(2_000).over_rest();
+    let id = |number: u32| uuid::Uuid::new_v5(&uuid::Uuid::NAMESPACE_DNS, &number.to_le_bytes());
+    let rows = String::from_iter((0..500).map(|number| format!("{},new\n", id(number))));
+    fs::write(world.at("a.csv"), format!("id,title\n{rows}")).unwrap();
+    world
+        .run("col restore a.csv --name Article --merge --force")
+        .with(0);
+    assert_eq!(world.store().count("Article"), 2_500);
+    let requests = world.sandbox.requests().len();
+    assert!(requests < 100, "{requests}");
+}
+
+#[test]
 fn one_hint_supplies_both_the_ids_and_the_vectors() {
     let world = seeds();
     let table = ",name,shelf,embeddings\n0,dill,top,\"[0.5, 1]\"";

@@ -71,6 +71,12 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
         self
     }
 
+    /// Makes the first page as large as the later ones, for a source that keeps to the limit in bytes by itself.
+    pub fn with_full_first_page(mut self) -> Self {
+        self.objects = self.most.objects;
+        self
+    }
+
     /// Makes the reads keep to this `rate`.
     pub fn with_rate(mut self, rate: Arc<RateLimiter>) -> Self {
         self.rate = Some(rate);

@@ -319,13 +319,15 @@ impl TargetPlan {
             TargetObjectReader::new(live, hasher, with_vectors, None)?.with_listing(listing);
         let total = (!counts.is_empty()).then(|| counts.values().sum());
         let mut passed = 0;
+        // The ids of a small page lie too far apart to be read as a range, so each would need requests of its own.
         let mut pages = Pages::new(
             &policy,
             "list ids",
             &source,
             source.lanes(),
             KEY_PAGE_BUDGET,
-        );
+        )
+        .with_full_first_page();
         while let Some(page) = pages.next().await? {
             let mut keys = page.keys.clone();
             keys.retain(|key| active.contains(&key.tenant));

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::receiver::{AbsentColumns, possible_source_vector_names};
+use crate::commands::receiver::AbsentColumns;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
@@ -100,13 +100,10 @@ impl Precheck<'_> {
             && let Some(there) = there
         {
             absent.properties = self.request.protected_properties(self.archive, there)?;
-            let named = named_vectors(self.archive);
-            for vector in self.erasable_vectors(contents, there)? {
-                let spellings = possible_source_vector_names(there, &vector)?;
-                if !spellings.iter().any(|it| named.contains(it)) {
-                    absent.vectors.insert(vector);
-                }
-            }
+            // An empty column counts only under the vector's own name: each table of a Parquet archive has a column for
+            // the unnamed vector, which says nothing about a named one.
+            absent.vectors =
+                &self.erasable_vectors(contents, there)? - &named_vectors(self.archive);
         }
         Ok(absent)
     }

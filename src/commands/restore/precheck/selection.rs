@@ -185,10 +185,12 @@ impl Precheck<'_> {
             let (options, other_way) = if self.request.replace {
                 (None, self.clear_then_replace_hint()?)
             } else {
-                (
-                    Some(AdvisedOption::SkipVectors),
-                    "leave out the vectors with --skip-vectors".to_owned(),
-                )
+                let mut skip = "leave out the vectors with --skip-vectors".to_owned();
+                let rules = self.request.rules_for_writing_target(self.archive);
+                if rules.may_overwrite_existing() {
+                    skip += "; overwritten objects then lose theirs";
+                }
+                (Some(AdvisedOption::SkipVectors), skip)
             };
             return Err(incompatible_error(
                 format!(
