@@ -65,6 +65,17 @@ pub(in crate::weaviate) fn is_vector_length_mismatch(words: &str) -> bool {
     SIGNS.iter().any(|sign| words.contains(sign))
 }
 
+/// True if a search fails because it has met vectors of two lengths, as in `6 vs 4: vector lengths don't match`. A length
+/// of 0 does not count, because that vector may only be missing for the moment.
+pub(crate) fn is_search_length_mismatch(words: &str) -> bool {
+    let Some((before, _)) = words.split_once(": vector lengths don't match") else {
+        return false;
+    };
+    let is_length = |word: &str| word.parse::<u32>().is_ok_and(|length| length > 0);
+    let last_words: Vec<&str> = before.rsplit(' ').take(3).collect();
+    matches!(last_words[..], [two, "vs", one] if is_length(one) && is_length(two))
+}
+
 /// Turns the text with which an object was rejected into a reason without the object's values, with a hint if one is
 /// known.
 pub fn reason_of(words: &str) -> Reason {

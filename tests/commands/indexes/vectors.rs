@@ -96,6 +96,27 @@ fn a_short_restore_begins_with_a_small_write_if_the_server_computes_vectors() {
 }
 
 #[test]
+fn a_search_that_meets_vectors_of_two_lengths_is_not_retried() {
+    for (lengths, code) in [("6 vs 4", 3), ("0 vs 4", 0)] {
+        let world = World::with(12).over_rest();
+        world.store().advance_clock(Duration::from_mins(2));
+        world.run("col check Article").with(0);
+        let last_search = world.sandbox.count("POST", "/v1/graphql") as u64;
+        let words = format!("vector search: {lengths}: vector lengths don't match");
+        let failure = Fault::Status {
+            status: 200,
+            retry_after: None,
+            body: json!({"errors": [{"message": words}]}).to_string(),
+        };
+        let once = When::Nth(last_search..=last_search);
+        let faults = world.sandbox.faults();
+        let rule = faults.add(Rule::new("POST", "/v1/graphql", once, failure));
+        world.run("col check Article").with(code);
+        assert_eq!(faults.struck(rule), 1);
+    }
+}
+
+#[test]
 fn a_repair_reports_a_vector_of_another_length_and_ends() {
     for words in [
         "new node has a vector with length 6. Existing nodes have vectors with length 4",

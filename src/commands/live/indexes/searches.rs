@@ -11,7 +11,7 @@ use crate::commands::live::indexes::duplicates::HARMFUL_DUPLICATE_COUNT;
 use crate::commands::live::indexes::{IDS_PER_SEARCH, IndexCheck};
 use crate::error::{Kind, Reaction, Result};
 use crate::model::{Key, ObjectId};
-use crate::weaviate::{Client, Embedding, Hit, Index, IndexQuery};
+use crate::weaviate::{Client, Embedding, Hit, Index, IndexQuery, is_search_length_mismatch};
 
 /// The number of results that the first search for an object's own vector asks for. The object is almost always among
 /// them.
@@ -172,12 +172,13 @@ impl IndexCheck<'_> {
                 Err(error) => error,
             };
             let is_forbidden = error.reaction() == Reaction::Forbidden;
+            let is_lasting = is_forbidden || is_search_length_mismatch(error.message());
             if error.reaction() == Reaction::TooLarge && limit > 1 {
                 self.limit.fetch_min(limit as usize / 2, Ordering::Relaxed);
             } else if error.is_unavailable() || error.kind() == Kind::Unauthorised && !is_forbidden
             {
                 tries.pause(error).await?;
-            } else if !is_forbidden && failures < MAX_SEARCH_FAILURES {
+            } else if !is_lasting && failures < MAX_SEARCH_FAILURES {
                 failures += 1;
                 tries.pause(error.with_reaction(Reaction::Suspect)).await?;
             } else if self.given_up.lock().insert(place.clone()) {
