@@ -289,7 +289,7 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
         ([], None) => format!("run `{}` for a list of all jobs", printed::jobs_ls()),
         ([], Some(JobKind::Restore)) => {
             format!(
-                "to start a restore, name an archive, or pass --latest <COLLECTION> or --all; to see how an earlier one has ended, run `{}`",
+                "to start a restore, name an archive, or pass --latest <COLLECTION> or --all; `{}` shows how an earlier one has ended",
                 printed::jobs_ls()
             )
         }

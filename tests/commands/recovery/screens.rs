@@ -131,7 +131,7 @@ fn the_hint_for_damage_says_that_the_older_archive_is_much_smaller() {
 #[test]
 fn a_job_with_a_damaged_archive_takes_an_id_from_the_list_of_archives() {
     let old = emptied_and_filled_again();
-    let listed = lines(&old, "backups ls --from out", "archive", 0);
+    let listed = lines(&old, "backups ls --from out", "backup", 0);
     let oldest = listed
         .iter()
         .find(|it| it["file"] == archives(&old, "Note")[0]);

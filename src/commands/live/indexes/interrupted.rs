@@ -152,7 +152,7 @@ pub(crate) fn warn_of_unindexed_objects(
             .operands(names)
             .on_server(url);
         session.emit_note(&format!(
-            "searches may miss objects that the job was writing; to find them, run `{check}`"
+            "searches may miss objects that the job was writing; `{check}` finds them"
         ));
     }
     Ok(())
