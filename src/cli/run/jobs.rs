@@ -286,13 +286,14 @@ async fn run_recorded_command(
 }
 
 /// The folder in which the `words` of `--use-archive` are looked up as ids: that of the restore's first archive. `None` if
-/// a word names a file in the working directory.
+/// a word may be the name of a file in the working directory.
 fn folder_for_archive_ids<'w>(work: &'w Work, words: &[String]) -> Option<&'w str> {
     let Work::Restore(restores) = work else {
         return None;
     };
-    let is_local_file = |word: &String| !is_path(word) && Path::new(word).exists();
-    if words.iter().any(is_local_file) {
+    let is_id =
+        |word: &str| word.chars().all(|it| it.is_ascii_hexdigit()) && !Path::new(word).exists();
+    if !words.iter().all(|word| is_path(word) || is_id(word)) {
         return None;
     }
     let folder = restores.first()?.archive.parent()?.to_str()?;

@@ -143,6 +143,9 @@ fn a_job_with_a_damaged_archive_takes_an_id_from_the_list_of_archives() {
     let job = jobs[0]["job"].as_str().unwrap();
     let resume = |archive: &str| new.run(&format!("jobs resume {job} --use-archive {archive}"));
     resume("0123abcd").with(10);
+    resume("gone.json")
+        .with(10)
+        .assert_has("there is no archive `gone.json`");
     resume(id).with(0);
     assert_eq!(counts(&new), "Note=10");
 }
