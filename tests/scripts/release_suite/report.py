@@ -62,7 +62,7 @@ class Report:
         try:
             observation = play(getattr(self.options, side))
         except BrokenCase as error:
-            if side == "old" and (reason := re.search(r"error: (.*needs? Weaviate [\d.]+)", str(error))):
+            if side == "old" and (reason := re.search(r"error: (.*(needs? Weaviate [\d.]+|has no aliases))", str(error))):
                 raise ServerTooOld(reason[1]) from error
             raise BrokenCase(f"with the {side} program, {error}") from error
         if self.options.transcripts:
