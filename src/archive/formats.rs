@@ -14,7 +14,7 @@ use super::layout::parquet::ParquetPartFormat;
 use super::layout::{ArchiveContents, Layout, Location};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, damaged};
-use crate::storage::{Staging, Storage, if_found};
+use crate::storage::{Staging, Storage, none_if_not_found};
 
 /// The layout of an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -107,7 +107,7 @@ pub(super) fn open_if_native_archive(at: &Location) -> Result<Option<ArchiveCont
     if !is_finished || !staging.is_published_with(&entries) && staging.is_unfinished()? {
         return Ok(None);
     }
-    let Some(head) = if_found(read_folder_header(at))?.flatten() else {
+    let Some(head) = none_if_not_found(read_folder_header(at))?.flatten() else {
         return Ok(None);
     };
     if head.features.is_some() {
@@ -140,7 +140,7 @@ pub(super) fn open(at: &Location, file_options: &ForeignFileOptions) -> Result<A
             foreign::open_document(at, file_options)
         }
         Ok(None) => {
-            let document = foreign::schema_only_document(at)?.ok_or_else(not_an_archive)?;
+            let document = foreign::locate_schema_only_metadata(at)?.ok_or_else(not_an_archive)?;
             foreign::open_document(&document, file_options)
         }
         Err(error) if error.kind() == Kind::NotFound => foreign::open_document(at, file_options),
@@ -178,7 +178,7 @@ pub(super) fn envelope_of_base(at: &Location, base: &Base) -> Result<LockedArchi
     if !is_name || !at.storage.exists(&at.key_of_file("manifest.json"))? {
         return Err(lost("is missing"));
     }
-    let head = if_found(read_folder_header(&at))?.flatten();
+    let head = none_if_not_found(read_folder_header(&at))?.flatten();
     let head = head.ok_or_else(|| lost("is damaged"))?;
     if !head.features.as_ref().is_some_and(|it| it.is_base()) {
         return Err(lost("was replaced by another archive"));

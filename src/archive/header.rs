@@ -170,7 +170,7 @@ impl Header {
     }
 
     /// The header as it was before the archive was complete.
-    pub(crate) fn before_completion(&self) -> Header {
+    pub(crate) fn without_final_fields(&self) -> Header {
         let object_count = match self.contents {
             Contents::Full => 0,
             Contents::SchemaOnly => self.object_count,
@@ -186,7 +186,7 @@ impl Header {
 
     /// The header with which an archive of this format and compression starts.
     pub(super) fn for_new_archive(&self, format: &str, codec: Codec) -> Header {
-        let mut header = self.before_completion();
+        let mut header = self.without_final_fields();
         header.options.format = format.to_owned();
         header.options.compression = codec.name().to_owned();
         header
@@ -194,9 +194,13 @@ impl Header {
 
     /// The hash that identifies this archive from the start: blake3 of the initial metadata and definition.
     pub fn hash(&self) -> String {
-        blake3::hash(self.before_completion().to_unclosed_json(false).as_bytes())
-            .to_hex()
-            .to_string()
+        blake3::hash(
+            self.without_final_fields()
+                .to_unclosed_json(false)
+                .as_bytes(),
+        )
+        .to_hex()
+        .to_string()
     }
 
     /// The header's `metadata` member as JSON text. It has the same length before and after the archive is sealed.

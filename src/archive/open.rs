@@ -14,7 +14,9 @@ use super::features::FeatureOutline;
 use super::formats;
 use super::header::Header;
 use super::layout::folder::version_2::{BaseIndex, LockedArchive};
-use super::layout::foreign::{ColumnPlan, Foreign, ForeignFileOptions, Reading, collections_in};
+use super::layout::foreign::{
+    ColumnPlan, Foreign, ForeignFileOptions, Reading, collections_in_combined_document,
+};
 use super::layout::{ArchiveContents, ArchiveUnits, Layout, Location};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
@@ -100,7 +102,7 @@ impl SharedArchiveState {
 impl Archive {
     /// Whether the backup is known to have read up-to-date replicas, according to the archive's notes. `None` for a
     /// collection with one replica, and in older archives.
-    pub(crate) fn replica_assurance(&self) -> Option<ReplicaReadGuarantee> {
+    pub(crate) fn replica_read_guarantee(&self) -> Option<ReplicaReadGuarantee> {
         ReplicaReadGuarantee::find_in_notes(&self.trailer()?.notes)
     }
 
@@ -134,13 +136,13 @@ impl Archive {
             && !archive.definition().has_tenants()?
         {
             let moved = TenantMove::of(archive.definition(), &[], Some(name))?;
-            return Ok(archive.with_tenant_move(moved));
+            return Ok(archive.narrowed_to_moved_tenant(moved));
         }
         Ok(archive)
     }
 
     /// The archive as if it held only one of its tenants, under another name or as a collection without tenants.
-    pub(crate) fn with_tenant_move(mut self, moved: TenantMove) -> Self {
+    pub(crate) fn narrowed_to_moved_tenant(mut self, moved: TenantMove) -> Self {
         self.1.tenant = Some(Arc::new(MovedTenant::new(moved, self.0.trailer.as_deref())));
         self
     }
@@ -151,7 +153,7 @@ impl Archive {
         self
     }
 
-    /// The tenant that [`Archive::with_tenant_move`] has moved.
+    /// The tenant that [`Archive::narrowed_to_moved_tenant`] has moved.
     pub(crate) fn tenant_move(&self) -> Option<&TenantMove> {
         self.1.tenant.as_ref().map(|it| &it.moved)
     }
@@ -207,20 +209,20 @@ impl Archive {
 
     /// The names of the archives in which a read has found damage: this archive, and the older archives that supply
     /// tenants to it.
-    pub(crate) fn names_found_damaged(&self) -> Vec<String> {
+    pub(crate) fn damaged_archive_names(&self) -> Vec<String> {
         let mut names = self.0.units.damaged_older_archive_names();
         names.extend(self.is_found_damaged().then(|| self.0.at.key.clone()));
         names
     }
 
     /// Lists the collections of a file that cannot be opened because it has several. Empty for any other file.
-    pub(crate) fn collections_at(
+    pub(crate) fn collections_in_combined_file(
         path: &Path,
         policy: &Policy,
         file_options: &ForeignFileOptions,
     ) -> Result<BTreeSet<CollectionName>> {
         let (storage, name) = split_path(path, policy)?;
-        collections_in(&Location::new(&storage, name), file_options)
+        collections_in_combined_document(&Location::new(&storage, name), file_options)
     }
 
     /// Opens and checks the archive `key` of a storage.
@@ -237,7 +239,10 @@ impl Archive {
     }
 
     /// The cluster that the header of a damaged archive names; `None` if the header cannot be read either.
-    pub(crate) fn cluster_of_damaged(storage: &Arc<dyn Storage>, key: &str) -> Option<String> {
+    pub(crate) fn cluster_in_damaged_header(
+        storage: &Arc<dyn Storage>,
+        key: &str,
+    ) -> Option<String> {
         let header = Archive::header_of_unfinished(storage, key).ok()??;
         Some(header.options.cluster)
     }
@@ -281,16 +286,16 @@ impl Archive {
 
     /// Opens an archive for [`Archive::verify`]. An encrypted archive also opens if no key was passed; then only its
     /// stored bytes can be verified.
-    pub(crate) fn open_to_check(path: &Path, policy: &Policy) -> Result<Self> {
+    pub(crate) fn open_for_verification(path: &Path, policy: &Policy) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
-        Archive::open_to_check_in(&storage, name)
+        Archive::open_for_verification_in(&storage, name)
             .map_err(|error| with_hint_for_path(error, path, policy))
     }
 
-    /// Like [`Archive::open_to_check`], for the archive `key` of a storage.
-    pub(crate) fn open_to_check_in(storage: &Arc<dyn Storage>, key: &str) -> Result<Self> {
+    /// Like [`Archive::open_for_verification`], for the archive `key` of a storage.
+    pub(crate) fn open_for_verification_in(storage: &Arc<dyn Storage>, key: &str) -> Result<Self> {
         match Archive::open_in(storage.clone(), key) {
-            Err(error) if error.kind() == Kind::Unauthorised && !keyring::has_secrets() => {
+            Err(error) if error.kind() == Kind::Unauthorised && !keyring::has_user_secrets() => {
                 let found = Archive::find_ours(storage, key)?;
                 found.filter(Archive::is_encrypted).ok_or(error)
             }
@@ -303,7 +308,7 @@ impl Archive {
         self.0.units.envelope()
     }
 
-    pub(crate) fn summary_readable_without_key(&self) -> FeatureOutline {
+    pub(crate) fn feature_summary(&self) -> FeatureOutline {
         let outline = self.locked_archive().map(|it| it.outline.clone());
         outline.unwrap_or_default()
     }
@@ -330,7 +335,7 @@ impl Archive {
 
     /// The base of a differential, as [`Archive::find_ours`] opens it.
     pub(crate) fn open_base_archive(&self) -> Result<Option<Self>> {
-        let Some(base) = self.summary_readable_without_key().features.base else {
+        let Some(base) = self.feature_summary().features.base else {
             return Ok(None);
         };
         let envelope = formats::envelope_of_base(&self.0.at, &base);
@@ -347,7 +352,7 @@ impl Archive {
     }
 
     /// Opens and checks an archive whose layout is known.
-    pub(crate) fn open_as(layout: &dyn Layout, at: &Location) -> Result<Self> {
+    pub(crate) fn open_with_layout(layout: &dyn Layout, at: &Location) -> Result<Self> {
         Archive::of(at, layout.open(at))
     }
 
@@ -356,7 +361,7 @@ impl Archive {
             let options = &found.header.options;
             let selected_tenants = match &mut found.trailer {
                 Some(trailer) => tenants::narrow_to_selected_tenants(options, trailer)?,
-                None => tenants::selected_in_foreign_document(options),
+                None => tenants::selected_tenants_of_foreign_file(options),
             };
             Ok(SharedArchiveState {
                 at: at.clone(),
@@ -511,7 +516,7 @@ impl Archive {
     /// of objects is wrong or some objects belong to another collection.
     pub fn doubt(&self) -> Option<&str> {
         if self.1.skips_objects {
-            self.0.units.doubt_beside_objects()
+            self.0.units.tenants_or_aliases_warning()
         } else {
             self.0.doubt.as_deref()
         }
@@ -559,7 +564,7 @@ pub(crate) fn split_path<'a>(
 }
 
 /// A hint for a file that belongs to a folder archive; `None` for any other path.
-pub(super) fn hint_for_archive_file(path: &Path, policy: &Policy) -> Option<String> {
+pub(super) fn hint_for_file_inside_archive(path: &Path, policy: &Policy) -> Option<String> {
     let is_described = ["manifest.json", "metadata.json", "schema.json"]
         .iter()
         .any(|it| path.ends_with(it));
@@ -589,7 +594,7 @@ fn with_hint_for_path(error: Error, path: &Path, policy: &Policy) -> Error {
         return error.with_hint("`col restore` and `col verify` read a pipe from standard input: pass `-` in the place of the path; \
              otherwise, save it to a file first");
     }
-    match hint_for_archive_file(path, policy) {
+    match hint_for_file_inside_archive(path, policy) {
         Some(hint) => error.with_hint(hint),
         None => error,
     }

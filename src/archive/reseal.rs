@@ -16,7 +16,7 @@ use super::header::{Header, sealed_flag};
 use super::layout::folder::manifest::read_archive_file;
 use super::layout::foreign::{ForeignFileAnalysis, ForeignObjectReader, Reading};
 use super::layout::{Location, Sealed, UnitPage, UnitReader as _};
-use super::open::{hint_for_archive_file, split_path};
+use super::open::{hint_for_file_inside_archive, split_path};
 use super::tenants::hash_of_tenant_names;
 use super::trailer::Ending;
 use super::unfinished::UnfinishedArchive;
@@ -35,7 +35,7 @@ const PAGE_BUDGET: Budget = Budget::of(1000, 2 << 20);
 /// Writes new checksums for the archive at `path` in its current state. Converts a document of another program to our
 /// format.
 pub async fn reseal(path: &Path) -> Result<Sealed> {
-    if let Some(hint) = hint_for_archive_file(path, &hurried()) {
+    if let Some(hint) = hint_for_file_inside_archive(path, &hurried()) {
         let message = format!(
             "new checksums for `{}` alone would damage its archive",
             path.display()
@@ -75,7 +75,7 @@ async fn reseal_document(at: &Location) -> Result<Sealed> {
             .with_kept("the file was not changed")
             .with_hint("correct or remove these objects first"));
     }
-    let ending = read_current_ending(&survey.header, &survey.others)?;
+    let ending = ending_for_reseal(&survey.header, &survey.others)?;
     let mut header = survey.header.clone();
     if !header.options.tenants_hash.is_empty() {
         header.options.tenants_hash = hash_of_tenant_names(&ending.tenants);
@@ -177,7 +177,7 @@ fn single_lane_at(seq: u64) -> Lane {
 
 /// Builds the [`Ending`] for a reseal from the `members` of the edited archive's table of contents, and marks it as
 /// edited.
-fn read_current_ending(header: &Header, members: &Value) -> Result<Ending> {
+fn ending_for_reseal(header: &Header, members: &Value) -> Result<Ending> {
     fn read<T: serde::de::DeserializeOwned + Default>(members: &Value, name: &str) -> Result<T> {
         match members.get(name) {
             None | Some(Value::Null) => Ok(T::default()),
@@ -238,6 +238,6 @@ fn reseal_folder(at: &Location) -> Result<Sealed> {
         return Err(damaged("the backup was never finished"));
     }
     let header = Header::parse(&metadata, Definition::parse(text("schema.json")?)?)?;
-    let ending = read_current_ending(&header, &json("manifest.json")?)?;
+    let ending = ending_for_reseal(&header, &json("manifest.json")?)?;
     folder_layout_of(&header)?.reseal(at, &header, &ending)
 }

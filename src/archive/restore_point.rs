@@ -64,7 +64,7 @@ impl TenantsSuppliedByArchive {
         let mut cautions =
             Vec::from_iter(notes.iter().find(|it| *it == Trailer::EDITED_NOTE).cloned());
         let doubt = archive
-            .replica_assurance()
+            .replica_read_guarantee()
             .filter(|it| *it != ReplicaReadGuarantee::Proven);
         cautions.extend(doubt.map(|it| it.to_string()));
         TenantsSuppliedByArchive {
@@ -289,7 +289,7 @@ impl RestorePointUnits {
         let done = work(&*holder.0.units, stored.index);
         done.map_err(|error| {
             let error = holder.0.record_and_explain_damage(error, stored.index);
-            self.damaged.lock().extend(holder.names_found_damaged());
+            self.damaged.lock().extend(holder.damaged_archive_names());
             unusable_older_archive_error(error)
         })
     }
@@ -337,7 +337,7 @@ impl ArchiveUnits for RestorePointUnits {
         self.with_stored_unit(index, |units, index| units.check(index))
     }
 
-    fn supplied_tenants(&self, index: u64) -> Option<&Arc<Selection>> {
+    fn tenants_supplied_by_unit(&self, index: u64) -> Option<&Arc<Selection>> {
         let stored = self.places.get(index as usize)?;
         Some(&self.tenants_by_archive[stored.part].shown)
     }

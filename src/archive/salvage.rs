@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use blocks::DocumentBlockSplitter;
-use differential::DamageCounts;
+use differential::DifferentialDamageCounts;
 use remains::{DamagedBlockReader, RecoveredBlock, read_range, read_surviving_bytes};
 use secret::ArchiveKeys;
 
@@ -64,7 +64,7 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
         .map_err(|error| error.within(format_args!("`{}`", from.display())))?;
     let target = storage::open(into, &policy)?;
     target.make_folder("")?;
-    let (copy, sink) = begin_new_archive(damaged.plan_new_archive(target)?)?;
+    let (copy, sink) = create_under_free_name(damaged.plan_new_archive(target)?)?;
     let written =
         copy_surviving_objects_and_publish(damaged, &copy, NewArchiveObjectWriter::new(sink)).await;
     if written.is_err() {
@@ -75,7 +75,9 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
 }
 
 /// Creates the archive `draft` under the first numbered name that is free.
-fn begin_new_archive(draft: UnfinishedArchive) -> Result<(UnfinishedArchive, super::ArchiveSink)> {
+fn create_under_free_name(
+    draft: UnfinishedArchive,
+) -> Result<(UnfinishedArchive, super::ArchiveSink)> {
     let mut number = 1;
     loop {
         let copy = draft.clone().numbered(number);
@@ -146,7 +148,7 @@ struct DamagedArchive {
     /// The keys of the archive, if it is encrypted.
     secret: Option<ArchiveKeys>,
     /// What the damaged files of a differential and its base leave in doubt.
-    doubts: Arc<Mutex<DamageCounts>>,
+    doubts: Arc<Mutex<DifferentialDamageCounts>>,
 }
 
 /// Where a salvage finds the blocks of stored objects: through the table of contents, or by scanning a document or a
@@ -230,7 +232,7 @@ impl DamagedArchive {
     fn with_trailer(
         archive: Archive,
         secret: Option<ArchiveKeys>,
-        doubts: Arc<Mutex<DamageCounts>>,
+        doubts: Arc<Mutex<DifferentialDamageCounts>>,
     ) -> Result<Self> {
         let header = archive.header().clone();
         let at_end = archive
@@ -288,7 +290,8 @@ impl DamagedArchive {
         match &self.secret {
             None => Ok(UnfinishedArchive::new(target, header, format, codec)),
             Some(secret) => {
-                let opening = secret.opening_with_same_keys(&header, (format.name(), codec))?;
+                let opening =
+                    secret.opening_files_with_same_keys(&header, (format.name(), codec))?;
                 UnfinishedArchive::new_version_2(target, opening, None)
             }
         }
@@ -318,13 +321,7 @@ impl DamagedArchive {
                         return Err(error);
                     }
                     // A range of a differential has no bytes of its own.
-                    Err(_)
-                        if archive
-                            .summary_readable_without_key()
-                            .features
-                            .base
-                            .is_some() =>
-                    {
+                    Err(_) if archive.feature_summary().features.base.is_some() => {
                         RecoveredBlock::default()
                     }
                     Err(_) => {

@@ -71,7 +71,7 @@ fn reapply_tenant_patterns(patterns: &[String], trailer: &mut Trailer) {
 
 /// The selected tenants that the options in another program's document name; `None` if they name none or use patterns.
 /// Patterns cannot be resolved, because the document does not list all tenants.
-pub(super) fn selected_in_foreign_document(options: &Options) -> Option<BTreeSet<String>> {
+pub(super) fn selected_tenants_of_foreign_file(options: &Options) -> Option<BTreeSet<String>> {
     let is_name = |pattern: &String| !pattern.contains(['*', '?']);
     let names = &options.tenants;
     let are_names = !names.is_empty() && names.iter().all(is_name);

@@ -340,14 +340,14 @@ impl Trailer {
 
     /// Parses the output of [`Trailer::to_json_without_braces`], in braces.
     pub(crate) fn parse(text: &str) -> Result<Self> {
-        let trailer: Trailer = serde_json::from_str(text).map_err(damaged_contents_error)?;
+        let trailer: Trailer = serde_json::from_str(text).map_err(damaged_trailer_error)?;
         trailer.checked()
     }
 
     /// Parses the output of [`Trailer::to_json_without_braces`] without copying it, because it grows with the tenants.
     pub(crate) fn parse_json_without_braces(members: &[u8]) -> Result<Self> {
         let text = BufReader::new(b"{".chain(members).chain(&b"}"[..]));
-        let trailer: Trailer = serde_json::from_reader(text).map_err(damaged_contents_error)?;
+        let trailer: Trailer = serde_json::from_reader(text).map_err(damaged_trailer_error)?;
         trailer.checked()
     }
 
@@ -407,12 +407,12 @@ impl Trailer {
     }
 }
 
-fn damaged_contents_error(cause: serde_json::Error) -> Error {
+fn damaged_trailer_error(cause: serde_json::Error) -> Error {
     damaged("the table of contents is damaged").with_cause(cause)
 }
 
 /// Adds to the header of a streamed document what only its trailer says.
-pub(super) fn complete_header(header: &mut Header, trailer: &Trailer) {
+pub(super) fn fill_header_from_trailer(header: &mut Header, trailer: &Trailer) {
     header.finished = trailer.finished.as_ref().and_then(|time| time.parse().ok());
     if header.contents == Contents::Full {
         header.object_count = trailer.object_count;

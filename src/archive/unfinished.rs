@@ -106,7 +106,7 @@ impl UnfinishedArchive {
         match find_unfinished(&at)? {
             Some((header, layout)) if header.hash() == header_hash => Ok(UnfinishedArchive {
                 storage,
-                header: header.before_completion(),
+                header: header.without_final_fields(),
                 layout,
                 name: name.to_owned(),
                 is_held: false,
@@ -188,7 +188,7 @@ impl UnfinishedArchive {
 
     /// Fails if the stored header is no longer that of this archive, which means that something has replaced the
     /// archive since this process created it.
-    fn check_header(&self) -> Result<()> {
+    fn check_not_replaced(&self) -> Result<()> {
         let hash = self.header_hash();
         match read_folder_header(&self.staging_location()) {
             Ok(Some(head)) if head.header.hash() == hash => Ok(()),
@@ -244,10 +244,10 @@ impl UnfinishedArchive {
     /// Writes the end of the archive and makes all of it durable. `receipts` are those of the objects pass.
     pub fn seal(&self, receipts: &[&Receipt], ending: &Ending, has_digest: bool) -> Result<Sealed> {
         if !self.is_unfinished()? {
-            return self.existing_seal();
+            return self.read_published_seal();
         }
         if self.is_held {
-            self.check_header()?;
+            self.check_not_replaced()?;
         }
         let mut header = self.header.clone();
         header.finished = Some(ending.finished);
@@ -265,7 +265,7 @@ impl UnfinishedArchive {
     }
 
     /// The seal of an archive that an earlier run published.
-    fn existing_seal(&self) -> Result<Sealed> {
+    fn read_published_seal(&self) -> Result<Sealed> {
         if !self.storage.exists(&self.name)? {
             return Err(vanished_error(&self.staging_location()));
         }
@@ -278,7 +278,7 @@ impl UnfinishedArchive {
     }
 
     fn open_and_check_header(&self, key: &str) -> Result<Archive> {
-        let archive = Archive::open_as(&*self.layout, &Location::new(&self.storage, key))?;
+        let archive = Archive::open_with_layout(&*self.layout, &Location::new(&self.storage, key))?;
         if archive.header().hash() != self.header_hash() {
             return Err(name_taken_error(&self.path()));
         }
@@ -288,9 +288,9 @@ impl UnfinishedArchive {
     /// Opens the archive after it was sealed, whether or not it has its final name yet.
     pub fn sealed(&self) -> Result<Archive> {
         if self.staging().is_unfinished()? {
-            Archive::open_as(&*self.layout, &self.staging_location())
+            Archive::open_with_layout(&*self.layout, &self.staging_location())
         } else {
-            Archive::open_as(&*self.layout, &Location::new(&self.storage, &*self.name))
+            Archive::open_with_layout(&*self.layout, &Location::new(&self.storage, &*self.name))
         }
     }
 
@@ -309,7 +309,7 @@ impl UnfinishedArchive {
             staging.publish()?;
             return Ok(self.is_held.then_some(archive));
         }
-        self.existing_seal()?;
+        self.read_published_seal()?;
         // After a crash, the new name may not be durable yet.
         self.storage.sync_folder("").map(|()| None)
     }

@@ -50,7 +50,7 @@ const MAX_THREADS: u64 = 6;
 impl Archive {
     /// Reads the whole archive; see [`verify`].
     pub fn verify(&self) -> Result<Verdict> {
-        self.check_files_outside_units()?;
+        self.verify_non_object_files()?;
         if !self.is_readable() {
             return self.verify_without_key();
         }
@@ -76,7 +76,7 @@ impl Archive {
         };
         match self.trailer() {
             Some(trailer) if check_tallies(trailer, &found).is_ok() => {
-                self.check_files_outside_units()
+                self.verify_non_object_files()
             }
             _ => self.verify().map(drop),
         }
@@ -104,7 +104,7 @@ impl Archive {
                 stop()?;
                 self.0.verify_unit_checksum(index)?;
             }
-            return self.check_files_outside_units();
+            return self.verify_non_object_files();
         }
         let check_envelope = |archive: &Archive| {
             let Some(envelope) = archive.locked_archive() else {
@@ -173,7 +173,7 @@ impl Archive {
 
     /// Verifies the checksums of those files of a version 2.0 archive that hold no objects. If the objects cannot be
     /// read, verifies all files.
-    fn check_files_outside_units(&self) -> Result<()> {
+    fn verify_non_object_files(&self) -> Result<()> {
         let Some(envelope) = self.locked_archive() else {
             return Ok(());
         };
@@ -188,7 +188,7 @@ impl Archive {
     /// files of its base, and returns a verdict that warns that nothing was decrypted.
     fn verify_without_key(&self) -> Result<Verdict> {
         if let Some(base) = self.open_base_archive()? {
-            base.check_files_outside_units()?;
+            base.verify_non_object_files()?;
         }
         let mut verdict = self.verdict(Tallies::default(), self.object_count());
         let digest = self.trailer().and_then(|it| it.integrity.digest);
@@ -206,7 +206,7 @@ impl Archive {
     ) -> Result<()> {
         for index in 0..self.unit_count() {
             stop()?;
-            self.check_unit(index, selection)?;
+            self.verify_unit_if_selected(index, selection)?;
             tokio::task::yield_now().await;
         }
         Ok(())
@@ -218,7 +218,7 @@ impl Archive {
     }
 
     /// Like [`Archive::check_stored`], for one unit. Returns the number of its objects, selected or not.
-    pub(crate) fn check_unit(&self, index: u64, selection: &Selection) -> Result<u64> {
+    pub(crate) fn verify_unit_if_selected(&self, index: u64, selection: &Selection) -> Result<u64> {
         if self
             .1
             .unit_may_contain_selected(index, self.0.frame(index), selection)

@@ -120,7 +120,9 @@ impl RestoreView {
             page = conversion.clone().page(page);
         }
         // A selection can only hide whole properties.
-        if let Some(dropping) = ObjectConversion::dropping_nested(&selection.left_out_properties) {
+        if let Some(dropping) =
+            ObjectConversion::dropping_nested_members(&selection.left_out_properties)
+        {
             page = Arc::new(dropping).page(page);
         }
         Ok(page)

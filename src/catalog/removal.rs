@@ -171,7 +171,7 @@ pub(crate) fn mark_unfinished_archive_for_deletion(
     archive: &str,
 ) -> Result<()> {
     let staging = Staging::of(storage, archive);
-    if staging.lacks_manifest()? && !staging.was_finished()? {
+    if staging.has_folder_without_manifest()? && !staging.has_report_file()? {
         let mark = DeletionMark::with_start_time(Timestamp::now());
         DELETED.save(storage, archive, &mark)?;
     }

@@ -173,7 +173,7 @@ pub fn render_summary(
     paint: Paint,
 ) -> String {
     let objects = result_object_count_text(summary.tally.accepted, kept);
-    render_result(
+    render_custom_summary(
         &kind.to_string(),
         &format!("`{subject}`"),
         &summary_line_parts(kind, objects, &summary.tally, took),
@@ -215,7 +215,7 @@ pub(crate) fn summary_line_parts(
 }
 
 /// Like [`render_summary`], with any words for the kind of the job, its subject, and the `details` that follow them.
-pub(crate) fn render_result(
+pub(crate) fn render_custom_summary(
     kind: &str,
     subject: &str,
     details: &[String],

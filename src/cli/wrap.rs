@@ -77,7 +77,7 @@ fn wrap_line(line: &str, width: usize) -> String {
     let indent = continuation_indent(line, width);
     let mut lines = Vec::new();
     let mut rest = line.to_owned();
-    while let Some(found) = commands::first_command(&rest) {
+    while let Some(found) = commands::find_pasteable_command(&rest) {
         lines.push(wrap_words(found.before.trim_end(), indent, width));
         lines.push(commands::wrap_shell_command(
             found.command,

@@ -65,7 +65,7 @@ impl ComparisonHint {
 
     /// Adjusts the hints in `all` for a comparison with a collection whose hints are `others`. An `int` that has
     /// another type there is compared like a `number`, because the same value would otherwise have two forms.
-    pub(crate) fn reconcile_int_hints(
+    pub(crate) fn relax_mismatched_ints(
         all: &mut HashMap<String, ComparisonHint>,
         others: &HashMap<String, ComparisonHint>,
     ) {
@@ -73,14 +73,14 @@ impl ComparisonHint {
             match (&mut *hint, others.get(name)) {
                 (ComparisonHint::Int, Some(ComparisonHint::Plain)) => *hint = ComparisonHint::Plain,
                 (ComparisonHint::Object(members), Some(ComparisonHint::Object(others))) => {
-                    ComparisonHint::reconcile_int_hints(members, others)
+                    ComparisonHint::relax_mismatched_ints(members, others)
                 }
                 _ => {}
             }
         }
     }
 
-    fn member(&self, name: &str) -> &ComparisonHint {
+    fn for_member(&self, name: &str) -> &ComparisonHint {
         match self {
             ComparisonHint::Object(members) => members.get(name).unwrap_or(&ComparisonHint::Plain),
             ComparisonHint::Geo => &ComparisonHint::Degrees,
@@ -251,7 +251,7 @@ impl<'de> Visitor<'de> for CanonicalWriter<'_> {
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<(), A::Error> {
         let mut members: Vec<(String, Vec<u8>)> = Vec::new();
         while let Some(name) = map.next_key::<String>()? {
-            let hint = self.hint.member(&name);
+            let hint = self.hint.for_member(&name);
             let mut out = Vec::new();
             map.next_value_seed(CanonicalWriter {
                 out: &mut out,

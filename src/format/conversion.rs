@@ -49,7 +49,7 @@ pub(crate) struct ObjectConversion {
 
 impl ObjectConversion {
     /// The conversion that drops the nested members among these paths, such as `meta.source`; `None` if there are none.
-    pub fn dropping_nested(paths: &BTreeSet<String>) -> Option<Self> {
+    pub fn dropping_nested_members(paths: &BTreeSet<String>) -> Option<Self> {
         fn add_dropped_path(changes: &mut PropertyChanges, path: &str) {
             let Some((name, rest)) = path.split_once('.') else {
                 changes.insert(path.to_owned(), PropertyChange::Dropped);

@@ -46,7 +46,7 @@ impl DeclaredPropertiesAndVectors {
     }
 
     /// True if the schema declares this property name, or this path of a nested property, such as `meta.source`.
-    pub fn has_path(&self, path: &str) -> bool {
+    pub fn has_property_path(&self, path: &str) -> bool {
         let mut names = path.split('.');
         let outermost = names.next().and_then(|name| self.property(name));
         let innermost = outermost.and_then(|it| names.try_fold(it, nested_property));
@@ -125,9 +125,12 @@ mod tests {
             ("t", r#"{"a":1}"#, ""),
         ] {
             let found = undeclared_member_paths(declared.property(name).unwrap(), value);
-            assert!(found.iter().all(|path| !declared.has_path(path)), "{value}");
+            assert!(
+                found.iter().all(|path| !declared.has_property_path(path)),
+                "{value}"
+            );
             assert_eq!(Vec::from_iter(found).join(" "), expected, "{value}");
         }
-        assert!(declared.has_path("o.in.p") && declared.has_path("T"));
+        assert!(declared.has_property_path("o.in.p") && declared.has_property_path("T"));
     }
 }

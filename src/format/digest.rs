@@ -51,7 +51,7 @@ impl Shape {
 
     /// Creates a shape like [`Shape::renamed`] that also follows how the server stores vectors. If the collection has
     /// only one named vector and no unnamed one, an unnamed vector is compared under that name.
-    pub(crate) fn as_stored_by_server(
+    pub(crate) fn with_sole_vector_fallback(
         definition: &Definition,
         others: Renames,
     ) -> Result<Arc<Self>> {
@@ -67,7 +67,7 @@ impl Shape {
     /// Copies this shape and adjusts it for a comparison with `other`, where a property may have another numeric type.
     pub(crate) fn with_numeric_types_aligned(&self, other: &Shape) -> Arc<Self> {
         let mut hints = self.hints.clone();
-        ComparisonHint::reconcile_int_hints(&mut hints, &other.hints);
+        ComparisonHint::relax_mismatched_ints(&mut hints, &other.hints);
         Arc::new(Shape {
             names: self.names.clone(),
             hints,
@@ -76,7 +76,8 @@ impl Shape {
         })
     }
 
-    /// The name under which the server stores a vector; empty for the unnamed one.
+    /// The name under which the server stores the vector `name`. An unnamed vector gets the name of the collection's
+    /// only vector if this shape knows one, and otherwise the empty name.
     pub(crate) fn stored_vector_name<'a>(&'a self, name: Option<&'a str>) -> &'a str {
         name.or(self.sole_vector.as_deref()).unwrap_or_default()
     }
@@ -91,7 +92,7 @@ impl Shape {
 }
 
 /// The maximum number of vector tallies that a [`Digester`] keeps from one object to the next, to reuse their names.
-const RETAINED_VECTOR_NAMES: usize = 16;
+const MAX_RETAINED_VECTOR_TALLIES: usize = 16;
 
 /// A visitor that computes the digest of the visited objects.
 pub struct Digester {
@@ -151,10 +152,10 @@ impl Digester {
         write_length_prefixed(&mut self.body, bytes);
         self.members
             .push((named.clone(), named.start..self.body.len()));
-        self.count_vector(name.unwrap_or_default(), dimensions, bytes.len());
+        self.add_to_vector_tally(name.unwrap_or_default(), dimensions, bytes.len());
     }
 
-    fn count_vector(&mut self, name: &str, dimensions: usize, bytes: usize) {
+    fn add_to_vector_tally(&mut self, name: &str, dimensions: usize, bytes: usize) {
         let numbers = if dimensions == 0 {
             bytes / 4
         } else {
@@ -200,7 +201,7 @@ impl Visit for Digester {
         self.key = Some(key.clone());
         self.body.clear();
         self.members.clear();
-        self.vectors.truncate(RETAINED_VECTOR_NAMES);
+        self.vectors.truncate(MAX_RETAINED_VECTOR_TALLIES);
         self.vectors.iter_mut().for_each(|vector| vector.count = 0);
         // One buffer holds the whole object, because blake3 hashes the parts of a long input in parallel.
         write_length_prefixed(&mut self.body, key.tenant.as_str().as_bytes());

@@ -47,7 +47,7 @@ pub(crate) fn damaged(message: impl Into<String>) -> Error {
 
 /// Turns an error about damaged or incompatible data into `None`, for a caller that tests whether a file has a certain
 /// format. An error of the system or the store says nothing about the format, and is passed on.
-pub(crate) fn if_well_formed<T>(read: Result<T>) -> Result<Option<T>> {
+pub(crate) fn none_if_malformed<T>(read: Result<T>) -> Result<Option<T>> {
     match read {
         Err(error) if matches!(error.kind(), Kind::Difference | Kind::Incompatible) => Ok(None),
         read => read.map(Some),

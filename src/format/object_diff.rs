@@ -18,7 +18,7 @@ use crate::pipe::{Vector, Visit, decode_vector};
 /// The maximum number of characters that are shown of a value.
 const EXCERPT_CHARS: usize = 60;
 /// The number of characters that are shown before the first difference.
-const CONTEXT_CHARS: usize = 16;
+const CHARS_BEFORE_DIFFERENCE: usize = 16;
 
 /// The properties and vectors of one object.
 #[derive(Debug, Default)]
@@ -179,7 +179,9 @@ fn first_difference_index(one: &str, two: &str) -> usize {
 fn excerpt(text: &str, place: usize) -> String {
     let length = text.chars().count();
     let most_skipped = length.saturating_sub(EXCERPT_CHARS);
-    let skipped = place.saturating_sub(CONTEXT_CHARS).min(most_skipped);
+    let skipped = place
+        .saturating_sub(CHARS_BEFORE_DIFFERENCE)
+        .min(most_skipped);
     let mut shown: String = text.chars().skip(skipped).take(EXCERPT_CHARS).collect();
     if skipped > 0 {
         shown.insert(0, '…');

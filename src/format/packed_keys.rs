@@ -6,7 +6,7 @@ use crate::error::{Error, Kind, Result};
 use crate::model::{Key, ObjectId, Tenant};
 
 /// The byte that replaces a tenant's length and name when a key has the same tenant as the previous key.
-const SAME_TENANT: u8 = u8::MAX;
+const SAME_TENANT_MARKER: u8 = u8::MAX;
 
 /// Encodes or decodes a sequence of object keys as compact bytes. It remembers the last tenant, so it must handle the
 /// keys in order, from the first one.
@@ -24,14 +24,18 @@ impl KeySequenceCodec {
     /// Appends the next key to `bytes`.
     pub fn write(&mut self, key: &Key, bytes: &mut Vec<u8>) -> Result<()> {
         if key.tenant == self.tenant {
-            bytes.push(SAME_TENANT);
+            bytes.push(SAME_TENANT_MARKER);
         } else {
             let name = key.tenant.as_str();
             let length = u8::try_from(name.len()).ok();
-            bytes.push(length.filter(|it| *it != SAME_TENANT).ok_or_else(|| {
-                let message = "the name of a tenant has more than 254 bytes";
-                Error::new(Kind::Incompatible, message)
-            })?);
+            bytes.push(
+                length
+                    .filter(|it| *it != SAME_TENANT_MARKER)
+                    .ok_or_else(|| {
+                        let message = "the name of a tenant has more than 254 bytes";
+                        Error::new(Kind::Incompatible, message)
+                    })?,
+            );
             bytes.extend_from_slice(name.as_bytes());
             self.tenant = key.tenant.clone();
         }
@@ -42,7 +46,7 @@ impl KeySequenceCodec {
     /// Decodes the key at the start of `bytes`. Returns it with the remaining bytes; `None` if no valid key is there.
     pub fn read<'a>(&mut self, bytes: &'a [u8]) -> Option<(Key, &'a [u8])> {
         let (length, mut rest) = bytes.split_first()?;
-        if *length != SAME_TENANT {
+        if *length != SAME_TENANT_MARKER {
             let name;
             (name, rest) = rest.split_at_checked(usize::from(*length))?;
             self.tenant = Tenant::named(std::str::from_utf8(name).ok()?);

@@ -115,9 +115,9 @@ impl Lines {
     /// Creates an empty batch with room for about `bytes` bytes of text, taken from `buffers`. A buffer that grows by
     /// doubling could take up to twice as much.
     pub(crate) fn with_capacity(bytes: usize, buffers: &Buffers) -> Self {
-        const MAX_RESERVED_BYTES: usize = 7 << 20;
+        const MAX_PREALLOCATED_BYTES: usize = 7 << 20;
         Lines {
-            text: buffers.take_text(bytes.min(MAX_RESERVED_BYTES)),
+            text: buffers.take_text(bytes.min(MAX_PREALLOCATED_BYTES)),
             borrowed: None,
             records: Vec::new(),
             home: buffers.clone(),

@@ -60,7 +60,7 @@ impl AppendOnlyGuard {
     }
 
     /// Returns the inner storage in order to replace or delete `key`. Fails in a run with `--append-only`.
-    fn storage_unless_append_only(&self, key: &str) -> Result<&dyn Storage> {
+    fn inner_for_destructive_change(&self, key: &str) -> Result<&dyn Storage> {
         if self.is_append_only {
             return Err(self.append_only_error(key));
         }
@@ -115,7 +115,7 @@ impl Storage for AppendOnlyGuard {
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
         match self.revisions(key)? {
             Some(revisions) => revisions.write_or_remove_if(Some(to), |present| present == from),
-            None => self.storage_unless_append_only(key)?.swap(key, from, to),
+            None => self.inner_for_destructive_change(key)?.swap(key, from, to),
         }
     }
 
@@ -135,7 +135,7 @@ impl Storage for AppendOnlyGuard {
     }
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
-        self.storage_unless_append_only(key)?.append_file(key)
+        self.inner_for_destructive_change(key)?.append_file(key)
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
@@ -181,16 +181,16 @@ impl Storage for AppendOnlyGuard {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        self.storage_unless_append_only(from)?.rename(from, to)
+        self.inner_for_destructive_change(from)?.rename(from, to)
     }
 
     fn replace(&self, from: &str, to: &str) -> Result<()> {
-        self.storage_unless_append_only(to)?.replace(from, to)
+        self.inner_for_destructive_change(to)?.replace(from, to)
     }
 
     fn remove(&self, key: &str) -> Result<()> {
         let Some(revisions) = self.revisions(key)? else {
-            return self.storage_unless_append_only(key)?.remove(key);
+            return self.inner_for_destructive_change(key)?.remove(key);
         };
         if self.inner.is_folder(key)? {
             for (name, _) in self.inner.list(key)? {
@@ -205,7 +205,7 @@ impl Storage for AppendOnlyGuard {
     fn remove_file(&self, key: &str) -> Result<()> {
         match self.revisions(key)? {
             Some(_) => self.remove(key),
-            None => self.storage_unless_append_only(key)?.remove_file(key),
+            None => self.inner_for_destructive_change(key)?.remove_file(key),
         }
     }
 

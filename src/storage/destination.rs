@@ -19,12 +19,12 @@ use crate::retry::{Policy, short_limit};
 use crate::sync::Mutex;
 
 /// The URL schemes that are recognised even without `//`, as in `s3:bucket`.
-const KNOWN_URL_SCHEMES: [&str; 12] = [
+const SCHEMES_RECOGNISED_WITHOUT_SLASHES: [&str; 12] = [
     "s3", "gs", "gcs", "az", "azure", "abfs", "abfss", "b2", "http", "https", "ftp", "sftp",
 ];
 
 /// Extensions of archives that are a single file. The name of a folder archive has none of them.
-const FILE_EXTENSIONS: [&str; 8] = [
+const SINGLE_FILE_ARCHIVE_EXTENSIONS: [&str; 8] = [
     ".json", ".jsonl", ".ndjson", ".gz", ".zst", ".lz4", ".parquet", ".csv",
 ];
 
@@ -104,7 +104,10 @@ impl Destination {
     /// such as `.json`, without a slash after it.
     pub fn into_folder(self) -> Result<PathBuf> {
         let lower = self.typed.to_ascii_lowercase();
-        match FILE_EXTENSIONS.iter().find(|end| lower.ends_with(**end)) {
+        match SINGLE_FILE_ARCHIVE_EXTENSIONS
+            .iter()
+            .find(|end| lower.ends_with(**end))
+        {
             Some(end) => Err(invalid_location_error(
                 &self.typed,
                 &format!("ends in `{end}`, but must be a folder"),
@@ -128,7 +131,7 @@ pub fn is_remote(place: &Path) -> bool {
 /// Opens the storage at a location that [`Destination::parse`] returned. Requests to an object store are retried as
 /// `policy` says.
 pub fn open(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
-    open_for_backup(place, policy, StorageWriteOptions::default())
+    open_with_write_options(place, policy, StorageWriteOptions::default())
 }
 
 /// Opens the storage at a location like [`open`]. In a local folder, new files and folders are readable by their group.
@@ -137,7 +140,7 @@ pub fn open_for_group(place: &Path, policy: &Policy) -> Result<Arc<dyn Storage>>
         is_group_readable: true,
         is_append_only: false,
     };
-    open_for_backup(place, policy, writing)
+    open_with_write_options(place, policy, writing)
 }
 
 /// The options for writing to a destination: whether the group may read new files, and whether it is append-only.
@@ -148,7 +151,7 @@ pub(crate) struct StorageWriteOptions {
 }
 
 /// Opens the storage at a location like [`open`], with the group access and append-only mode of `writing`.
-pub(crate) fn open_for_backup(
+pub(crate) fn open_with_write_options(
     place: &Path,
     policy: &Policy,
     writing: StorageWriteOptions,
@@ -165,7 +168,7 @@ pub(crate) struct OpenStorageCache {
 }
 
 impl OpenStorageCache {
-    /// Opens the storage at `place` like [`open_for_backup`], and reuses the connections of earlier jobs.
+    /// Opens the storage at `place` like [`open_with_write_options`], and reuses the connections of earlier jobs.
     pub fn open(
         &self,
         place: &Path,
@@ -277,7 +280,8 @@ fn url_scheme_prefix(path: &str) -> Option<String> {
     let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "+-.".contains(letter);
     let is_word = scheme.starts_with(|first: char| first.is_ascii_alphabetic())
         && scheme.chars().all(is_letter);
-    let is_known = KNOWN_URL_SCHEMES.contains(&scheme.to_ascii_lowercase().as_str());
+    let is_known =
+        SCHEMES_RECOGNISED_WITHOUT_SLASHES.contains(&scheme.to_ascii_lowercase().as_str());
     match (is_word, rest.starts_with("//"), is_known) {
         (true, true, _) => Some(format!("{scheme}://")),
         (true, false, true) => Some(format!("{scheme}:")),

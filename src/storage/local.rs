@@ -372,7 +372,7 @@ impl AppendFile for LocalFile {
 impl Written for LocalFile {
     fn sync(&self) -> Result<()> {
         AppendFile::sync(self)?;
-        drop_from_cache(&self.file);
+        drop_from_page_cache(&self.file);
         Ok(())
     }
 }
@@ -380,13 +380,13 @@ impl Written for LocalFile {
 /// Drops a written file from the page cache, so that the next part can reuse the memory. That is faster than taking new
 /// memory, and a large backup does not push the files of a server on the same machine out of the cache.
 #[cfg(target_os = "linux")]
-fn drop_from_cache(file: &File) {
+fn drop_from_page_cache(file: &File) {
     // It is only advice, and the file is durable.
     let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
 }
 
 #[cfg(not(target_os = "linux"))]
-fn drop_from_cache(_: &File) {}
+fn drop_from_page_cache(_: &File) {}
 
 #[cfg(test)]
 mod tests;

@@ -24,12 +24,12 @@ mod staging;
 
 pub use destination::{Destination, hurried, is_remote, open, open_for_group};
 pub(crate) use destination::{
-    OpenStorageCache, StorageWriteOptions, open_for_backup, open_revision_pruner,
+    OpenStorageCache, StorageWriteOptions, open_revision_pruner, open_with_write_options,
     open_without_append_only_guard,
 };
 pub use hooked::{Call, Hooked};
 pub use local::Local;
-pub(crate) use remote::meaning::{is_cold_storage_error, is_locked};
+pub(crate) use remote::meaning::{is_cold_storage_error, is_object_lock_error};
 pub(crate) use staging::MANIFEST;
 pub use staging::{Staging, maybe_unfinished};
 
@@ -332,7 +332,7 @@ impl io::Read for Stream {
 }
 
 /// Converts the error "not found" to `None`.
-pub(crate) fn if_found<T>(outcome: Result<T>) -> Result<Option<T>> {
+pub(crate) fn none_if_not_found<T>(outcome: Result<T>) -> Result<Option<T>> {
     match outcome {
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
         outcome => outcome.map(Some),

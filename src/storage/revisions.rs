@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::{Storage, Swapped, is_locked};
+use super::{Storage, Swapped, is_object_lock_error};
 use crate::error::{Error, Kind, Result};
 
 const REVISIONS_FOLDER: &str = ".revisions";
@@ -16,7 +16,7 @@ const REVISION_EXTENSION: &str = ".rev";
 const MAX_REVISION_BYTES: u64 = 256 << 20;
 
 /// The maximum number of attempts to read or change a file that other runs keep changing.
-const MAX_ATTEMPTS: u32 = 20;
+const MAX_ATTEMPTS_UNDER_CONTENTION: u32 = 20;
 
 /// Reads and changes the file `key` on append-only storage, where each new content is stored as a numbered revision.
 pub(super) struct FileRevisions<'a> {
@@ -43,7 +43,7 @@ impl FileRevisions<'_> {
 
     /// Lists the file's revisions in `.revisions`, oldest first. The first content, which is the object `key` itself,
     /// is not among them.
-    fn list_after_first(&self) -> Result<Vec<Revision>> {
+    fn list_numbered_revisions(&self) -> Result<Vec<Revision>> {
         let files = self
             .storage
             .list(&format!("{REVISIONS_FOLDER}/{}", self.key))?;
@@ -60,7 +60,7 @@ impl FileRevisions<'_> {
     }
 
     pub fn exists(&self) -> Result<bool> {
-        match self.list_after_first()?.last() {
+        match self.list_numbered_revisions()?.last() {
             Some(last) => Ok(!last.is_removal),
             None => self.storage.exists(self.key),
         }
@@ -69,8 +69,8 @@ impl FileRevisions<'_> {
     /// Calls `read` with the key of the file's current revision. Returns the number that the next revision must have,
     /// and the result of `read`, which is `None` if the file does not exist.
     pub fn read_current<T>(&self, read: impl Fn(&str) -> Result<T>) -> Result<(u64, Option<T>)> {
-        for _ in 0..MAX_ATTEMPTS {
-            let number = match self.list_after_first()?.last() {
+        for _ in 0..MAX_ATTEMPTS_UNDER_CONTENTION {
+            let number = match self.list_numbered_revisions()?.last() {
                 Some(last) if last.is_removal => return Ok((last.number + 1, None)),
                 last => last.map_or(0, |last| last.number),
             };
@@ -93,7 +93,7 @@ impl FileRevisions<'_> {
         to: Option<&[u8]>,
         is_wanted: impl Fn(Option<&[u8]>) -> bool,
     ) -> Result<Swapped> {
-        for _ in 0..MAX_ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS_UNDER_CONTENTION {
             let (next, present) =
                 self.read_current(|key| self.storage.read_whole(key, MAX_REVISION_BYTES))?;
             if present.as_deref() == to {
@@ -130,7 +130,7 @@ impl FileRevisions<'_> {
     /// Deletes superseded revisions, and all objects of a removed file. The revision that records the removal is
     /// deleted last.
     fn delete_superseded(&self) -> Result<()> {
-        let later = self.list_after_first()?;
+        let later = self.list_numbered_revisions()?;
         let Some((last, earlier)) = later.split_last() else {
             return Ok(());
         };
@@ -161,7 +161,7 @@ impl RevisionPruner {
         let storage = &*self.0;
         let folder = format!("{REVISIONS_FOLDER}/{key}");
         match (FileRevisions { storage, key }).delete_superseded() {
-            Err(error) if is_locked(&error) => return Ok(()),
+            Err(error) if is_object_lock_error(&error) => return Ok(()),
             compacted => compacted?,
         }
         let entries = storage.list(&folder)?;

@@ -60,7 +60,7 @@ impl<'a> Staging<'a> {
 
     /// True if the archive was started and is not published.
     pub fn is_unfinished(&self) -> Result<bool> {
-        if self.storage.is_append_only() && self.lacks_manifest()? {
+        if self.storage.is_append_only() && self.has_folder_without_manifest()? {
             return Ok(true);
         }
         if self.storage.can_rename() {
@@ -69,7 +69,7 @@ impl<'a> Staging<'a> {
             // One request; to ask whether it exists takes two.
             match self.storage.read_whole(&self.marker_key(), u64::MAX) {
                 Err(error) if error.kind() == Kind::NotFound => Ok(false),
-                read => read.and_then(|_| Ok(!self.was_finished()?)),
+                read => read.and_then(|_| Ok(!self.has_report_file()?)),
             }
         }
     }
@@ -77,7 +77,10 @@ impl<'a> Staging<'a> {
     /// True if a backup with `--append-only` has begun the archive, and has not written its manifest. A run without that
     /// flag cannot learn this from [`Staging::is_unfinished`].
     pub(crate) fn is_unfinished_append_only_backup(&self) -> Result<bool> {
-        Ok(self.storage.has_file(APPEND_ONLY_MARKER_FILE)? && self.lacks_manifest()?)
+        Ok(
+            self.storage.has_file(APPEND_ONLY_MARKER_FILE)?
+                && self.has_folder_without_manifest()?,
+        )
     }
 
     /// True if the archive has the marker file [`UNFINISHED_MARKER_FILE`], even if a report shows that its backup has finished.
@@ -86,7 +89,7 @@ impl<'a> Staging<'a> {
     }
 
     /// True if a folder with the archive's final name exists, but has no manifest.
-    pub(crate) fn lacks_manifest(&self) -> Result<bool> {
+    pub(crate) fn has_folder_without_manifest(&self) -> Result<bool> {
         let manifest = format!("{}/{MANIFEST}", self.name);
         Ok(self.storage.is_folder(self.name)? && !self.storage.exists(&manifest)?)
     }
@@ -97,7 +100,7 @@ impl<'a> Staging<'a> {
     }
 
     /// True if the backup of this archive has finished, which its report file shows.
-    pub(crate) fn was_finished(&self) -> Result<bool> {
+    pub(crate) fn has_report_file(&self) -> Result<bool> {
         let [plain, encrypted] = self.report_file_keys();
         Ok(self.storage.has_file(&plain)? || self.storage.has_file(&encrypted)?)
     }

@@ -17,7 +17,7 @@ use crate::weaviate::api::schema_comparison::{definition_holds, definitions_matc
 use crate::weaviate::api::tenant_states;
 use crate::weaviate::http::reply::{Reply, parse_retry_after};
 use crate::weaviate::read::list_page::RestPage;
-use crate::weaviate::read::search_page::{PropertyBuffers, SearchPage};
+use crate::weaviate::read::search_page::{GrpcSearchPage, PropertyBuffers};
 use crate::weaviate::references::with_name;
 use crate::weaviate::wire::protobuf::WriteProtobufFields;
 use crate::weaviate::write::outcomes::{outcomes_from_grpc_reply, outcomes_from_rest_reply};
@@ -152,8 +152,8 @@ fn read_message(input: &[u8]) -> bool {
     let other = read_count(input).is_ok()
         | outcomes_from_grpc_reply(input, 1).is_ok()
         | tenant_states::decode_tenants_reply(input).is_ok();
-    let _ = SearchPage::extent_of(input);
-    let Ok(page) = SearchPage::parse(Bytes::copy_from_slice(input), &Tenant::NONE) else {
+    let _ = GrpcSearchPage::extent_of(input);
+    let Ok(page) = GrpcSearchPage::parse(Bytes::copy_from_slice(input), &Tenant::NONE) else {
         return other;
     };
     let walked = write(|visit| {

@@ -134,7 +134,7 @@ impl GrpcClient {
         let tunnel =
             match (&proxy, origin.authority()) {
                 (Some(proxy), Some(authority)) if address.starts_with("http://") => Some(
-                    Tunnel::open(network.thread(), proxy, &with_port(authority))?,
+                    Tunnel::open(network.thread(), proxy, &authority_with_port(authority))?,
                 ),
                 _ => None,
             };
@@ -157,7 +157,7 @@ impl GrpcClient {
 
     /// The part of an error message that names the proxy, with the reason if the tunnel has failed; empty without a
     /// proxy.
-    fn proxy_note(&self) -> String {
+    fn proxy_error_suffix(&self) -> String {
         let Some(proxy) = &self.proxy else {
             return String::new();
         };
@@ -220,7 +220,7 @@ impl GrpcClient {
     }
 }
 
-fn with_port(authority: &http::uri::Authority) -> String {
+fn authority_with_port(authority: &http::uri::Authority) -> String {
     match authority.port() {
         Some(_) => authority.to_string(),
         None => format!("{authority}:80"),

@@ -152,7 +152,7 @@ impl TenantListCache {
     }
 
     /// Remembers how many active shards the nodes have shown for a collection.
-    pub fn remember_shards(&self, name: &CollectionName, count: usize) {
+    pub fn remember_shard_count(&self, name: &CollectionName, count: usize) {
         self.0.lock().entry(name.clone()).or_default().shards = count;
     }
 

@@ -32,7 +32,7 @@ static KEYRING: Mutex<Keyring> = Mutex::new(Keyring {
 });
 
 /// Adds the private keys in a file, or the passphrase that is its only line.
-pub(crate) fn add_keys(path: &Path) -> Result<()> {
+pub(crate) fn add_keys_or_passphrase(path: &Path) -> Result<()> {
     let text = read_secret_file(path)?;
     match parse_private_keys(&text, path)? {
         keys if keys.is_empty() => {
@@ -76,7 +76,7 @@ pub(crate) fn add_index_key(path: &Path) -> Result<String> {
 }
 
 /// True if the user has passed anything to decrypt objects with.
-pub(crate) fn has_secrets() -> bool {
+pub(crate) fn has_user_secrets() -> bool {
     let keyring = KEYRING.lock();
     !keyring.keys.is_empty() || !keyring.passphrases.is_empty()
 }
@@ -154,7 +154,7 @@ pub(in crate::archive) fn unlock_archive_key(
 
 /// The error for something that cannot be decrypted with this keyring.
 pub(crate) fn no_matching_key_error() -> Error {
-    let message = if has_secrets() {
+    let message = if has_user_secrets() {
         "it is encrypted, and the key or passphrase that was passed does not open it"
     } else {
         "it is encrypted, and no key was passed"

@@ -55,7 +55,7 @@ impl Recipients {
 
     /// The recipients who know the passphrase of the keyring. The name of the passphrase is random: a hash would be
     /// faster to guess than scrypt.
-    pub fn of_new_passphrase() -> Self {
+    pub fn for_keyring_passphrase() -> Self {
         let name = uuid::Uuid::new_v4().simple().to_string();
         Recipients(vec![format!("{PASSPHRASE_NAME_PREFIX}{}", &name[..8])])
     }

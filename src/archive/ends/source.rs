@@ -33,12 +33,12 @@ pub struct ArchiveSource {
 
 impl Archive {
     /// About the memory that a lane needs for the unit that it is reading, and for a page of it.
-    pub(crate) fn bytes_per_lane(&self) -> u64 {
+    pub(crate) fn memory_bytes_per_lane(&self) -> u64 {
         /// The bytes that are assumed for a unit of unknown size. A differential has several parts open, and a file of
         /// another program has no table of contents.
         const ASSUMED_UNIT_BYTES: u64 = 6 << 20;
         const DECODED_PAGE_BYTES: u64 = 4 << 20;
-        if self.summary_readable_without_key().features.base.is_some() {
+        if self.feature_summary().features.base.is_some() {
             return ASSUMED_UNIT_BYTES + DECODED_PAGE_BYTES;
         }
         let trailer = self.trailer();
@@ -172,7 +172,7 @@ impl ArchiveSource {
             ordinal: next_ordinal,
         };
         let mut page = taken.into_page(end, next_index >= to);
-        if let Some(shown) = self.archive.units.supplied_tenants(index) {
+        if let Some(shown) = self.archive.units.tenants_supplied_by_unit(index) {
             page = shown.of(page)?;
             page.unselected.clear();
         }

@@ -45,7 +45,10 @@ impl UnitReadCursor {
         let left = u32::try_from(self.count - self.ordinal).unwrap_or(u32::MAX);
         if left == 0 {
             // Any further object is one too many.
-            return self.reader.take(Budget::of(1, 1)).and_then(require_empty);
+            return self
+                .reader
+                .take(Budget::of(1, 1))
+                .and_then(refuse_extra_objects);
         }
         let objects = budget.objects.clamp(1, left);
         let taken = self.reader.take(Budget { objects, ..budget })?;
@@ -57,7 +60,9 @@ impl UnitReadCursor {
             )));
         }
         if self.is_fully_read() {
-            self.reader.take(Budget::of(1, 1)).and_then(require_empty)?;
+            self.reader
+                .take(Budget::of(1, 1))
+                .and_then(refuse_extra_objects)?;
         }
         if let Some((first, last)) = taken.keys.first().zip(taken.keys.last()) {
             let first = self
@@ -91,7 +96,7 @@ impl UnitReadCursor {
     }
 }
 
-fn require_empty(taken: UnitPage) -> Result<UnitPage> {
+fn refuse_extra_objects(taken: UnitPage) -> Result<UnitPage> {
     match taken.len() {
         0 => Ok(taken),
         _ => Err(damaged("it holds more objects than expected")),

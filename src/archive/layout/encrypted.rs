@@ -103,7 +103,7 @@ impl Encoder for EncryptingEncoder {
         Ok(self.stored.insert(stored))
     }
 
-    fn finish_plain(&mut self) -> Result<&[u8]> {
+    fn finish_unencrypted(&mut self) -> Result<&[u8]> {
         self.plain.finish()
     }
 

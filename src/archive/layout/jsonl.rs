@@ -41,7 +41,7 @@ impl PartFormat for JsonLinesPartFormat {
         Ok(Box::new(LineReader::new(self.0, stored, 0, buffers)?))
     }
 
-    fn edited_reader(
+    fn reader_for_edited_part(
         &self,
         header: &Header,
         stored: Buffer,

@@ -159,7 +159,7 @@ impl UnitReader for LineReader {
             let Some(line) = self.lines.next_line()? else {
                 break;
             };
-            push_or_reject(line, self.own.as_ref(), &mut lines, &mut unreadable)?;
+            push_or_reject_wrong_class(line, self.own.as_ref(), &mut lines, &mut unreadable)?;
         }
         Ok(page_from_lines(lines, unreadable))
     }
@@ -193,7 +193,7 @@ pub(super) fn has_room(lines: &Lines, unreadable: &[Reject], budget: Budget) -> 
 }
 
 /// Adds an object to `lines`, or to `unreadable` if it belongs to another collection than `own`.
-pub(super) fn push_or_reject(
+pub(super) fn push_or_reject_wrong_class(
     object: &str,
     own: Option<&CollectionName>,
     lines: &mut Lines,

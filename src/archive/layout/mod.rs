@@ -215,7 +215,7 @@ pub(crate) trait Encoder: Visit + Send {
     fn finish(&mut self) -> Result<&[u8]>;
 
     /// Like [`Encoder::finish`], without encryption.
-    fn finish_plain(&mut self) -> Result<&[u8]> {
+    fn finish_unencrypted(&mut self) -> Result<&[u8]> {
         self.finish()
     }
 
@@ -264,12 +264,12 @@ pub(crate) trait ArchiveUnits: Send + Sync {
 
     /// Why the tenants or aliases of another program's file may be restored incompletely. This also applies to a
     /// restore without objects.
-    fn doubt_beside_objects(&self) -> Option<&str> {
+    fn tenants_or_aliases_warning(&self) -> Option<&str> {
         None
     }
 
     /// The tenants that a unit of a restore point supplies; `None` if all its objects count.
-    fn supplied_tenants(&self, _index: u64) -> Option<&Arc<Selection>> {
+    fn tenants_supplied_by_unit(&self, _index: u64) -> Option<&Arc<Selection>> {
         None
     }
 

@@ -44,7 +44,7 @@ impl ChecksummedUnits {
     }
 
     /// Reads the stored bytes of unit `index`. Fails if their hash differs from the table of contents.
-    fn checked_bytes(&self, index: u64) -> Result<Buffer> {
+    fn read_verified_unit(&self, index: u64) -> Result<Buffer> {
         let frame = self.frame(index)?;
         let stored = self.read_stored_bytes(frame)?;
         let hash = blake3::hash(stored.as_slice());
@@ -95,10 +95,10 @@ impl ArchiveUnits for ChecksummedUnits {
     }
 
     fn check(&self, index: u64) -> Result<()> {
-        self.checked_bytes(index).map(drop)
+        self.read_verified_unit(index).map(drop)
     }
 
     fn read(&self, index: u64) -> Result<Box<dyn UnitReader>> {
-        (self.decode)(index, self.checked_bytes(index)?, &self.buffers)
+        (self.decode)(index, self.read_verified_unit(index)?, &self.buffers)
     }
 }

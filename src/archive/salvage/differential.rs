@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::remains::{DamagedBlockReader, read_surviving_bytes};
 use crate::archive::formats::{envelope_of_base, read_envelope};
-use crate::archive::layout::differential::{BaseAndDifferentialFiles, ReadDamagedPart};
+use crate::archive::layout::differential::{BaseAndDifferentialFiles, DamagedPartRescuer};
 use crate::archive::layout::folder::manifest::FolderHeader;
 use crate::archive::layout::folder::version_2::UnlockedArchive;
 use crate::archive::layout::{ArchiveContents, Location, UnitPage, UnitReader, page_from_lines};
@@ -16,7 +16,7 @@ use crate::sync::Mutex;
 /// Counts, during the salvage of a differential, the objects that were saved without a checksum and the changes that
 /// were lost.
 #[derive(Clone, Copy, Default)]
-pub(super) struct DamageCounts {
+pub(super) struct DifferentialDamageCounts {
     /// The saved objects that no checksum covers.
     pub unchecked: u64,
     /// The number of changes and deletions that are lost. Their objects are saved as they are in the base.
@@ -28,7 +28,7 @@ pub(super) struct DamageCounts {
 pub(super) fn open(
     at: &Location,
     head: FolderHeader,
-    doubts: &Arc<Mutex<DamageCounts>>,
+    doubts: &Arc<Mutex<DifferentialDamageCounts>>,
 ) -> Result<ArchiveContents> {
     let own = read_envelope(at, head)?;
     let base = own.outline.features.base.clone();
@@ -61,9 +61,9 @@ pub(super) fn open(
 fn damaged_part_rescuer(
     at: Location,
     archive: &UnlockedArchive,
-    doubts: Arc<Mutex<DamageCounts>>,
+    doubts: Arc<Mutex<DifferentialDamageCounts>>,
     has_changes: bool,
-) -> ReadDamagedPart {
+) -> DamagedPartRescuer {
     let header = archive.header().clone();
     let key = archive.key().cloned();
     Box::new(move |frame| {

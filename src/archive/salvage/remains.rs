@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::format::{Codec, Digester, Framing, LineWriter, Lines, Shape, Vectors, decode_damaged};
 use crate::model::{Definition, Key};
 use crate::pipe::{Budget, Buffers, Walk as _};
-use crate::storage::if_found;
+use crate::storage::none_if_not_found;
 
 /// The maximum size of a block that this program writes, in bytes, stored or as text.
 pub(super) const MAX_BLOCK_BYTES: usize = 256 << 20;
@@ -253,7 +253,7 @@ pub(super) fn read_surviving_bytes(at: &Location, frame: &Frame) -> Result<Vec<u
 
 /// The bytes of a file in this range; none if the file is missing.
 pub(super) fn read_range(at: &Location, key: &str, range: std::ops::Range<u64>) -> Result<Vec<u8>> {
-    let Some(file) = if_found(at.storage.read(key))? else {
+    let Some(file) = none_if_not_found(at.storage.read(key))? else {
         return Ok(Vec::new());
     };
     let end = range.end.min(file.length()?);

@@ -45,7 +45,7 @@ impl ArchiveKeys {
 
     /// Prepares the first files of a new encrypted archive, which the same keys can decrypt. `spelling` is its format
     /// and compression.
-    pub fn opening_with_same_keys(
+    pub fn opening_files_with_same_keys(
         &self,
         header: &Header,
         spelling: (&str, Codec),

@@ -272,7 +272,7 @@ impl Folders {
             };
             let storage: Arc<dyn Storage> = Arc::new(Memory::of(files));
             if let Ok(Some(archive)) = Archive::find_ours(&storage, name) {
-                let _ = (archive.verify(), archive.replica_assurance());
+                let _ = (archive.verify(), archive.replica_read_guarantee());
                 let index = archive.load_base_index(&temp.path().join("no copy"));
                 let _ = index.map(|index| index.entries.after(None).count());
             }

@@ -187,7 +187,7 @@ fn another_layout_needs_only_an_implementation_of_the_trait() {
     unfinished.publish().unwrap();
 
     let at = Location::new(&storage, unfinished.name());
-    let archive = Archive::open_as(&*layout, &at).unwrap();
+    let archive = Archive::open_with_layout(&*layout, &at).unwrap();
     let verdict = archive.verify().unwrap();
     assert_eq!((verdict.object_count, verdict.frames), (20, 5));
     let mut found = read_all(&archive, BUDGET).unwrap();
@@ -200,6 +200,6 @@ fn another_layout_needs_only_an_implementation_of_the_trait() {
     let mut damaged = files[part].clone();
     damaged[9] ^= 1;
     memory.put(part, &damaged).unwrap();
-    let error = Archive::open_as(&*layout, &at).unwrap().verify();
+    let error = Archive::open_with_layout(&*layout, &at).unwrap().verify();
     assert_eq!(error.unwrap_err().kind(), Kind::Difference);
 }

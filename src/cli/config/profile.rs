@@ -25,7 +25,7 @@ const KEYS: [&str; 18] = [
     "client_key",
     "access",
     "protect",
-    APPEND_ONLY,
+    APPEND_ONLY_KEY,
     "hooks",
     "encrypt_to",
     "passphrase_file",
@@ -34,7 +34,7 @@ const KEYS: [&str; 18] = [
     "backup",
 ];
 
-const APPEND_ONLY: &str = "append_only";
+const APPEND_ONLY_KEY: &str = "append_only";
 
 const HOOK_KEYS: [&str; 4] = ["on_success", "on_failure", "timeout", "ping_url"];
 
@@ -145,17 +145,19 @@ impl ConfigFileParser<'_> {
             .as_table()
             .ok_or_else(|| self.wrong_type_error(name, "a table"))?;
         self.check_keys(table, &["profile", name], &KEYS)?;
-        let append_only = table.get(APPEND_ONLY).map_or(Some(false), Value::as_bool);
+        let append_only = table
+            .get(APPEND_ONLY_KEY)
+            .map_or(Some(false), Value::as_bool);
         let with_absolute_file = |text: String| self.resolve_file_reference(&text);
         let absolute = |path: String| self.to_absolute_path(&path);
         let keys = EncryptionKeySettings {
             encrypt_to: self
-                .string_or_list(table, "encrypt_to")?
+                .read_string_or_list(table, "encrypt_to")?
                 .map(with_absolute_file)
                 .collect(),
             passphrase_file: self.read_path_value(table, "passphrase_file")?,
             decrypt_with: self
-                .string_or_list(table, "decrypt_with")?
+                .read_string_or_list(table, "decrypt_with")?
                 .map(absolute)
                 .collect(),
             index_key: self.read_path_value(table, "index_key")?,
@@ -179,7 +181,7 @@ impl ConfigFileParser<'_> {
                 .transpose()?,
             keys,
             append_only: append_only
-                .ok_or_else(|| self.wrong_type_error(APPEND_ONLY, "true or false"))?,
+                .ok_or_else(|| self.wrong_type_error(APPEND_ONLY_KEY, "true or false"))?,
         })
     }
 
@@ -277,7 +279,7 @@ impl ConfigFileParser<'_> {
     }
 
     /// Reads the value of `key`, which may be one string or a list of strings.
-    fn string_or_list(&self, table: &Table, key: &str) -> Result<std::vec::IntoIter<String>> {
+    fn read_string_or_list(&self, table: &Table, key: &str) -> Result<std::vec::IntoIter<String>> {
         let values = match table.get(key) {
             None => &[],
             Some(Value::Array(values)) => &values[..],

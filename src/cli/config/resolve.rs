@@ -35,14 +35,14 @@ pub fn resolve(request: Request<'_>) -> Result<Settings> {
     let from = SettingSources::new(request, given, chosen, fallback)?;
     let settings = from.resolve_settings()?;
     if !is_given {
-        check_env_file_server(request.environment, &settings)?;
+        refuse_ignored_env_file_server(request.environment, &settings)?;
     }
     settings.allow(request.purpose)?;
     Ok(settings)
 }
 
 /// Refuses a default address if the file of `--env-file` names another server in variables that are not followed.
-fn check_env_file_server(environment: &Environment, settings: &Settings) -> Result<()> {
+fn refuse_ignored_env_file_server(environment: &Environment, settings: &Settings) -> Result<()> {
     let (Some(path), Some(unfollowed)) = (
         environment.get(env_file::USED_PATH_VARIABLE),
         environment.get(env_file::IGNORED_SERVER_VARIABLE),
@@ -108,7 +108,7 @@ pub(crate) fn find_named_or_default_profile(
     name: Option<&str>,
     environment: &Environment,
 ) -> Result<Option<ProfileSettings>> {
-    Ok(find_profile(name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
+    Ok(find_profile_and_names(name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
 }
 
 /// Like [`find_named_or_default_profile`], but a name without a profile is an error.
@@ -117,7 +117,7 @@ pub(crate) fn require_profile_if_named(
     environment: &Environment,
 ) -> Result<ProfileSettings> {
     match (
-        find_profile(name.unwrap_or(DEFAULT_PROFILE), environment)?,
+        find_profile_and_names(name.unwrap_or(DEFAULT_PROFILE), environment)?,
         name,
     ) {
         ((None, names), Some(name)) => Err(unknown_profile_error(name, &names, environment)),
@@ -126,7 +126,7 @@ pub(crate) fn require_profile_if_named(
 }
 
 /// The profile with this name, and the names of all.
-fn find_profile(
+fn find_profile_and_names(
     name: &str,
     environment: &Environment,
 ) -> Result<(Option<ProfileSettings>, Vec<String>)> {
@@ -143,7 +143,7 @@ fn choose_profile(request: &Request<'_>) -> Result<Option<ChosenProfile>> {
         None if request.job.is_some_and(|job| job.is_kept) => return Ok(None),
         None => (DEFAULT_PROFILE, Origin::Default),
     };
-    match find_profile(name, request.environment)? {
+    match find_profile_and_names(name, request.environment)? {
         (Some(profile), _) => {
             let address = profile.url.as_deref().map(Address::parse).transpose()?;
             Ok(Some(ChosenProfile {

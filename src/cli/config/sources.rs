@@ -110,7 +110,7 @@ impl<'a> SettingSources<'a> {
                 .unwrap_or_default(),
             warnings: self.warnings(),
         };
-        require_certificate_with_key(settings)
+        check_client_cert_pair(settings)
     }
 
     fn flag_origin_or_default(&self, is_given: bool, flag: &'static str) -> Origin {
@@ -442,7 +442,7 @@ fn profile_credential(chosen: &ChosenProfile) -> Result<Option<Credential>> {
     }
 }
 
-fn require_certificate_with_key(settings: Settings) -> Result<Settings> {
+fn check_client_cert_pair(settings: Settings) -> Result<Settings> {
     match (&settings.client_cert, &settings.client_key) {
         (Some(_), None) | (None, Some(_)) => Err(Error::new(
             Kind::Usage,

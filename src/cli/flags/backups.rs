@@ -55,7 +55,7 @@ pub struct ScopeArgs {
 
 /// The flags that preview or confirm a deletion of archives.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct DeletionFlags {
+pub(crate) struct DeletionConfirmFlags {
     /// Print what would be deleted and change nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -150,7 +150,7 @@ pub(crate) struct BackupsPruneArgs {
     #[arg(long = "keep-tag", value_name = "TAG")]
     pub keep_tags: Vec<String>,
     #[command(flatten)]
-    pub deletion: DeletionFlags,
+    pub deletion: DeletionConfirmFlags,
     /// Delete all archives of the named collections, also the last ones
     #[arg(long, requires = "collections", conflicts_with_all = [
         "keep_last", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "keep_within", "keep_tags",
@@ -180,7 +180,7 @@ pub(crate) struct BackupsRmArgs {
     #[arg(long = "keep-tag", value_name = "TAG")]
     pub keep_tags: Vec<String>,
     #[command(flatten)]
-    pub deletion: DeletionFlags,
+    pub deletion: DeletionConfirmFlags,
 }
 
 /// Test-restore the last archives into temporary (scratch) collections

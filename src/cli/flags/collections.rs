@@ -10,7 +10,7 @@ use super::clear::ClearArgs;
 use super::compare::{DiffArgs, VerifyArgs};
 use super::copy::CopyArgs;
 use super::keys::DecryptFlags;
-use super::restore::{RestoreArgs, default_to_usual_folder};
+use super::restore::{RestoreArgs, fill_in_default_archive_folder};
 use super::values;
 use crate::error::Result;
 use crate::storage::Destination;
@@ -144,7 +144,7 @@ impl ColCommand {
             ColCommand::Copy(args) => args.expand_lists_and_check(),
             ColCommand::Create(args) if args.file.is_empty() => Ok(()),
             ColCommand::Create(args) => {
-                default_to_usual_folder(&mut args.from, std::slice::from_ref(&args.file));
+                fill_in_default_archive_folder(&mut args.from, std::slice::from_ref(&args.file));
                 Destination::parse(&args.file).map(|_| ())
             }
             ColCommand::Verify(args) => args.expand_lists_and_check(),

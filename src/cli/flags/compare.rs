@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::keys::DecryptFlags;
-use super::restore::{default_to_usual_folder, expand_archives};
+use super::restore::{expand_archives, fill_in_default_archive_folder};
 use super::servers::{ReplicaFlags, TargetArgs};
 use super::values;
 use crate::error::{Error, Kind, Result};
@@ -109,7 +109,7 @@ impl VerifyArgs {
                 Ok(())
             };
         }
-        default_to_usual_folder(&mut self.from, &self.files);
+        fill_in_default_archive_folder(&mut self.from, &self.files);
         self.files = expand_archives(&self.files, self.from.as_deref())?;
         let names_one = self.live.as_ref().is_some_and(Option::is_some);
         if names_one && self.files.len() > 1 {

@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::globals::HeaderArg;
 use super::job::{JobFlags, ResumeArgs};
-use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
+use super::receiver::{RolesAndUsersFlags, SchemaChangeFlags, WriteFlags};
 use super::servers::TargetArgs;
 use super::subset::SelectionFlags;
 use super::values;
@@ -67,7 +67,7 @@ pub(crate) struct CopyArgs {
     #[arg(long, requires = "schema_patch", help_heading = "Schema")]
     pub coerce_dates: bool,
     #[command(flatten)]
-    pub definition: DefinitionFlags,
+    pub definition: SchemaChangeFlags,
     /// Activate inactive tenants of the source to read them, a few at a time
     #[arg(
         long,
@@ -83,7 +83,7 @@ pub(crate) struct CopyArgs {
     #[command(flatten)]
     pub server: TargetArgs,
     #[command(flatten)]
-    pub access: AccessFlags,
+    pub access: RolesAndUsersFlags,
     #[command(flatten)]
     pub resume: ResumeArgs,
     #[command(flatten)]

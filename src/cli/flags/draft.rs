@@ -153,7 +153,7 @@ impl<'a> DraftCommandLine<'a> {
     }
 
     /// The typed flags without `left_out`, as words for another command.
-    pub fn flags_without(&self, left_out: &[&str]) -> Vec<OsString> {
+    pub fn typed_flags_except(&self, left_out: &[&str]) -> Vec<OsString> {
         let mut words = Vec::new();
         for arg in self.clap_definition.get_arguments() {
             let Some(flag) = arg

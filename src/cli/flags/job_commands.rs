@@ -119,7 +119,7 @@ pub(crate) struct JobsResumeArgs {
     #[arg(skip)]
     pub bare: ResumeWithoutNames,
     #[command(flatten)]
-    pub later: ContinueJobFlags,
+    pub later: ResumeOrFinishFlags,
     /// Like --node-url, for the target server of a copy
     #[arg(
         long,
@@ -147,12 +147,12 @@ pub(crate) struct FinishArgs {
     #[arg(long, value_name = "ID", value_parser = machines::parse_run_id)]
     pub run_id: String,
     #[command(flatten)]
-    pub later: ContinueJobFlags,
+    pub later: ResumeOrFinishFlags,
 }
 
 /// The flags of `jobs resume` and `jobs finish` that add to the request which the job has recorded.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ContinueJobFlags {
+pub(crate) struct ResumeOrFinishFlags {
     /// Continue although the server has another address or is not recognised; you confirm that it is the same collection
     #[arg(long)]
     pub moved: bool,

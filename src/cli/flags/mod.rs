@@ -123,7 +123,7 @@ impl CommandLine {
 
     /// The raw values of a flag that was typed or set by its variable; `id` is the name of its struct field
     /// (`max_memory`). A job records these values, because the parsed structs cannot tell them from a default.
-    pub fn given_values(&self, id: &str) -> Option<Vec<OsString>> {
+    pub fn given_flag_values(&self, id: &str) -> Option<Vec<OsString>> {
         let mut matches = &self.matches;
         while let Some((_, below)) = matches.subcommand() {
             matches = below;

@@ -22,24 +22,24 @@ pub fn completions(shell: Shell) -> Result<Vec<u8>> {
     }
     if shell == Shell::Zsh {
         // A file in $fpath is run at the first completion, and must answer it.
-        script.extend(ZSH_FIRST_COMPLETION.as_bytes());
+        script.extend(ZSH_AUTOLOAD_SNIPPET.as_bytes());
     }
     Ok(script)
 }
 
-const ZSH_FIRST_COMPLETION: &str = r#"[[ "$funcstack[1]" = _elysiactl ]] && _clap_dynamic_completer_elysiactl "$@"
+const ZSH_AUTOLOAD_SNIPPET: &str = r#"[[ "$funcstack[1]" = _elysiactl ]] && _clap_dynamic_completer_elysiactl "$@"
 "#;
 
 /// The manual page of a command, such as `["col", "backup"]`, or of the program if `path` is empty.
 pub fn manual(path: &[String]) -> Result<Vec<u8>> {
-    let mut command = with_page_name(super::command(), "elysiactl");
+    let mut command = with_manual_page_name(super::command(), "elysiactl");
     for name in path {
         let below = command.find_subcommand(name).cloned().ok_or_else(|| {
             Error::new(Kind::Usage, format!("unknown command `{}`", path.join(" ")))
                 .with_hint("run `elysiactl --help` for a list of commands")
         })?;
         let full = format!("{}-{}", command.get_name(), below.get_name());
-        command = with_page_name(below, &full);
+        command = with_manual_page_name(below, &full);
     }
     render_manual_page(command)
 }
@@ -47,7 +47,7 @@ pub fn manual(path: &[String]) -> Result<Vec<u8>> {
 /// Writes the manual pages of all commands into `folder`, which is created. Returns their number.
 pub fn write_manuals(folder: &Path) -> Result<usize> {
     std::fs::create_dir_all(folder).doing(|| format!("cannot create `{}`", folder.display()))?;
-    write_manuals_recursively(with_page_name(super::command(), "elysiactl"), folder)
+    write_manuals_recursively(with_manual_page_name(super::command(), "elysiactl"), folder)
 }
 
 fn write_manuals_recursively(command: clap::Command, folder: &Path) -> Result<usize> {
@@ -55,7 +55,7 @@ fn write_manuals_recursively(command: clap::Command, folder: &Path) -> Result<us
     let mut written = 1;
     for below in command.get_subcommands() {
         let full = format!("{}-{}", command.get_name(), below.get_name());
-        written += write_manuals_recursively(with_page_name(below.clone(), &full), folder)?;
+        written += write_manuals_recursively(with_manual_page_name(below.clone(), &full), folder)?;
     }
     std::fs::write(&path, render_manual_page(command)?)
         .doing(|| format!("cannot write `{}`", path.display()))?;
@@ -63,7 +63,7 @@ fn write_manuals_recursively(command: clap::Command, folder: &Path) -> Result<us
 }
 
 // clap needs names that live as long as the program. There are about twenty, created once before the program exits.
-fn with_page_name(command: clap::Command, name: &str) -> clap::Command {
+fn with_manual_page_name(command: clap::Command, name: &str) -> clap::Command {
     let name: &'static str = Box::leak(name.to_owned().into_boxed_str());
     command.name(name).disable_help_subcommand(true)
 }

@@ -51,7 +51,7 @@ pub(crate) struct WriteFlags {
 /// The flags that change the schema with which a restore or a copy creates its target.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Schema")]
-pub(crate) struct DefinitionFlags {
+pub(crate) struct SchemaChangeFlags {
     /// Apply this JSON merge patch (RFC 7396) to the schema; `properties` may map property names to their patches
     #[arg(long, value_name = "FILE")]
     pub schema_patch: Option<PathBuf>,
@@ -75,7 +75,7 @@ pub(crate) struct DefinitionFlags {
 /// The flags that restore or copy roles and users together with the collections.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Roles and users")]
-pub(crate) struct AccessFlags {
+pub(crate) struct RolesAndUsersFlags {
     /// Also add the roles, users and role assignments that the target lacks
     #[arg(long)]
     pub with_access: bool,

@@ -10,7 +10,7 @@ use super::backups::destination;
 use super::job::{JobFlags, ResumeArgs};
 use super::keys::EncryptFlags;
 use super::machines::PartitionFlags;
-use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
+use super::receiver::{RolesAndUsersFlags, SchemaChangeFlags, WriteFlags};
 use super::subset::SelectionFlags;
 use super::values;
 use crate::archive::{ColumnMappingOptions, VectorType};
@@ -94,7 +94,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "JOB", conflicts_with_all = RETRY_REJECTS_CONFLICTS.split(' '))]
     pub retry_rejects: Option<String>,
     #[command(flatten)]
-    pub definition: DefinitionFlags,
+    pub definition: SchemaChangeFlags,
     /// Create the collection from this schema file, whether or not the archive has a schema
     #[arg(long, value_name = "FILE")]
     pub schema: Option<PathBuf>,
@@ -110,7 +110,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "TYPE", value_parser = ["f16", "bf16", "f32", "f64", "i8"])]
     pub vector_type: Option<String>,
     #[command(flatten)]
-    pub access: AccessFlags,
+    pub access: RolesAndUsersFlags,
     #[command(flatten)]
     pub resume: ResumeArgs,
     #[command(flatten)]
@@ -200,7 +200,7 @@ impl RestoreArgs {
                 .from
                 .get_or_insert_with(|| DEFAULT_ARCHIVE_FOLDER.to_owned());
         }
-        default_to_usual_folder(&mut self.choice.from, &self.files);
+        fill_in_default_archive_folder(&mut self.choice.from, &self.files);
         self.files = if self.choice.selects_by_collection_name() {
             values::expand_some(&self.files, "collections")?
         } else if self.files == ["-"] {
@@ -234,7 +234,7 @@ impl RestoreArgs {
     /// Refuses values of `--name` that do not fit the number of archives. Also refuses `--verify` with `--merge` and
     /// `--skip-references`, because that comparison must fail.
     pub fn check_names(&self, archives: usize) -> Result<()> {
-        check_verifiable(self.write.merge && self.skip_references, self.verify)?;
+        refuse_verify_with_kept_references(self.write.merge && self.skip_references, self.verify)?;
         check_renames(&self.names, archives).map_err(|error| {
             let are_files = self.choice.from.is_none() && self.names.len() == 1;
             if are_files
@@ -295,7 +295,10 @@ pub(crate) fn parse_renames(names: &[String]) -> Vec<(Option<String>, String)> {
     names.iter().map(pair).collect()
 }
 
-pub(crate) fn check_verifiable(keeps_references: bool, verify: bool) -> Result<()> {
+pub(crate) fn refuse_verify_with_kept_references(
+    keeps_references: bool,
+    verify: bool,
+) -> Result<()> {
     if keeps_references && verify {
         return Err(usage_error_nothing_changed("--verify cannot be used with --merge and --skip-references: existing objects keep their references")
         .with_hint("run the command without --verify"));
@@ -353,7 +356,7 @@ pub(crate) fn is_latest(word: &str) -> bool {
 }
 
 /// Sets a missing `--from` to `./backups` if all `words` can only name archives at a destination, and not files.
-pub(super) fn default_to_usual_folder(from: &mut Option<String>, words: &[String]) {
+pub(super) fn fill_in_default_archive_folder(from: &mut Option<String>, words: &[String]) {
     if words.iter().all(|it| may_name_default_folder_archive(it)) {
         from.get_or_insert_with(|| DEFAULT_ARCHIVE_FOLDER.to_owned());
     }

@@ -6,7 +6,7 @@ use super::backups::BackupsCommand;
 use super::collections::ColCommand;
 use super::globals::{ConnectionArgs, OutputArgs};
 use super::job::{JobFlags, MonitoringArgs, TuningArgs};
-use super::job_commands::{ContinueJobFlags, JobsCommand, ResumeWithoutNames};
+use super::job_commands::{JobsCommand, ResumeOrFinishFlags, ResumeWithoutNames};
 use super::keys::{EncryptionKeySettings, KeyCommand};
 use super::machines::CheckpointFlags;
 use super::setup::{ConfigCommand, StatusArgs};
@@ -117,7 +117,7 @@ impl Command {
     }
 
     /// True if the command is about an unfinished job, and does not say which.
-    pub fn needs_job_lookup(&self) -> bool {
+    pub fn lacks_job_id(&self) -> bool {
         match self {
             Self::Jobs(it @ (JobsCommand::Resume(_) | JobsCommand::Show(_))) => it.id().is_none(),
             _ => self.kind_to_resume().is_some(),
@@ -154,7 +154,7 @@ impl Command {
     }
 
     /// The flags of a command that continues a recorded request.
-    pub fn resume_or_finish_flags(&self) -> Option<&ContinueJobFlags> {
+    pub fn resume_or_finish_flags(&self) -> Option<&ResumeOrFinishFlags> {
         match self {
             Self::Jobs(JobsCommand::Resume(args)) => Some(&args.later),
             Self::Jobs(JobsCommand::Finish(args)) => Some(&args.later),
@@ -183,7 +183,7 @@ impl Command {
     /// The flags for metrics, hooks and pings; `None` for a dry run and for a command that runs no job.
     pub fn monitoring(&self) -> Option<MonitoringArgs> {
         match self {
-            _ if self.is_dry_run() || self.needs_job_lookup() => None,
+            _ if self.is_dry_run() || self.lacks_job_id() => None,
             Self::Col(ColCommand::Check(args)) => args.repair.then(MonitoringArgs::default),
             _ => Some(self.tuning()?.monitoring.clone()),
         }

@@ -25,7 +25,7 @@ use LegacyFieldFormula::{Minus, Same};
 /// The version of the line format.
 const LINE_FORMAT_VERSION: u32 = 1;
 /// The minimum time between two `status` lines.
-const STATUS_EVERY: Duration = Duration::from_secs(1);
+const MIN_STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of warnings in the summary.
 const MAX_WARNINGS_IN_SUMMARY: usize = 100;
 
@@ -198,7 +198,7 @@ impl JsonLines {
     fn write_status_if_due(&self, progress: &mut JsonOutputState, now: Duration) -> Result<()> {
         let is_due = progress
             .last_status
-            .is_none_or(|last| now.saturating_sub(last) >= STATUS_EVERY);
+            .is_none_or(|last| now.saturating_sub(last) >= MIN_STATUS_INTERVAL);
         if !is_due || self.out.has_large_backlog() {
             return Ok(());
         }

@@ -17,7 +17,7 @@ use crate::event::{Event, Notice, Reporter};
 use crate::sync::{Heartbeat, Mutex};
 
 /// The minimum time between two progress lines. Without `-v`, a job or a stage that ends sooner is not announced.
-const STATUS_EVERY: Duration = Duration::from_secs(10);
+const MIN_STATUS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A listener that writes plain lines.
 pub struct Lines {
@@ -85,7 +85,7 @@ impl Lines {
     }
 
     fn status_if_due(&self, state: &mut ProgressLineState, now: Duration) -> Option<String> {
-        if now.saturating_sub(state.last_status) < STATUS_EVERY {
+        if now.saturating_sub(state.last_status) < MIN_STATUS_INTERVAL {
             // The next count may be far away.
             if state.run.doing.is_none() {
                 state.unannounced = None;
@@ -121,7 +121,7 @@ impl Lines {
                 ControlFlow::Continue(())
             };
             // Without a thread, only these announcements are missing.
-            *ticks = Heartbeat::start("lines", STATUS_EVERY / 10, tick).ok();
+            *ticks = Heartbeat::start("lines", MIN_STATUS_INTERVAL / 10, tick).ok();
         }
     }
 }
@@ -130,7 +130,7 @@ fn announce_long_stages(out: &Out, state: &Mutex<Slots<ProgressLineState>>, cloc
     let now = clock.elapsed();
     for slot in state.lock().all() {
         let is_long =
-            |(_, since): &mut (String, Duration)| now.saturating_sub(*since) >= STATUS_EVERY;
+            |(_, since): &mut (String, Duration)| now.saturating_sub(*since) >= MIN_STATUS_INTERVAL;
         if let Some((line, _)) = slot.unannounced.take_if(is_long) {
             out.line(&out.with_time_prefix(&line, clock));
         }

@@ -166,8 +166,8 @@ impl Reporter for Log {
         run.update(event, self.clock.elapsed());
         let job = run.job.as_ref().map_or("-", |job| job.as_str());
         self.with_subscriber(|| {
-            write_milestone(event, run, job);
-            write_problem(event, run, job);
+            log_milestone_event(event, run, job);
+            log_problem_event(event, run, job);
             log_batch_event(event, job);
         });
         // These have an entry with the same words already.
@@ -184,7 +184,7 @@ impl Reporter for Log {
     }
 }
 
-fn write_milestone(event: &Event<'_>, run: &RunState, job: &str) {
+fn log_milestone_event(event: &Event<'_>, run: &RunState, job: &str) {
     match event {
         Event::Planned(plan) => {
             let fields: Vec<String> = plan
@@ -232,7 +232,7 @@ fn write_milestone(event: &Event<'_>, run: &RunState, job: &str) {
     }
 }
 
-fn write_problem(event: &Event<'_>, run: &RunState, job: &str) {
+fn log_problem_event(event: &Event<'_>, run: &RunState, job: &str) {
     match event {
         Event::Retry {
             doing,

@@ -12,7 +12,7 @@ use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
 
 /// The maximum number of lines that are kept, the latest ones, because a run may produce warnings for hours.
-const KEPT_LINES: usize = 200;
+const MAX_HELD_LINES: usize = 200;
 
 /// A listener that keeps its lines and prints them at the end, unless the exit code is 0.
 pub struct Quiet {
@@ -31,7 +31,7 @@ struct HeldOutput {
 
 impl HeldOutput {
     fn keep(&mut self, line: String) {
-        if self.lines.len() == KEPT_LINES {
+        if self.lines.len() == MAX_HELD_LINES {
             self.lines.pop_front();
             self.dropped += 1;
         }

@@ -374,7 +374,9 @@ impl RunState {
     pub fn heading(&self) -> String {
         match (&self.doing, self.kind) {
             (Some(doing), _) => to_ing_form(&crate::cli::render::clean(doing)),
-            (None, Some(kind)) => format!("{} of {}", self.job_noun(kind), self.shown_subject()),
+            (None, Some(kind)) => {
+                format!("{} of {}", self.job_noun(kind), self.collections_label())
+            }
             (None, None) => String::new(),
         }
     }
@@ -384,14 +386,14 @@ impl RunState {
     pub(crate) fn current_step_label(&self) -> String {
         let writes = matches!(self.kind, Some(JobKind::Restore | JobKind::Copy));
         if writes && self.doing.is_none() {
-            format!("writing objects of {}", self.shown_subject())
+            format!("writing objects of {}", self.collections_label())
         } else {
             self.heading()
         }
     }
 
     /// The collections of the job for people: their names in backticks, or their number.
-    pub(super) fn shown_subject(&self) -> String {
+    pub(super) fn collections_label(&self) -> String {
         match self.group_size {
             Some(count) => counted(count, "collection"),
             None => format!("`{}`", self.subject),
@@ -411,7 +413,7 @@ impl RunState {
     }
 
     /// The summary without the rejected objects that were printed already. Their hints stay.
-    pub(super) fn summary_to_print(&self) -> Option<Summary> {
+    pub(super) fn summary_without_shown_rejects(&self) -> Option<Summary> {
         let mut summary = self.summary.clone()?;
         for note in &mut summary.notes {
             let mut shown = self.shown_rejects.iter();

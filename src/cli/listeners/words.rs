@@ -6,8 +6,8 @@ use crate::cli::listeners::{Ending, RunState, SHOWN_REJECTS};
 use crate::cli::numbers;
 use crate::cli::output::Paint;
 use crate::cli::render::{
-    clean, render_error, render_plan, render_result, render_table, result_object_count_text,
-    summary_line_parts,
+    clean, render_custom_summary, render_error, render_plan, render_table,
+    result_object_count_text, summary_line_parts,
 };
 use crate::cli::report::{News, account};
 use crate::count::{self, counted, counted_of, grouped};
@@ -163,7 +163,7 @@ impl Detail {
 
     fn result_lines(self, run: &RunState, now: Duration) -> Vec<String> {
         let mut lines: Vec<String> = unshown_rejects_line(run).into_iter().collect();
-        if let (Some(kind), Some(summary)) = (run.kind, &run.summary_to_print()) {
+        if let (Some(kind), Some(summary)) = (run.kind, &run.summary_without_shown_rejects()) {
             let (took, remarks) = run.account.clone().unwrap_or((run.took(now), Vec::new()));
             let mut objects =
                 result_object_count_text(summary.tally.accepted + run.unchanged, &run.kept);
@@ -177,9 +177,9 @@ impl Detail {
             }
             let mut details = summary_line_parts(kind, objects, &summary.tally, took);
             details.extend(remarks);
-            lines.push(render_result(
+            lines.push(render_custom_summary(
                 &run.job_noun(kind),
-                &run.shown_subject(),
+                &run.collections_label(),
                 &details,
                 summary,
                 self.paint,

@@ -24,7 +24,7 @@ pub fn timestamp_text(millis: i64) -> String {
     Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), numbers::format_utc_time)
 }
 
-pub fn ending_text(ending: Option<&AttemptEnd>) -> String {
+pub fn attempt_end_text(ending: Option<&AttemptEnd>) -> String {
     let Some(ending) = ending else {
         return "killed, or the machine stopped".to_owned();
     };
@@ -92,7 +92,7 @@ pub fn add_history_fields(plan: &mut Plan, history: &History, is_running: bool) 
         };
         let end = match &run.ending {
             None if is_running && at == history.runs.len() => "running".to_owned(),
-            ending => ending_text(ending.as_ref()),
+            ending => attempt_end_text(ending.as_ref()),
         };
         let objects = counted(run.done.saturating_sub(run.kept), "object");
         plan.words(

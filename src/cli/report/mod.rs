@@ -11,5 +11,5 @@ mod plot;
 mod recorder;
 mod tables;
 
-pub(super) use page::write_page;
+pub(super) use page::write_html_report;
 pub use recorder::{JobHistoryRecorder, News};

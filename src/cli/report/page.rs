@@ -40,8 +40,8 @@ pub struct ReportData<'a> {
 
 /// Writes the page into the folder of the job and beside the archive of a backup, and returns the path to show. `hint`
 /// says how an unfinished job continues.
-pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<String> {
-    const PAGE: &str = "report.html";
+pub fn write_html_report(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<String> {
+    const REPORT_FILE_NAME: &str = "report.html";
     let mut history = jobs.read_history(&state.job);
     if let Some(ending) = history.runs.last_mut().and_then(|it| it.ending.as_mut()) {
         ending.hint = hint.map(str::to_owned);
@@ -59,8 +59,8 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
         folder: &jobs.folder(&state.job),
         now: Timestamp::now(),
     });
-    let path = jobs.write_about(&state.job, PAGE, page.as_bytes())?;
-    let beside = commands::put_beside_archive(state, PAGE, page.as_bytes())?;
+    let path = jobs.write_about(&state.job, REPORT_FILE_NAME, page.as_bytes())?;
+    let beside = commands::put_beside_archive(state, REPORT_FILE_NAME, page.as_bytes())?;
     Ok(beside.unwrap_or(path).display().to_string())
 }
 

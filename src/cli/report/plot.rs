@@ -69,7 +69,8 @@ impl AttemptSpan<'_> {
     /// Objects per second, one value for each bin.
     fn rates(&self) -> Vec<f64> {
         let rate = |bin: Range<f64>| {
-            let objects = objects_at(self.run, bin.end) - objects_at(self.run, bin.start);
+            let objects = interpolate_objects_at(self.run, bin.end)
+                - interpolate_objects_at(self.run, bin.start);
             objects * 1000.0 / (bin.end - bin.start)
         };
         (0..self.bin_count())
@@ -97,7 +98,7 @@ impl AttemptSpan<'_> {
 }
 
 /// The number of finished objects at a time, on a straight line between two samples.
-fn objects_at(run: &AttemptRecord, millis: f64) -> f64 {
+fn interpolate_objects_at(run: &AttemptRecord, millis: f64) -> f64 {
     let next = run
         .samples
         .partition_point(|sample| (sample.0 as f64) < millis);

@@ -89,7 +89,7 @@ struct AnnouncedOutage {
 impl AnnouncedOutage {
     /// True if the outage must be announced again in its `present` state: the announced time limit has passed and the
     /// job still waits, or REST is back while gRPC is not.
-    fn is_outdated_by(self, present: AnnouncedOutage, now: i64) -> bool {
+    fn needs_new_announcement(self, present: AnnouncedOutage, now: i64) -> bool {
         let has_passed = self.gives_up.is_some_and(|it| it <= now);
         let waits_on = present
             .gives_up
@@ -143,7 +143,7 @@ impl Attempt {
             && self.run.current_outage().is_none();
         if !is_moving || self.run.ending.is_some() {
             self.run
-                .add_sample_if_due(now, self.run.ending.is_some(), used_memory);
+                .add_sample_if_due(now, self.run.ending.is_some(), process_memory_bytes);
         }
         let mut run = self.run.clone();
         if jobs.checkpoint().is_some() {
@@ -284,7 +284,7 @@ impl JobHistoryRecorder {
                 }
                 run.raise_done_count_to(done);
                 run.end_outage_on_progress(now);
-                run.add_sample_if_due(now, false, used_memory);
+                run.add_sample_if_due(now, false, process_memory_bytes);
             }
             Event::Retry {
                 doing,
@@ -305,7 +305,7 @@ impl JobHistoryRecorder {
                     is_only_grpc: error.remedy() == Some(&Remedy::ResumeOverRest),
                 };
                 let told = attempt.told;
-                if told.map_or(is_lasting, |it| it.is_outdated_by(present, now)) {
+                if told.map_or(is_lasting, |it| it.needs_new_announcement(present, now)) {
                     attempt.told = Some(present);
                     // Before a job has started, the cause is often a wrong address.
                     let hint = if self.started.is_empty() {
@@ -379,7 +379,9 @@ impl JobHistoryRecorder {
                     remarks: account::summary_line_remarks(&history, attempt.kind),
                 });
             }
-            Notice::Left(job, Some(error)) if is_refusal(error) && !self.started.contains(job) => {
+            Notice::Left(job, Some(error))
+                if is_command_refusal(error) && !self.started.contains(job) =>
+            {
                 if let (Some(jobs), Some(refused)) = (jobs, slot.take_attempt_of_job(Some(job))) {
                     jobs.write_history(job, &refused.earlier);
                 }
@@ -447,7 +449,7 @@ impl JobHistoryRecorder {
 
 /// True if the error refuses the command itself: a usage error, a mismatch or a declined question. If that happens
 /// before the job has started, the history records no attempt.
-fn is_refusal(error: &Error) -> bool {
+fn is_command_refusal(error: &Error) -> bool {
     matches!(error.kind(), Kind::Usage | Kind::Mismatch | Kind::Declined)
 }
 
@@ -456,7 +458,7 @@ fn millis(time: Duration) -> i64 {
 }
 
 /// The memory of this process in bytes; `None` if the system does not tell.
-fn used_memory() -> Option<u64> {
+fn process_memory_bytes() -> Option<u64> {
     Memory::now().map(|it| it.resident)
 }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::cli::exit::ExitCode;
 use crate::cli::render::clean;
-use crate::cli::report::account::{self, duration_text, ending_text};
+use crate::cli::report::account::{self, attempt_end_text, duration_text};
 use crate::count::{counted, grouped};
 use crate::journal::history::{AttemptRecord, History, Outage};
 
@@ -109,7 +109,7 @@ pub fn render_attempts_table(history: &History) -> Markup {
             format_time(run.started),
             duration_text(run.duration_millis()),
             grouped(run.done.saturating_sub(run.kept)),
-            ending_text(run.ending.as_ref()),
+            attempt_end_text(run.ending.as_ref()),
         ]
     };
     let shown = runs.iter().skip(runs.len().saturating_sub(MAX_ROWS));

@@ -5,7 +5,7 @@ use crate::archive::Archive;
 use crate::cli::config::Purpose;
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::backups::destination;
-use crate::cli::flags::receiver::AccessFlags;
+use crate::cli::flags::receiver::RolesAndUsersFlags;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{CommandContext, CommandOutcome};
@@ -15,7 +15,7 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::Verdict;
 use crate::printed::PrintedCommand;
 
-impl AccessFlags {
+impl RolesAndUsersFlags {
     /// The options for adding roles and users in a restore or a copy; `None` without `--with-access`.
     pub(super) fn options(&self) -> Result<Option<AccessOptions>> {
         let path = self.new_keys_to.as_ref();

@@ -24,7 +24,7 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::Destination;
 
 /// The hint for `latest` or `latest:COLLECTION` without a destination, unless a file has that name.
-pub(super) fn hint_for_latest(word: &str, from: Option<&str>) -> Option<&'static str> {
+pub(super) fn hint_for_latest_without_from(word: &str, from: Option<&str>) -> Option<&'static str> {
     let is_latest = is_latest(word) && !Path::new(word).exists();
     (is_latest && from.is_none())
         .then_some("`latest` needs --from with the folder or the address of the archives")
@@ -32,7 +32,7 @@ pub(super) fn hint_for_latest(word: &str, from: Option<&str>) -> Option<&'static
 
 /// True if a word in the list of archives is no archive and may be meant for `--name`, even if it is no valid name.
 /// With `from`, invalid names and hexadecimal digits count as ids, which are looked up before any write.
-fn may_be_collection(word: &str, from: Option<&str>) -> bool {
+fn may_be_target_name(word: &str, from: Option<&str>) -> bool {
     let is_hexadecimal = word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
     let is_id = from.is_some() && (is_hexadecimal || CollectionName::parse(word).is_err());
     // A shell passes on a pattern that matches no file.
@@ -52,7 +52,7 @@ impl CommandContext {
         words: &[String],
         from: Option<&str>,
     ) -> Result<Vec<String>> {
-        self.find_archives_with_lazy_session(|| self.session_for_selection(), words, from)
+        self.find_archives_with_lazy_session(|| self.session_for_archive_selection(), words, from)
             .await
     }
 
@@ -101,7 +101,7 @@ impl CommandContext {
         from: Option<&str>,
     ) -> Option<(&'w String, String)> {
         let first = words.first()?;
-        if let Some(hint) = hint_for_latest(first, from) {
+        if let Some(hint) = hint_for_latest_without_from(first, from) {
             return Some((first, hint.to_owned()));
         }
         let is_collection = |word: &String| {
@@ -115,7 +115,7 @@ impl CommandContext {
         let hint = match &self.line.command {
             Command::Col(ColCommand::Restore(args)) if args.files == words => {
                 // The word may be meant as the target, so the archives must not be written to their own collections.
-                let is_name = |word: &String| may_be_collection(word, from);
+                let is_name = |word: &String| may_be_target_name(word, from);
                 if !words.iter().all(is_name) && args.names.is_empty() {
                     let name = words.iter().find(|it| is_name(it))?;
                     let hint = if CollectionName::parse(name).is_ok() {
@@ -210,7 +210,7 @@ impl CommandContext {
         let mut choice = self.archive_choice(&args.files, &args.choice, from).await?;
         choice.flags_for_left_out =
             options.flags_for_other_collections(args.name_suffix.as_deref());
-        let session = self.session_for_selection()?;
+        let session = self.session_for_archive_selection()?;
         let from = destination(from)?;
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))

@@ -27,8 +27,8 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     let encrypt_to = run.encrypt_to()?;
     let mut archive = args.archive.clone();
     match (differential, &encrypt_to) {
-        (Some(_), _) => refuse_pipe_or_json(&archive, "a differential archive")?,
-        (_, Some(_)) => refuse_pipe_or_json(&archive, "an encrypted archive")?,
+        (Some(_), _) => require_folder_archive(&archive, "a differential archive")?,
+        (_, Some(_)) => require_folder_archive(&archive, "an encrypted archive")?,
         _ => {}
     }
     let purpose = if args.block_writes {
@@ -102,7 +102,7 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
             None
         };
         // Jobs that cannot be read do not change the result of this one; `status` reports them.
-        let _ = unfinished::mention_other_backups(run, &address, failed_at);
+        let _ = unfinished::mention_other_unfinished_backups(run, &address, failed_at);
     }
     if archive.is_piped() {
         run.delete_folder_unless_resumable(destination).await?;
@@ -111,7 +111,7 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     if let Some(kept) = run.from_profile.keep_jobs
         && done.code == ExitCode::DONE
         && !args.dry_run
-        && let Err(error) = prune_jobs(run, kept.saturating_add(began.elapsed()))
+        && let Err(error) = prune_old_jobs_silently(run, kept.saturating_add(began.elapsed()))
     {
         run.screen.warn(&format!("old jobs are kept: {error}"));
     }
@@ -238,7 +238,7 @@ fn drop_unused_keep_tags(run: &CommandContext, archive: &mut ArchiveFlags) {
 
 /// Deletes the records of old jobs. A job that cannot be removed stays without a warning; `status` and `jobs prune`
 /// report it.
-fn prune_jobs(run: &CommandContext, older_than: Duration) -> Result<()> {
+fn prune_old_jobs_silently(run: &CommandContext, older_than: Duration) -> Result<()> {
     let state = run.read_only_state_dir()?;
     commands::prune_jobs(&state, older_than, false)?;
     if let Some(checkpoint) = state.checkpoint() {
@@ -256,7 +256,7 @@ fn differential_from_flags(flags: &DifferentialFlags) -> Option<Differential> {
     })
 }
 
-fn refuse_pipe_or_json(archive: &ArchiveFlags, what: &str) -> Result<()> {
+fn require_folder_archive(archive: &ArchiveFlags, what: &str) -> Result<()> {
     let hint = match archive.format {
         _ if archive.is_piped() => "pass a folder with --output",
         Some(FormatArg::Json) => "leave --format out, or pass --format jsonl or --format parquet",

@@ -32,7 +32,7 @@ pub(super) async fn run(run: &CommandContext, args: &CheckArgs) -> Result<Comman
     } else {
         check(run, args, limits).await
     };
-    let explain = |error| with_hint_for_archive(error, &args.names);
+    let explain = |error| with_col_verify_hint(error, &args.names);
     let mut done = result.map_err(explain)?;
     done.error = done.error.map(explain);
     Ok(done)
@@ -40,7 +40,7 @@ pub(super) async fn run(run: &CommandContext, args: &CheckArgs) -> Result<Comman
 
 /// Points to `col verify` if a name was refused, and one of the `names` looks like an archive. Such a name is not refused
 /// in advance, because `latest` may also be a collection or a namespace.
-fn with_hint_for_archive(error: Error, names: &[String]) -> Error {
+fn with_col_verify_hint(error: Error, names: &[String]) -> Error {
     let Some(archive) = names.iter().find(|it| looks_like_archive(it)) else {
         return error;
     };

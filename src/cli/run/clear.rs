@@ -18,23 +18,23 @@ use crate::model::{CollectionName, is_pattern};
 use crate::printed;
 
 /// The settings for the backup that `--backup-to` makes before a command deletes data.
-pub(super) struct BackupBeforeDeletion {
+pub(super) struct PreDeletionBackupSettings {
     pub backup_to: Option<PathBuf>,
     pub encrypt_to: Option<EncryptTo>,
     pub is_append_only: bool,
 }
 
-impl BackupBeforeDeletion {
+impl PreDeletionBackupSettings {
     pub fn of(run: &CommandContext, backup_to: Option<PathBuf>, append_only: bool) -> Result<Self> {
         let encrypt_to = backup_to.as_ref().map(|_| run.encrypt_to());
         let encrypt_to = encrypt_to.transpose()?.flatten();
-        if encrypt_to.is_some() && !keyring::has_secrets() {
+        if encrypt_to.is_some() && !keyring::has_user_secrets() {
             let message =
                 "nothing is deleted on the strength of an archive that was never decrypted";
             return Err(usage_error_nothing_changed(message)
                 .with_hint("pass the private key with --decrypt-with"));
         }
-        Ok(BackupBeforeDeletion {
+        Ok(PreDeletionBackupSettings {
             is_append_only: backup_to.is_some() && (append_only || run.profile()?.append_only),
             backup_to,
             encrypt_to,
@@ -47,11 +47,11 @@ pub(super) async fn run(run: &CommandContext, args: &ClearArgs) -> Result<Comman
     let names = refuse_if_protected(&args.names, &ends.main.protect)?;
     let mut session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     run.fail_fast_if_interactive(&mut session);
-    let BackupBeforeDeletion {
+    let PreDeletionBackupSettings {
         backup_to,
         encrypt_to,
         is_append_only,
-    } = BackupBeforeDeletion::of(run, args.backup_folder()?, args.append_only)?;
+    } = PreDeletionBackupSettings::of(run, args.backup_folder()?, args.append_only)?;
     let options = |name| ClearOptions {
         delete_schema: args.delete_schema,
         method: match args.method {

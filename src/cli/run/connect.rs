@@ -110,7 +110,7 @@ pub(super) fn connect_without_prompting(
 
 /// The hint that says where to correct or set the API key: the place from which these settings take it. A key in any
 /// other place would be ignored.
-fn key_hint(settings: &Settings, environment: &Environment) -> String {
+fn api_key_location_hint(settings: &Settings, environment: &Environment) -> String {
     let reads_variable =
         || KeyScope::at(environment, &settings.url.value).is_ok_and(|it| it.environment);
     match (
@@ -135,7 +135,7 @@ fn connect_with_settings(
     environment: &Environment,
 ) -> Result<ResolvedConnection> {
     Ok(ResolvedConnection {
-        hints: BTreeMap::from([(KEY_HINT, key_hint(&settings, environment))]),
+        hints: BTreeMap::from([(KEY_HINT, api_key_location_hint(&settings, environment))]),
         reached: settings.reached(),
         connection: settings.connect()?,
         origin: settings.url.origin.to_string(),
@@ -300,7 +300,7 @@ pub(super) fn state_dir(
 }
 
 /// The state directory, if a flag or a variable has chosen it. Another shell finds the default by itself.
-pub(super) fn chosen_state_dir(
+pub(super) fn explicit_state_dir(
     globals: &GlobalConnectionFlags,
     environment: &Environment,
 ) -> Option<PathBuf> {

@@ -20,7 +20,7 @@ use crate::error::{Error, Kind, Result};
 use crate::journal::{KeyFrom, Reached};
 
 /// The connection flags whose values a resumed job takes from its record, and not from environment variables.
-const RECORDED_FLAGS: [&str; 9] = [
+const RECORDED_CONNECTION_FLAGS: [&str; 9] = [
     "url",
     "grpc-url",
     "api-key-file",
@@ -50,7 +50,7 @@ pub(super) fn connect(
     };
     match (&job.reached, &job.address) {
         (Some(reached), _) => run.use_recorded_connection(reached)?,
-        (None, Some(address)) => run.use_legacy_address(address)?,
+        (None, Some(address)) => run.use_address_of_legacy_job(address)?,
         (None, None) => {}
     }
     connect::connect(&run.globals, &run.environment, purpose, Some(&run.job))
@@ -94,7 +94,7 @@ impl JobConnectionSettings {
     /// Removes flags that were set by variables. Returns the headers among them.
     fn clear_flags_set_by_environment(&mut self) -> Option<Vec<HeaderArg>> {
         let mut headers = None;
-        for flag in RECORDED_FLAGS {
+        for flag in RECORDED_CONNECTION_FLAGS {
             if self.globals.variables.remove(flag).is_none() {
                 continue;
             }
@@ -257,7 +257,7 @@ impl JobConnectionSettings {
     }
 
     /// Chooses the server for a job of an earlier version, which recorded only its address.
-    fn use_legacy_address(&mut self, address: &str) -> Result<()> {
+    fn use_address_of_legacy_job(&mut self, address: &str) -> Result<()> {
         let args = &mut self.globals.connection;
         let variable = self.globals.variables.get("url").map(String::as_str);
         if args.url.is_some() && variable.is_none() {

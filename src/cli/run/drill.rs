@@ -34,7 +34,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
         force_schema: args.force_schema,
         replication_factor: args.replication_factor.map(NonZeroU32::get),
     };
-    let session = run.session_for_selection()?;
+    let session = run.session_for_archive_selection()?;
     let mut from = destination(&args.scope.from)?;
     let mut names = args.scope.collections.clone();
     let mut cluster = args.scope.cluster_label.clone();
@@ -75,7 +75,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
         };
         let paths = latest(names, exclude)?;
         if let Some(path) = named.filter(|it| !paths.contains(it)) {
-            return Err(older_archive_error(&path));
+            return Err(not_latest_archive_error(&path));
         }
         commands::group_archives_by_references(&session, &from, paths, &settings, |name| {
             latest(vec![name.to_string()], Vec::new())
@@ -94,7 +94,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
     );
     let mut request = Request::new(
         work,
-        run.limits_with_tuning(&args.tuning, Limits::default()),
+        run.override_limits_with_tuning(&args.tuning, Limits::default()),
     );
     request.selector = Some(selector);
     let ends = Connections::to(run.connect(Purpose::Write)?);
@@ -104,7 +104,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
 
 /// The error for a drill of another archive than the last complete one. A passed drill vouches for the recovery of a
 /// collection, so it takes only the archive that a recovery would take.
-fn older_archive_error(path: &Path) -> Error {
+fn not_latest_archive_error(path: &Path) -> Error {
     let path = path.display();
     let restore =
         PrintedCommand::of(Verb::Restore, &path).with([Flag::Open("name", "NEW"), Flag::Verify]);

@@ -24,7 +24,7 @@ use crate::journal::KeyFrom;
 use crate::storage;
 use crate::weaviate::Connection;
 
-const BACKUP_TABLE: Option<&str> = Some("backup");
+const BACKUP_TABLE_NAME: Option<&str> = Some("backup");
 
 pub(super) async fn run(run: &CommandContext, args: &InitArgs) -> Result<CommandOutcome> {
     let name = run
@@ -54,16 +54,16 @@ pub(super) async fn run(run: &CommandContext, args: &InitArgs) -> Result<Command
             usage_error_nothing_changed(message).with_hint("pass --profile with a new name")
         );
     }
-    let output = choose_output(run, args, &before, &input)?;
-    set_server(&mut edit, &settings)?;
+    let output = choose_archive_destination(run, args, &before, &input)?;
+    set_connection_settings(&mut edit, &settings)?;
     set_encryption_keys(&mut edit, run)?;
-    edit.set(BACKUP_TABLE, "output", &output)?;
+    edit.set(BACKUP_TABLE_NAME, "output", &output)?;
     let is_append_only = args.append_only || before.append_only;
     if args.append_only {
         edit.set(None, "append_only", true)?;
     }
     if let Some(label) = &args.cluster_label {
-        edit.set(BACKUP_TABLE, "cluster_label", label)?;
+        edit.set(BACKUP_TABLE_NAME, "cluster_label", label)?;
     }
 
     let place = Path::new(&output);
@@ -92,7 +92,7 @@ pub(super) async fn run(run: &CommandContext, args: &InitArgs) -> Result<Command
 
 /// The absolute destination for the archives: that of `--output`, that of the profile as it was `before`, or the user's
 /// answer.
-fn choose_output(
+fn choose_archive_destination(
     run: &CommandContext,
     args: &InitArgs,
     before: &ProfileSettings,
@@ -130,7 +130,7 @@ async fn check_backup_prerequisites(
     let session = run.read_only_session()?;
     let mut trial = BackupTrial::default();
     trial
-        .check_connection_and_permissions(&session, connection_for_profile(run, settings))
+        .check_connection_and_permissions(&session, trial_connection(run, settings))
         .await;
     let gone = check_destination_not_vanished(&session.state, place).err();
     let starts_over =
@@ -263,7 +263,7 @@ fn to_absolute_path_text(path: &Path) -> Result<String> {
     Ok(absolute.display().to_string())
 }
 
-fn set_server(edit: &mut ProfileEdit, settings: &Settings) -> Result<()> {
+fn set_connection_settings(edit: &mut ProfileEdit, settings: &Settings) -> Result<()> {
     let is_new = |origin: &Origin| !matches!(origin, Origin::Profile(_) | Origin::Url);
     for (key, address) in [("url", &settings.url), ("grpc_url", &settings.grpc_url)] {
         if is_new(&address.origin) {
@@ -335,26 +335,26 @@ fn set_encryption_keys(edit: &mut ProfileEdit, run: &CommandContext) -> Result<(
 }
 
 fn set_recommended_backup_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
-    edit.set(BACKUP_TABLE, "format", "jsonl")?;
+    edit.set(BACKUP_TABLE_NAME, "format", "jsonl")?;
     for key in ["activate_tenants", "verify", "resume"] {
-        edit.set(BACKUP_TABLE, key, true)?;
+        edit.set(BACKUP_TABLE_NAME, key, true)?;
     }
-    edit.set(BACKUP_TABLE, "with_access", with_access)?;
+    edit.set(BACKUP_TABLE_NAME, "with_access", with_access)?;
     for (key, count) in [
         ("keep_last", 7_i64),
         ("keep_daily", 7),
         ("keep_weekly", 4),
         ("keep_monthly", 6),
     ] {
-        edit.set(BACKUP_TABLE, key, count)?;
+        edit.set(BACKUP_TABLE_NAME, key, count)?;
     }
-    edit.set(BACKUP_TABLE, "max_age", "26h")?;
-    edit.set(BACKUP_TABLE, "keep_jobs", "30d")
+    edit.set(BACKUP_TABLE_NAME, "max_age", "26h")?;
+    edit.set(BACKUP_TABLE_NAME, "keep_jobs", "30d")
 }
 
 /// The connection with which a new profile is tried. Refuses a secret that later commands would lack, because the
 /// profile cannot name it.
-fn connection_for_profile(run: &CommandContext, settings: &Settings) -> Result<Connection> {
+fn trial_connection(run: &CommandContext, settings: &Settings) -> Result<Connection> {
     for warning in &settings.warnings {
         run.screen.warn(warning);
     }
@@ -386,14 +386,14 @@ fn connection_for_profile(run: &CommandContext, settings: &Settings) -> Result<C
 }
 
 fn check_and_describe_encryption(run: &CommandContext) -> Result<String> {
-    run.load_keys()?;
+    run.load_keyring_if_needed()?;
     let words = match run.encrypt_to()? {
         None => "archives are not encrypted; --encrypt-to changes that",
         Some(to) if to.keys.is_empty() => "archives are encrypted with the passphrase",
         Some(to) if keyring::decrypt_with_any_key(&encrypt_for(&to.keys, b"trial")?).is_some() => {
             "archives are encrypted, and the private key opens them"
         }
-        Some(_) if run.line.given_values("decrypt_with").is_none() => {
+        Some(_) if run.line.given_flag_values("decrypt_with").is_none() => {
             "archives are encrypted; a restore needs --decrypt-with"
         }
         Some(_) => {

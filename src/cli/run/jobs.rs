@@ -11,10 +11,10 @@ use super::{CommandContext, CommandOutcome, connect, connect_job};
 use crate::api::{Limits, Request};
 use crate::cli::flags::job::ResumeArgs;
 use crate::cli::flags::job_commands::{
-    ContinueJobFlags, FinishArgs, JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs,
-    JobsResumeArgs,
+    FinishArgs, JobArgs, JobsCancelArgs, JobsCommand, JobsLsArgs, JobsPruneArgs, JobsResumeArgs,
+    ResumeOrFinishFlags,
 };
-use crate::cli::flags::restore::{RestoreArgs, check_verifiable, is_path};
+use crate::cli::flags::restore::{RestoreArgs, is_path, refuse_verify_with_kept_references};
 use crate::cli::numbers::{duration, format_to_minute};
 use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::report::{account, overview};
@@ -79,12 +79,12 @@ fn list(run: &CommandContext, args: &JobsLsArgs) -> Result<CommandOutcome> {
     };
     let heading = run.screen.headings_with_time_zone(&HEADING);
     run.screen
-        .table(&table.render(&heading, rows, terminal.unwrap_or(PIPED_WIDTH)))?;
+        .table(&table.render(&heading, rows, terminal.unwrap_or(ASSUMED_PIPE_COLUMNS)))?;
     Ok(CommandOutcome::default())
 }
 
 /// In a pipe, the names of collections are shortened as for a terminal of this width.
-const PIPED_WIDTH: usize = 80;
+const ASSUMED_PIPE_COLUMNS: usize = 80;
 
 /// The terminal width in columns below which `jobs ls` shows the progress of an unfinished job only as a percentage.
 const WIDE_TERMINAL_COLUMNS: usize = 100;
@@ -221,7 +221,7 @@ fn reconnect(
     let Some((source, purpose_of_source)) = source else {
         let only = connect(main, purpose)?;
         run.set_printed_server_from_job(&only.reached);
-        return Ok(Connections::to(run.announce_connection(only)));
+        return Ok(Connections::to(run.register_connection_with_screen(only)));
     };
     let mut from = connect(source, purpose_of_source)?;
     let mut to = connect(main, purpose)?;
@@ -234,13 +234,13 @@ fn reconnect(
     to.set_resumed_copy_grpc_hints(main.reached.as_ref(), flag);
     run.set_printed_server_from_job(&to.reached);
     Ok(Connections {
-        source: Some(run.announce_connection(from)),
-        main: run.announce_connection(to),
+        source: Some(run.register_connection_with_screen(from)),
+        main: run.register_connection_with_screen(to),
     })
 }
 
 /// The connections for a recorded request, if the profiles allow it as they are now.
-fn reconnect_for(run: &CommandContext, recorded: &RecordedCommand) -> Result<Connections> {
+fn reconnect_for_request(run: &CommandContext, recorded: &RecordedCommand) -> Result<Connections> {
     let RecordedCommand {
         main,
         source,
@@ -249,13 +249,13 @@ fn reconnect_for(run: &CommandContext, recorded: &RecordedCommand) -> Result<Con
     } = recorded;
     let source = source.as_ref().zip(needs.source.map(Purpose::from));
     let ends = reconnect(run, main, needs.main.into(), source)?;
-    ends.check_protected(needs)?;
+    ends.refuse_destroying_protected(needs)?;
     Ok(ends)
 }
 
 fn session_to_resume_or_restart(
     run: &CommandContext,
-    flags: &ContinueJobFlags,
+    flags: &ResumeOrFinishFlags,
     restart: bool,
 ) -> Result<Session> {
     let wish = ResumeArgs {
@@ -269,7 +269,7 @@ fn session_to_resume_or_restart(
 /// Carries out a recorded request with the limits of this command line.
 async fn run_recorded_command(
     run: &CommandContext,
-    flags: &ContinueJobFlags,
+    flags: &ResumeOrFinishFlags,
     session: &Session,
     ends: &Connections,
     mut recorded: RecordedCommand,
@@ -278,7 +278,7 @@ async fn run_recorded_command(
     request.limits = run.override_limits_with_flags(&flags.job, request.limits.clone())?;
     request.limits.resume_within = flags.resume_within.unwrap_or(request.limits.resume_within);
     let runner = run.runner(session, ends, request)?;
-    run.conclude_request(
+    run.report_request_outcomes(
         session,
         &recorded.request,
         runner.run_recorded(&recorded).await,
@@ -304,7 +304,7 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
     let session = session_to_resume_or_restart(run, &args.later, args.restart)?;
     let mut recorded = JobOrRun::find(&session.state, args.id.as_deref().unwrap_or_default())?
         .command_to_resume(&session.state)?;
-    let ends = reconnect_for(run, &recorded)?;
+    let ends = reconnect_for_request(run, &recorded)?;
     let request = &mut recorded.request;
     if args.restart
         && matches!(&request.work, Work::Copy(all) if all.iter().any(|it| it.reshape_hash.is_some()))
@@ -331,7 +331,7 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
     }
     request.names_no_job = args.bare.is_typed;
     if args.bare.adds_verify {
-        add_verify(&mut request.work)?;
+        enable_verify(&mut request.work)?;
     }
     request.limits.skips_index_wait |= args.no_wait_for_index;
     override_node_addresses(&mut request.limits.target_node_urls, &args.target_node_url)?;
@@ -342,18 +342,20 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
     let mut done = run_recorded_command(run, &args.later, &session, &ends, recorded).await?;
     if may_be_bare {
         // The typed command may be `--resume` alone, which does not take that flag.
-        done.error = done.error.map(|it| with_restart_command(it, &restart));
+        done.error = done
+            .error
+            .map(|it| with_restart_command_in_hint(it, &restart));
     }
     Ok(done)
 }
 
 /// Turns `--verify` on in a recorded backup or restore.
-fn add_verify(work: &mut Work) -> Result<()> {
+fn enable_verify(work: &mut Work) -> Result<()> {
     match work {
         Work::Backup(all) => all.iter_mut().for_each(|it| it.verify = true),
         Work::Restore(all) if all.iter().all(|it| it.retry.is_none()) => {
             for options in all.iter_mut().filter(|it| !it.verify) {
-                check_verifiable(
+                refuse_verify_with_kept_references(
                     options.merge && !options.fills && options.skip_references,
                     true,
                 )?;
@@ -369,7 +371,7 @@ fn add_verify(work: &mut Work) -> Result<()> {
 }
 
 /// If the hint of `error` advises to start over, makes it name this `command` in the place of `--restart`.
-fn with_restart_command(error: Error, command: &PrintedCommand) -> Error {
+fn with_restart_command_in_hint(error: Error, command: &PrintedCommand) -> Error {
     let Some(Remedy::Restart(restart)) = error.remedy() else {
         return error;
     };
@@ -391,7 +393,7 @@ async fn finish_partitioned_job(run: &CommandContext, args: &FinishArgs) -> Resu
         )));
     };
     let mut recorded = RecordedCommand::load_from_job(&session.state, &job.state?)?;
-    let ends = reconnect_for(run, &recorded)?;
+    let ends = reconnect_for_request(run, &recorded)?;
     let request = &mut recorded.request;
     request
         .partition
@@ -410,7 +412,7 @@ pub(super) async fn retry_rejects(
     let id = commands::find_job(&session.state, id)?;
     let options = commands::options_to_resend_rejects(&session, &id, args.definition.force_schema)?;
     let job = commands::state_of_job(&session.state, &id)?;
-    let ends = reconnect_for(run, &RecordedCommand::load_from_job(&session.state, &job)?)?;
+    let ends = reconnect_for_request(run, &RecordedCommand::load_from_job(&session.state, &job)?)?;
     let mut request = Request::restore(options)
         .limits(run.override_limits_with_flags(&args.job, Limits::default())?);
     request.limits.skips_index_wait = args.write.no_wait_for_index;

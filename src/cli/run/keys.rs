@@ -47,7 +47,7 @@ impl CommandContext {
     }
 
     /// Fills the keyring, if the command may open archives.
-    pub(super) fn load_keys(&self) -> Result<()> {
+    pub(super) fn load_keyring_if_needed(&self) -> Result<()> {
         let Some(typed) = self.line.command.encryption_key_settings() else {
             return Ok(());
         };
@@ -96,7 +96,7 @@ impl CommandContext {
 
 fn load_into_keyring(settings: &EncryptionKeySettings) -> Result<()> {
     let mut files = settings.decrypt_with.iter();
-    files.try_for_each(|path| keyring::add_keys(path))?;
+    files.try_for_each(|path| keyring::add_keys_or_passphrase(path))?;
     if let Some(path) = &settings.passphrase_file {
         keyring::add_passphrase(path)?;
     }
@@ -104,7 +104,7 @@ fn load_into_keyring(settings: &EncryptionKeySettings) -> Result<()> {
     index_key.transpose().map(drop)
 }
 
-pub(super) fn new_key(run: &CommandContext, path: &Path) -> Result<CommandOutcome> {
+pub(super) fn generate_key_file(run: &CommandContext, path: &Path) -> Result<CommandOutcome> {
     let key = PrivateKey::new();
     let mut file = disk::new_secret(path).map_err(|cause| match cause.kind() {
         std::io::ErrorKind::AlreadyExists => Error::new(
@@ -135,14 +135,14 @@ pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<Comm
     let keys = expand_some(&settings.encrypt_to, "recipients")?;
     let recipients = match &settings.passphrase_file {
         _ if !keys.is_empty() => Recipients::of_keys(&keys)?,
-        Some(_) if !settings.decrypt_with.is_empty() => Recipients::of_new_passphrase(),
+        Some(_) if !settings.decrypt_with.is_empty() => Recipients::for_keyring_passphrase(),
         _ => {
             return Err(Error::new(Kind::Usage, "the new recipients are missing").with_hint(
                 "pass --encrypt-to RECIPIENT, or the old key with --decrypt-with and the new passphrase with --passphrase-file",
             ));
         }
     };
-    let outdated = outdated_profile_key(&run.profile()?.keys, &settings, &recipients);
+    let outdated = find_outdated_profile_recipient(&run.profile()?.keys, &settings, &recipients);
     let session = run.read_only_session()?;
     let from = destination(&args.scope.from)?;
     let scope = Scope {
@@ -189,7 +189,7 @@ pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<Comm
 /// Finds a key or passphrase that the profile still encrypts for, although it is not among the `new` recipients of a
 /// rekey. Returns its description and the name of its setting. Recipients that cannot be read are left to the next
 /// backup to report.
-fn outdated_profile_key(
+fn find_outdated_profile_recipient(
     profile: &EncryptionKeySettings,
     used: &EncryptionKeySettings,
     new: &Recipients,

@@ -99,7 +99,7 @@ pub fn run() -> ExitCode {
     }
     crate::disk::allow_many_files();
     let prepared =
-        signals::survive_file_size_limit().and_then(|()| env_file::apply(&words, &environment));
+        signals::handle_file_size_signal().and_then(|()| env_file::apply(&words, &environment));
     super::spool::start();
     let mut from_profile = ProfileAdditions::default();
     let parsed = match prepared {
@@ -194,7 +194,7 @@ fn run_command_line(
         resumed,
         place,
     };
-    let ticks = screen.clone().start_ticks();
+    let ticks = screen.clone().start_periodic_refresh();
     let leftovers = run.pending_cleanup_reporter();
     let mut done = signals::with_signals_announced(&screen, leftovers.clone(), || {
         let done = runtime.block_on(run.execute_until_grace_expires());
@@ -357,12 +357,12 @@ impl CommandContext {
     async fn execute_command(&self) -> Result<CommandOutcome> {
         // `config init` tries the keys together with everything else.
         if !matches!(self.line.command, Command::Config(_)) {
-            self.load_keys()?;
+            self.load_keyring_if_needed()?;
         }
         self.fetch_jobs()?;
         self.set_printed_command_line();
         match &self.line.command {
-            command if command.needs_job_lookup() => unfinished::list_candidate_jobs_and_fail(self),
+            command if command.lacks_job_id() => unfinished::list_candidate_jobs_and_fail(self),
             Command::Col(command) => collections::run(self, command).await,
             Command::Backups(command) => backups::run(self, command).await,
             Command::Jobs(command) => jobs::run(self, command).await,
@@ -374,7 +374,7 @@ impl CommandContext {
             Command::Man(args) => tools::manual(self, args),
             Command::Sandbox(args) => tools::sandbox(self, args).await,
             Command::Demo(args) => tools::demo(self, args).await,
-            Command::Key(KeyCommand::New { file }) => keys::new_key(self, file),
+            Command::Key(KeyCommand::New { file }) => keys::generate_key_file(self, file),
         }
     }
 
@@ -385,14 +385,14 @@ impl CommandContext {
     fn connect(&self, purpose: Purpose) -> Result<ResolvedConnection> {
         let connected = connect::connect(&self.line.globals, &self.environment, purpose, None)?;
         printed::set_server_address(&connected.connection.url);
-        Ok(self.announce_connection(connected))
+        Ok(self.register_connection_with_screen(connected))
     }
 
-    fn announce_connection(&self, connected: ResolvedConnection) -> ResolvedConnection {
+    fn register_connection_with_screen(&self, connected: ResolvedConnection) -> ResolvedConnection {
         self.screen.name_origin(&connected.origin);
         self.screen
             .names
-            .set_hints(&connected.connection, &connected.hints);
+            .set_hint_replacements(&connected.connection, &connected.hints);
         for warning in &connected.warnings {
             self.screen.warn(warning);
         }
@@ -413,7 +413,7 @@ impl CommandContext {
             if let Some(warning) = state.warning() {
                 self.screen.warn(warning);
             }
-            self.screen.keep_history(&state);
+            self.screen.start_recording_history(&state);
             Ok(state)
         }
     }

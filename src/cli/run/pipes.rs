@@ -31,16 +31,16 @@ impl CommandContext {
         }
         match done {
             Ok(done) => Ok(CommandOutcome {
-                error: done.error.map(|error| self.error_for_stdin(error)),
+                error: done.error.map(|error| self.name_stdin_in_error(error)),
                 ..done
             }),
-            Err(error) => Err(self.error_for_stdin(error)),
+            Err(error) => Err(self.name_stdin_in_error(error)),
         }
     }
 
     /// Rewrites an error so that it names standard input instead of its temporary copy. The copy is deleted, so a later
     /// command needs the same input again.
-    fn error_for_stdin(&self, error: Error) -> Error {
+    fn name_stdin_in_error(&self, error: Error) -> Error {
         let error = self.screen.names.in_error(error);
         if error.can_be_salvaged() {
             return error.with_hint(format!(

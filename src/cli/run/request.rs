@@ -78,7 +78,7 @@ impl Connections {
     }
 
     /// Refuses to delete or overwrite a collection that the profile protects now.
-    pub fn check_protected(&self, needs: &RequiredAccess) -> Result<()> {
+    pub fn refuse_destroying_protected(&self, needs: &RequiredAccess) -> Result<()> {
         let mut names = needs.destroyed.iter();
         names.try_for_each(|name| refuse_protected(name, &self.main.protect))
     }
@@ -92,11 +92,15 @@ impl CommandContext {
         mut limits: Limits,
     ) -> Result<Limits> {
         limits.replicas = job.replicas.applied_over(limits.replicas)?;
-        Ok(self.limits_with_tuning(&job.tuning, limits))
+        Ok(self.override_limits_with_tuning(&job.tuning, limits))
     }
 
-    pub(super) fn limits_with_tuning(&self, tuning: &TuningArgs, mut limits: Limits) -> Limits {
-        let is_given = |id| self.line.given_values(id).is_some();
+    pub(super) fn override_limits_with_tuning(
+        &self,
+        tuning: &TuningArgs,
+        mut limits: Limits,
+    ) -> Limits {
+        let is_given = |id| self.line.given_flag_values(id).is_some();
         let typed = tuning.tuning();
         limits.tuning.batch_size = typed.batch_size.or(limits.tuning.batch_size);
         limits.tuning.workers = typed.workers.or(limits.tuning.workers);
@@ -121,10 +125,10 @@ impl CommandContext {
         ends: &Connections,
         mut request: Request,
     ) -> Result<CommandOutcome> {
-        ends.check_protected(&request.work.required_access())?;
+        ends.refuse_destroying_protected(&request.work.required_access())?;
         request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
-        self.conclude_request(session, &request, runner.run(&request).await)
+        self.report_request_outcomes(session, &request, runner.run(&request).await)
     }
 
     /// Creates the runner of `request`, which prints on the screen and asks at the terminal. Also stores in the request
@@ -136,7 +140,7 @@ impl CommandContext {
         request: &mut Request,
     ) -> Result<Runner> {
         let surroundings = RecordedInvocation::of(&self.line, &self.environment, &self.resumed)
-            .keep_settings_safe_for(&self.place);
+            .retain_recordable_settings(&self.place);
         request.caller = serde_json::to_value(surroundings).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the command line").with_cause(cause)
         })?;
@@ -164,7 +168,7 @@ impl CommandContext {
     }
 
     /// Says what retention has deleted and what drills have found, and returns the result of the command.
-    pub(super) fn conclude_request(
+    pub(super) fn report_request_outcomes(
         &self,
         session: &Session,
         request: &Request,
@@ -172,7 +176,8 @@ impl CommandContext {
     ) -> Result<CommandOutcome> {
         let results =
             outcomes.results_by_collection(request, &session.state, &self.screen.started_jobs());
-        self.screen.add_results(outcomes.run.as_ref(), results);
+        self.screen
+            .send_collection_results(outcomes.run.as_ref(), results);
         for (name, outcome) in outcomes.finished() {
             let path = outcome.archive.as_ref();
             let path = path.filter(|it| is_differential_archive_name(&it.to_string_lossy()));
@@ -202,7 +207,7 @@ impl CommandContext {
         verdict: Option<Verdict>,
     ) {
         let result = CollectionResult::for_already_restored_collection(request, job, verdict);
-        self.screen.add_results(None, vec![result]);
+        self.screen.send_collection_results(None, vec![result]);
     }
 
     pub(super) fn confirmation_prompter(

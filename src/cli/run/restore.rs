@@ -11,12 +11,12 @@ use super::{CommandContext, CommandOutcome, jobs, same_selection};
 use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::Reading;
 use crate::cli::flags::backups::destination;
-use crate::cli::flags::receiver::DefinitionFlags;
+use crate::cli::flags::receiver::SchemaChangeFlags;
 use crate::cli::flags::restore::{RestoreArgs, is_latest, parse_renames};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
 use crate::cli::run::access::{refuse_access_flag_with_pipe, restore_if_access_only};
-use crate::cli::run::clear::BackupBeforeDeletion;
+use crate::cli::run::clear::PreDeletionBackupSettings;
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::LeftOut;
 use crate::commands::{
@@ -66,7 +66,7 @@ async fn restore_chosen_archives(
         run.fail_fast_if_interactive(&mut session);
         Ok((ends, session))
     };
-    let earlier = same_selection::unfinished_job(run, args)?;
+    let earlier = same_selection::find_matching_unfinished_restore(run, args)?;
     // Without such a job, a mistake in the names of the archives is reported before anything else.
     let connected = earlier.as_ref().map(|_| connect()).transpose()?;
     let mut of_job = None;
@@ -83,7 +83,7 @@ async fn restore_chosen_archives(
         Some(from) if args.choice.selects_by_collection_name() => {
             chosen = run.choose_archives(args, &options, from).await?;
         }
-        _ => chosen = named_archives(run, args).await?,
+        _ => chosen = find_explicitly_named_archives(run, args).await?,
     }
     // A merge is asked about as a whole.
     if let Some((_, error)) = chosen.held.drain(..).next() {
@@ -202,7 +202,7 @@ pub(super) fn options_from_flags(
     args: &RestoreArgs,
 ) -> Result<RestoreOptions> {
     let definitions = match &args.schema {
-        Some(file) => commands::definitions_in(&run.session_for_selection()?, file)?,
+        Some(file) => commands::definitions_in(&run.session_for_archive_selection()?, file)?,
         None => Vec::new(),
     };
     Ok(RestoreOptions {
@@ -261,7 +261,7 @@ pub(super) fn open_chosen_archives(
 fn backup_before_deletion_settings(
     run: &CommandContext,
     args: &RestoreArgs,
-) -> Result<BackupBeforeDeletion> {
+) -> Result<PreDeletionBackupSettings> {
     // The variable protects what is deleted, and other restores delete nothing.
     let applies = args.replace || !run.line.globals.variables.contains_key("backup-to");
     let folder = match args.backup_to.as_deref() {
@@ -278,12 +278,15 @@ fn backup_before_deletion_settings(
             usage_error_nothing_changed(message).with_hint("pass another folder to --backup-to")
         );
     }
-    BackupBeforeDeletion::of(run, folder, args.append_only)
+    PreDeletionBackupSettings::of(run, folder, args.append_only)
 }
 
 /// Finds the archives that the command names one by one. Only `latest` and those of `--use-archive` count as restore
 /// points.
-async fn named_archives(run: &CommandContext, args: &RestoreArgs) -> Result<ChosenArchives> {
+async fn find_explicitly_named_archives(
+    run: &CommandContext,
+    args: &RestoreArgs,
+) -> Result<ChosenArchives> {
     let words = &args.files;
     let flags = &args.choice;
     let from = flags.from.as_deref();
@@ -312,7 +315,7 @@ async fn named_archives(run: &CommandContext, args: &RestoreArgs) -> Result<Chos
     points.extend(replacements.iter().cloned());
     if !replacements.is_empty() {
         commands::substitute_user_chosen_archives(
-            &run.session_for_selection()?,
+            &run.session_for_archive_selection()?,
             paths.iter_mut().collect(),
             &replacements,
         )?;
@@ -328,7 +331,7 @@ async fn named_archives(run: &CommandContext, args: &RestoreArgs) -> Result<Chos
     let Some(from) = from else {
         return Ok(chosen);
     };
-    let session = run.session_for_selection()?;
+    let session = run.session_for_archive_selection()?;
     let from = destination(from)?;
     commands::run_on_blocking_thread(move || {
         chosen.note_older_copies(&session, &from, &latest)?;
@@ -355,7 +358,7 @@ fn foreign_file_options(args: &RestoreArgs, definitions: Vec<Definition>) -> Res
 }
 
 /// The requested changes of the definition.
-pub(super) fn requested_definition_changes(args: &DefinitionFlags) -> Result<Reshape> {
+pub(super) fn requested_definition_changes(args: &SchemaChangeFlags) -> Result<Reshape> {
     Ok(Reshape {
         schema: None,
         without_vectorizers: args.vectorizer.is_some(),

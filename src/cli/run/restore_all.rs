@@ -141,7 +141,7 @@ async fn archives_of_unfinished_job(
         run.replacement_archive_paths(&args.choice.use_archive, Some(from))
             .await?,
     );
-    let session = run.session_for_selection()?;
+    let session = run.session_for_archive_selection()?;
     commands::substitute_user_chosen_archives(&session, paths.iter_mut().collect(), &replacements)
         .map_err(|error| {
             let id = &earlier.job.job;

@@ -18,7 +18,7 @@ pub(super) fn set_printed_command_locations(
 ) {
     let shown = |path: &Path| path.to_string_lossy().into_owned();
     let given = |id: &str| {
-        let values = line.given_values(id).into_iter().flatten();
+        let values = line.given_flag_values(id).into_iter().flatten();
         values.map(|it| it.to_string_lossy().into_owned())
     };
     let mut jobs = Vec::new();
@@ -31,7 +31,7 @@ pub(super) fn set_printed_command_locations(
         jobs.push(Flag::Checkpoint(shown(checkpoint.path_or_url())));
         jobs.extend(key.map(|it| Flag::Repeated("index-key".to_owned(), printed::absolute(it))));
         jobs.extend(env_file_flag(environment));
-    } else if let Some(path) = connect::chosen_state_dir(&line.globals, environment) {
+    } else if let Some(path) = connect::explicit_state_dir(&line.globals, environment) {
         jobs.push(Flag::StateDir(shown(&path)));
     }
     let is_backup = matches!(line.command, Command::Col(ColCommand::Backup(_)));
@@ -172,7 +172,7 @@ impl CommandContext {
     fn flags_to_repeat_as(&self, ids: &str, shown: fn(&str) -> String) -> Vec<Flag> {
         let flags = |id: &str| {
             let name = id.replace('_', "-");
-            let values = self.line.given_values(id).into_iter().flatten();
+            let values = self.line.given_flag_values(id).into_iter().flatten();
             values.map(move |it| Flag::Repeated(name.clone(), shown(&it.to_string_lossy())))
         };
         ids.split(' ').flat_map(flags).collect()

@@ -7,7 +7,7 @@ use crate::catalog::split_collection_from_archive_name;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
-use crate::cli::run::surroundings::{RecordedInvocation, selection_hash};
+use crate::cli::run::surroundings::{RecordedInvocation, restore_selection_hash};
 use crate::cli::run::{CommandContext, unfinished};
 use crate::commands::request::LeftOut;
 use crate::commands::{
@@ -138,7 +138,7 @@ async fn mention_unused_newer_archives(
 
 /// Finds the unfinished restore job that chose its archives with the same arguments as this command, on the same
 /// server. `None` without `--resume` or `--restart`.
-pub(super) fn unfinished_job(
+pub(super) fn find_matching_unfinished_restore(
     run: &CommandContext,
     args: &RestoreArgs,
 ) -> Result<Option<EarlierRestore>> {
@@ -146,7 +146,7 @@ pub(super) fn unfinished_job(
     if !is_decided {
         return Ok(None);
     }
-    let Some(selection) = selection_hash(&run.line) else {
+    let Some(selection) = restore_selection_hash(&run.line) else {
         return Ok(None);
     };
     let jobs = run.read_only_state_dir()?;

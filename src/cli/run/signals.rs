@@ -195,7 +195,7 @@ pub(super) async fn wait_for_interrupt() {
     arrival.await;
 }
 
-/// Starts a hook that has a process group of its own, which a second signal kills until [`forget_hook`] is called.
+/// Starts a hook that has a process group of its own, which a second signal kills until [`untrack_running_hook`] is called.
 pub(super) fn spawn_hook(command: &mut tokio::process::Command) -> std::io::Result<Child> {
     let mut signals = SIGNALS.lock();
     let child = command.spawn()?;
@@ -204,7 +204,7 @@ pub(super) fn spawn_hook(command: &mut tokio::process::Command) -> std::io::Resu
 }
 
 /// Stops tracking the running hook, so that signals no longer kill it. Returns its process group.
-pub(super) fn forget_hook() -> Option<Pid> {
+pub(super) fn untrack_running_hook() -> Option<Pid> {
     SIGNALS.lock().hook.take()
 }
 
@@ -227,7 +227,7 @@ pub(super) fn wait_for_output(code: ExitCode) -> ExitCode {
 }
 
 /// Makes a write fail if a file reaches the file size limit. By default, SIGXFSZ would kill the process.
-pub(super) fn survive_file_size_limit() -> Result<()> {
+pub(super) fn handle_file_size_signal() -> Result<()> {
     let runtime = Builder::new_current_thread().enable_io().build();
     let runtime = runtime.doing(|| "cannot listen for signals".to_owned())?;
     let _entered = runtime.enter();
@@ -242,13 +242,13 @@ fn listen_for(kind: SignalKind) -> Result<Signal> {
 fn is_ignored(signal: Number) -> bool {
     match std::fs::read_to_string("/proc/self/status") {
         Ok(status) => parse_ignored_signals(&status) & (1 << (signal.as_raw() - 1)) != 0,
-        Err(_) => shell_survives(signal, Command::new("/bin/sh")),
+        Err(_) => child_shell_survives(signal, Command::new("/bin/sh")),
     }
 }
 
 /// True if a child shell survives `signal`, which shows that this process ignores it. For systems without `/proc`: a
 /// child ignores the signals that its parent ignores.
-fn shell_survives(signal: Number, mut shell: Command) -> bool {
+fn child_shell_survives(signal: Number, mut shell: Command) -> bool {
     shell.args(["-c", &format!("kill -{} $$", signal.as_raw())]);
     shell.output().is_ok_and(|it| it.status.success())
 }
@@ -277,10 +277,10 @@ mod tests {
 
     #[test]
     fn a_shell_shows_whether_a_signal_is_ignored() {
-        assert!(!shell_survives(Number::USR1, Command::new("/bin/sh")));
+        assert!(!child_shell_survives(Number::USR1, Command::new("/bin/sh")));
         let mut ignoring = Command::new("/bin/sh");
         ignoring.args(["-c", r#"trap '' USR1; exec /bin/sh "$@""#, "sh"]);
-        assert!(shell_survives(Number::USR1, ignoring));
+        assert!(child_shell_survives(Number::USR1, ignoring));
     }
 
     #[test]

@@ -136,7 +136,7 @@ impl CommandContext {
                 .map(|it| self.screen.names.in_text(&it).into_owned());
             // Each JSON line is read alone, so it keeps its command.
             let data = json!(finding);
-            let reference = reference_to_same_fix(&finding, &above);
+            let reference = same_as_above_text(&finding, &above);
             above.push(finding.clone());
             finding.remedy = reference.or(finding.remedy);
             self.screen
@@ -157,7 +157,7 @@ impl CommandContext {
 
 /// A text such as "the same as above" that replaces the remedy of `finding`, if one of the findings `above` it has the
 /// same remedy.
-fn reference_to_same_fix(finding: &Finding, above: &[Finding]) -> Option<String> {
+fn same_as_above_text(finding: &Finding, above: &[Finding]) -> Option<String> {
     let has_same_fix = |it: &Finding| it.remedy.is_some() && it.remedy == finding.remedy;
     let first = above.iter().find(|it| has_same_fix(it))?;
     Some(if finding.ends_job {

@@ -93,7 +93,7 @@ impl RecordedInvocation {
             };
             Some((
                 id.to_owned(),
-                line.given_values(id)?
+                line.given_flag_values(id)?
                     .into_iter()
                     .map(text)
                     .collect::<Option<_>>()?,
@@ -120,14 +120,14 @@ impl RecordedInvocation {
                 .get(env_file::USED_PATH_VARIABLE)
                 .map(PathBuf::from),
             config_home: config.and_then(|file| Some(file.parent()?.parent()?.to_owned())),
-            has_ping: resumed.has_ping || line.given_values(PING_FLAG).is_some(),
-            selection: selection_hash(line).or(resumed.selection.clone()),
+            has_ping: resumed.has_ping || line.given_flag_values(PING_FLAG).is_some(),
+            selection: restore_selection_hash(line).or(resumed.selection.clone()),
         }
     }
 
     /// Keeps only the settings that may be recorded at `place` and trusted when read back. Nothing in a checkpoint
     /// starts a program or chooses a file to write.
-    pub fn keep_settings_safe_for(mut self, place: &JobStateLocation) -> Self {
+    pub fn retain_recordable_settings(mut self, place: &JobStateLocation) -> Self {
         if place.0.is_none() {
             return self;
         }
@@ -165,13 +165,13 @@ pub(super) fn apply_recorded_flags_and_environment(
         return Ok((line, resumed));
     };
     let id = &recorded.main.id;
-    let found = found.keep_settings_safe_for(place);
+    let found = found.retain_recordable_settings(place);
     resumed.selection.clone_from(&found.selection);
     if !recorded.is_trusted {
         resumed.warnings.push(format!(
             "the folder of job {id} belongs to another user, or others may write to it; its recorded hooks, metrics, log and --env-file are not used" ));
         for hook in HOOK_FLAGS.into_iter().filter(|it| {
-            is_resume && found.flags.contains_key(*it) && line.given_values(it).is_none()
+            is_resume && found.flags.contains_key(*it) && line.given_flag_values(it).is_none()
         }) {
             resumed.warnings.push(format!(
                 "the hook --{} of job {id} is skipped; pass it again to run it",
@@ -219,7 +219,7 @@ pub(super) fn apply_recorded_flags_and_environment(
             .with("XDG_CONFIG_HOME", &home.to_string_lossy());
     }
     let is_typed = |id: &str| {
-        line.given_values(id).is_some()
+        line.given_flag_values(id).is_some()
             && !line.globals.variables.contains_key(&flag_name_from_id(id))
     };
     let mut flags = Vec::new();
@@ -246,7 +246,7 @@ pub(super) fn apply_recorded_flags_and_environment(
         found.directory
     };
     resumed.has_ping = found.has_ping;
-    if is_resume && found.has_ping && line.given_values(PING_FLAG).is_none() {
+    if is_resume && found.has_ping && line.given_flag_values(PING_FLAG).is_none() {
         resumed.warnings.push(format!(
             "job {id} was started with --ping-url, whose address is not stored; pass it again, or no ping is sent"
         ));
@@ -299,7 +299,7 @@ fn recorded_command_of_named_job(
 }
 
 /// A hash of the words that choose the archives and the targets of a restore; `None` if they name fixed archives.
-pub(super) fn selection_hash(line: &CommandLine) -> Option<String> {
+pub(super) fn restore_selection_hash(line: &CommandLine) -> Option<String> {
     let Command::Col(ColCommand::Restore(args)) = &line.command else {
         return None;
     };
@@ -321,7 +321,7 @@ pub(super) fn selection_hash(line: &CommandLine) -> Option<String> {
         choice.all,
         choice.latest,
         &choice.run,
-        line.given_values("at"),
+        line.given_flag_values("at"),
     );
     let all = serde_json::json!([
         place.trim_end_matches('/'),

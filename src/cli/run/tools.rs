@@ -37,11 +37,11 @@ pub(super) fn show_config(run: &CommandContext) -> Result<CommandOutcome> {
 }
 
 pub(super) fn completions(run: &CommandContext, args: &CompletionsArgs) -> Result<CommandOutcome> {
-    print_document(run, &pages::completions(args.shell)?)
+    print_script_or_manual(run, &pages::completions(args.shell)?)
 }
 
 /// Prints a script or a manual page.
-fn print_document(run: &CommandContext, bytes: &[u8]) -> Result<CommandOutcome> {
+fn print_script_or_manual(run: &CommandContext, bytes: &[u8]) -> Result<CommandOutcome> {
     print_text(run, String::from_utf8_lossy(bytes).trim_end())?;
     Ok(CommandOutcome::default())
 }
@@ -61,7 +61,7 @@ pub(super) fn manual(run: &CommandContext, args: &ManArgs) -> Result<CommandOutc
         ));
         return Ok(CommandOutcome::default());
     }
-    print_document(run, &pages::manual(&args.command)?)
+    print_script_or_manual(run, &pages::manual(&args.command)?)
 }
 
 /// Runs the sandbox until a signal arrives.
@@ -95,7 +95,7 @@ pub(super) async fn sandbox(run: &CommandContext, args: &SandboxArgs) -> Result<
 }
 
 /// The path of a temporary folder that nobody can guess.
-fn temporary_folder() -> PathBuf {
+fn random_temp_folder_path() -> PathBuf {
     let name = format!("elysiactl-demo-{}", uuid::Uuid::new_v4().simple());
     std::env::temp_dir().join(name)
 }
@@ -105,7 +105,7 @@ const FEWEST_DEMO_OBJECTS: usize = 10_000;
 
 pub(super) async fn demo(run: &CommandContext, args: &DemoArgs) -> Result<CommandOutcome> {
     // A debug build is much slower, so by default it takes as few objects as it can.
-    let objects = if cfg!(debug_assertions) && run.line.given_values("objects").is_none() {
+    let objects = if cfg!(debug_assertions) && run.line.given_flag_values("objects").is_none() {
         FEWEST_DEMO_OBJECTS
     } else {
         args.objects
@@ -118,7 +118,7 @@ pub(super) async fn demo(run: &CommandContext, args: &DemoArgs) -> Result<Comman
     }
     let (folder, is_kept) = match &args.keep {
         Some(folder) => (folder.clone(), true),
-        None => (temporary_folder(), false),
+        None => (random_temp_folder_path(), false),
     };
     let doing = || format!("cannot create `{}`", folder.display());
     if is_kept {

@@ -37,7 +37,7 @@ pub(super) fn fill_in_unfinished_job(
 ) -> (Vec<OsString>, CommandLine) {
     let earlier = ResumeWithoutNames::from_variable(environment.get(ResumeWithoutNames::VARIABLE));
     line.command.set_resume_without_names(earlier);
-    let is_bare = line.command.needs_job_lookup() && !line.command.is_dry_run();
+    let is_bare = line.command.lacks_job_id() && !line.command.is_dry_run();
     // If the jobs cannot be read, the list reports it.
     let completed = || {
         let is_show = matches!(line.command, Command::Jobs(JobsCommand::Show(_)));
@@ -62,9 +62,9 @@ pub(super) fn fill_in_unfinished_job(
             verb.into(),
             id.as_str().into(),
         ];
-        let flags = DraftCommandLine::of(words, environment)?.flags_without(
+        let flags = DraftCommandLine::of(words, environment)?.typed_flags_except(
             job.as_ref()
-                .map_or(&[], |it| flags_implied_by_resume(&line, it)),
+                .map_or(&[], |it| flags_honoured_by_jobs_resume(&line, it)),
         );
         let words = [&start[..], &flags].concat();
         let mut completed = CommandLine::parse(words.clone(), environment).ok()?;
@@ -72,7 +72,7 @@ pub(super) fn fill_in_unfinished_job(
             .command
             .set_resume_without_names(ResumeWithoutNames {
                 is_typed: !matches!(line.command, Command::Jobs(_)),
-                adds_verify: line.given_values("verify").is_some(),
+                adds_verify: line.given_flag_values("verify").is_some(),
             });
         Some((job, words, completed))
     };
@@ -143,7 +143,7 @@ fn explain_no_job_to_resume(why: NotContinued, kind: Option<JobKind>, server: &A
 /// Prints a note for each unfinished backup of this server that a backup with `--resume` has not continued, such as one
 /// into another folder. If the backup has failed, `failed_at` is its destination. The jobs there get no note, because
 /// the error covers them.
-pub(super) fn mention_other_backups(
+pub(super) fn mention_other_unfinished_backups(
     run: &CommandContext,
     address: &str,
     failed_at: Option<&str>,
@@ -164,8 +164,8 @@ pub(super) fn mention_other_backups(
 }
 
 /// The flags of a backup or a restore that `jobs resume` honours although it has no such flags itself.
-fn flags_implied_by_resume(line: &CommandLine, job: &State) -> &'static [&'static str] {
-    let output = line.given_values("output").and_then(|words| {
+fn flags_honoured_by_jobs_resume(line: &CommandLine, job: &State) -> &'static [&'static str] {
+    let output = line.given_flag_values("output").and_then(|words| {
         commands::absolute_path(&destination(words.first()?.to_str()?).ok()?).ok()
     });
     if output.as_ref() == Some(&job.spec.identity.target) {
@@ -184,9 +184,9 @@ fn flag_unsupported_by_jobs_resume(line: &CommandLine, job: &State) -> Option<St
         .find_subcommand(line.command.kind_to_resume()?.to_string())?;
     let given = typed
         .get_arguments()
-        .filter(|it| line.given_values(it.get_id().as_str()).is_some());
+        .filter(|it| line.given_flag_values(it.get_id().as_str()).is_some());
     let is_other = |flag: &&str| {
-        !flags_implied_by_resume(line, job).contains(flag)
+        !flags_honoured_by_jobs_resume(line, job).contains(flag)
             && resume.get_arguments().all(|it| it.get_long() != Some(flag))
     };
     given

@@ -43,7 +43,7 @@ pub(super) fn tuning_if_unattended(line: &CommandLine) -> Option<&TuningArgs> {
 
 impl CommandContext {
     /// A session for listing and choosing the archives of the command; a signal stops it at once.
-    pub(super) fn session_for_selection(&self) -> Result<Session> {
+    pub(super) fn session_for_archive_selection(&self) -> Result<Session> {
         let mut session = self.read_only_session()?;
         if let Some(tuning) = tuning_if_unattended(&self.line) {
             session.policy.patience = tuning.patience();

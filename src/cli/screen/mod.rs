@@ -23,7 +23,7 @@ use crate::cli::listeners::{
 };
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::{clean, print_archive, render_error};
-use crate::cli::report::{JobHistoryRecorder, write_page};
+use crate::cli::report::{JobHistoryRecorder, write_html_report};
 use crate::cli::wrap::fold_table_to_width;
 use crate::commands::run::CollectionResult;
 use crate::error::{Error, Result};
@@ -140,7 +140,7 @@ impl Screen {
     }
 
     /// Keeps the history of the jobs in `state` from now on.
-    pub(crate) fn keep_history(&self, state: &StateDir) {
+    pub(crate) fn start_recording_history(&self, state: &StateDir) {
         self.recorder
             .lock()
             .jobs
@@ -149,7 +149,7 @@ impl Screen {
 
     /// Records the history of the jobs in `state` from now on, and turns on their HTML reports.
     pub fn record(&self, state: &StateDir) {
-        self.keep_history(state);
+        self.start_recording_history(state);
         self.reported.get_or_init(|| state.clone());
     }
 
@@ -164,7 +164,7 @@ impl Screen {
     }
 
     /// Keeps the histories and the progress bar current while no event arrives, until the result is dropped.
-    pub(crate) fn start_ticks(self: Arc<Self>) -> Option<Heartbeat> {
+    pub(crate) fn start_periodic_refresh(self: Arc<Self>) -> Option<Heartbeat> {
         let tick = move || {
             self.with_recorder(JobHistoryRecorder::save_open_attempts);
             self.people.notice(Notice::Silence(crate::retry::silence()));
@@ -207,7 +207,9 @@ impl Screen {
             } else {
                 None
             };
-            let outcome = job.state.and_then(|state| write_page(jobs, &state, hint));
+            let outcome = job
+                .state
+                .and_then(|state| write_html_report(jobs, &state, hint));
             match outcome {
                 Ok(path) => paths.push(path),
                 Err(error) => {
@@ -269,7 +271,7 @@ impl Screen {
         self.job.lock().all().iter().flatten().next().cloned()
     }
 
-    fn note_job(&self, event: &Event<'_>) {
+    fn track_current_job(&self, event: &Event<'_>) {
         let mut slots = self.job.lock();
         let current = slots.of(event);
         *current = match event {
@@ -361,7 +363,11 @@ impl Screen {
 
     /// Passes the result of each collection to the JSON output and to the listeners that print nothing, for the
     /// summary. `run` is the id of the run that the collections belong to.
-    pub(crate) fn add_results(&self, run: Option<&JobId>, mut results: Vec<CollectionResult>) {
+    pub(crate) fn send_collection_results(
+        &self,
+        run: Option<&JobId>,
+        mut results: Vec<CollectionResult>,
+    ) {
         for result in &mut results {
             result.error = result.error.take().map(|it| self.names.in_error(it));
             result.archive = result
@@ -509,15 +515,15 @@ impl Reporter for Screen {
     }
 
     fn event(&self, event: &Event<'_>) {
-        self.note_job(event);
+        self.track_current_job(event);
         self.with_recorder(|it| it.record_event(event));
         match event {
-            Event::Planned(plan) => self.tell_plan(&self.with_origin(plan)),
+            Event::Planned(plan) => self.dispatch_plan(&self.with_origin(plan)),
             Event::Warning(message) => {
                 // Several steps of a run may notice the same.
                 let is_new = self.warnings.lock().insert((*message).to_owned());
                 if is_new {
-                    self.tell_warning(&self.names.in_text(message));
+                    self.dispatch_warning(&self.names.in_text(message));
                 }
             }
             Event::Note(message) => {
@@ -543,7 +549,7 @@ impl Reporter for Screen {
 }
 
 impl Screen {
-    fn tell_plan(&self, plan: &Plan) {
+    fn dispatch_plan(&self, plan: &Plan) {
         if !self.settings.prints_plan {
             return self.send_to_all_listeners(&Event::Planned(plan));
         }
@@ -557,7 +563,7 @@ impl Screen {
         self.send_to_machine_listeners(&Event::Planned(plan));
     }
 
-    fn tell_warning(&self, warning: &str) {
+    fn dispatch_warning(&self, warning: &str) {
         let now = self.failures.lock().hold_back_or_pass_warning(warning);
         if let Some(warning) = now {
             self.people.event(&Event::Warning(&warning));

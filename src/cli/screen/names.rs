@@ -38,7 +38,7 @@ impl MessageRewriter {
 
     /// Registers replacements for the wording of hints. From now on they apply to the messages about the server of
     /// `connection`.
-    pub(crate) fn set_hints(&self, connection: &Connection, hints: &HintReplacements) {
+    pub(crate) fn set_hint_replacements(&self, connection: &Connection, hints: &HintReplacements) {
         self.servers.lock().push(ServerHints {
             address: connection.address().unwrap_or_default(),
             grpc_address: connection.grpc_url.clone(),
@@ -68,8 +68,12 @@ impl MessageRewriter {
         // Two servers may have been given the same gRPC address, so that counts last.
         let by_rest = servers
             .iter()
-            .filter(|it| has_address(message, &it.address));
-        let by_grpc = |it: &&ServerHints| it.grpc_address.iter().any(|it| has_address(message, it));
+            .filter(|it| mentions_address(message, &it.address));
+        let by_grpc = |it: &&ServerHints| {
+            it.grpc_address
+                .iter()
+                .any(|it| mentions_address(message, it))
+        };
         let server = by_rest
             .max_by_key(|it| it.address.len())
             .or_else(|| servers.iter().rfind(by_grpc))
@@ -102,7 +106,7 @@ impl MessageRewriter {
 }
 
 /// True if `message` has this address, and not only one that begins alike and has another port.
-fn has_address(message: &str, address: &str) -> bool {
+fn mentions_address(message: &str, address: &str) -> bool {
     let is_port = |rest: &str| {
         rest.trim_start_matches(':')
             .starts_with(|it: char| it.is_ascii_digit())

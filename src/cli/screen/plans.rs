@@ -34,7 +34,7 @@ pub(super) fn render_plans(plans: &[Plan], paint: Paint) -> Vec<String> {
     if plans.len() <= MAX_FULL_PLANS {
         return plans.iter().map(|it| render_plan(it, paint)).collect();
     }
-    let usual = common_fields(plans);
+    let usual = majority_fields(plans);
     let mut lines: Vec<String> = plans
         .iter()
         .map(|it| render_plan(&shortened(it, &usual), paint))
@@ -62,7 +62,7 @@ fn is_listed_in_short_plan(name: &str) -> bool {
 }
 
 /// The fields whose name is in every plan, and whose value is in more than half of them.
-fn common_fields(plans: &[Plan]) -> Vec<Field> {
+fn majority_fields(plans: &[Plan]) -> Vec<Field> {
     let mut counts: BTreeMap<&Field, usize> = BTreeMap::new();
     let mut usual = Vec::new();
     let fields = plans.iter().flat_map(|it| &it.fields);

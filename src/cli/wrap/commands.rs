@@ -41,7 +41,7 @@ impl CommandInText<'_> {
 }
 
 /// The first command in `line` that the user may want to paste.
-pub(super) fn first_command(line: &str) -> Option<CommandInText<'_>> {
+pub(super) fn find_pasteable_command(line: &str) -> Option<CommandInText<'_>> {
     line.match_indices('`').find_map(|(start, _)| {
         let rest = &line[start + 1..];
         if !COMMAND_PREFIXES.iter().any(|it| rest.starts_with(it)) {

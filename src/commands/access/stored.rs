@@ -41,18 +41,14 @@ pub(in crate::commands) fn write_rules_of_run(
     let Some(EncryptTo { keys, .. }) = encrypt_to else {
         return run.write_attachment(&**storage, FILE, &to_bytes(&document)?);
     };
-    let mut recipients = Recipients::of_new_passphrase();
+    let mut recipients = Recipients::for_keyring_passphrase();
     if !keys.is_empty() {
         // The keys of the run's archives are added, so that whoever opens one of them opens this file, too, also after
         // a rekey.
         let mut keys = keys.clone();
         for saved in run.collections.iter().filter_map(|it| it.archive.as_ref()) {
             let archive = Archive::find_ours(storage, &saved.file)?;
-            keys.extend(
-                archive.and_then(|it| {
-                    Some(it.summary_readable_without_key().features.encryption?.key)
-                }),
-            );
+            keys.extend(archive.and_then(|it| Some(it.feature_summary().features.encryption?.key)));
         }
         recipients = Recipients::of_keys(&keys)?;
     }

@@ -224,7 +224,7 @@ fn choose_recipients(
         {
             last.recipients.clone()
         }
-        _ => Recipients::of_new_passphrase(),
+        _ => Recipients::for_keyring_passphrase(),
     };
     if let Some((file, last, key_files)) = last
         && last.recipients != new

@@ -190,8 +190,10 @@ impl Backup<'_> {
             let archive = match self.published.get() {
                 Some(archive) => archive.clone(),
                 None => {
-                    run_on_blocking_thread(move || Archive::open_to_check_in(&storage, &name))
-                        .await?
+                    run_on_blocking_thread(move || {
+                        Archive::open_for_verification_in(&storage, &name)
+                    })
+                    .await?
                 }
             };
             let compared = if archive.is_readable() {

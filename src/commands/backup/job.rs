@@ -208,7 +208,7 @@ impl FinishedBackup<'_> {
         account.trailer = sealed.as_ref().or(account.trailer);
         let FeatureOutline {
             features, changes, ..
-        } = archive.summary_readable_without_key();
+        } = archive.feature_summary();
         if let Some((base, changes)) = features.base.zip(changes) {
             report::add_to_report(
                 self.folder,

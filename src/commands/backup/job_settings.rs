@@ -99,7 +99,7 @@ pub(super) fn open_job_destination(
         is_group_readable: settings.is_group_readable(),
         is_append_only: settings.is_append_only(),
     };
-    storage::open_for_backup(Path::new(&identity.target), policy, writing)
+    storage::open_with_write_options(Path::new(&identity.target), policy, writing)
 }
 
 /// Writes `bytes` to the hidden file `.ARCHIVE.WHAT` beside the finished archive of a backup job, where its report also

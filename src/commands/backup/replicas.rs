@@ -66,7 +66,7 @@ impl Backup<'_> {
         if self.resumed == 0 || self.request.block_writes.is_none() || counted == Some(read) {
             return Ok(self.resumed == 0);
         }
-        self.client.clear_evidence(&self.request.collection);
+        self.client.clear_replica_evidence(&self.request.collection);
         let policy = self.session.context().policy.apart();
         let (listed, _) =
             reconcile::count_and_list_first(&policy, &self.active_tenants_id_source(), 0).await?;
@@ -76,7 +76,7 @@ impl Backup<'_> {
     /// Forgets what the client has seen of stale replicas, and records whether this attempt compares replicas. Call it
     /// before the attempt reads its first page. `is_first` is true if nothing that earlier attempts have read counts.
     pub(super) fn reset_stale_replica_tracking(&self, is_first: bool) -> Result<()> {
-        self.client.clear_evidence(&self.request.collection);
+        self.client.clear_replica_evidence(&self.request.collection);
         self.record_whether_replicas_compared(is_first)
     }
 
@@ -116,7 +116,8 @@ impl Backup<'_> {
         }
         let has_listed_all = Box::pin(self.attempt_listed_all_ids(counted, read)).await?;
         let evidence = client.replica_evidence(name);
-        let misses_a_node = counted.is_some_and(|count| evidence.shows_omitted_node(read, count));
+        let misses_a_node =
+            counted.is_some_and(|count| evidence.count_reveals_omitted_node(read, count));
         let has_all_ids = !evidence.needs_count && has_listed_all && !misses_a_node;
         let is_old = self.request.block_writes.is_some()
             || self.resumed == 0 && evidence.newest < self.server_millis_at_start()?;

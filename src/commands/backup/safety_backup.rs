@@ -79,7 +79,7 @@ impl SafetyBackup {
         let archive = Archive::open_by(proof.path(), &policy).map_err(unsaved)?;
         let kept = SafetyArchive::protect_new(session, proof).map_err(unsaved)?;
         if archive
-            .replica_assurance()
+            .replica_read_guarantee()
             .is_some_and(|it| it != ReplicaReadGuarantee::Proven)
         {
             let message = format!("it is not proven that {path} has the objects of all replicas");

@@ -163,7 +163,7 @@ impl Backup<'_> {
         let declared = DeclaredPropertiesAndVectors::of(definition)?;
         let is_undeclared = |member: &&str| match member.strip_prefix(VECTOR) {
             Some(name) => !declared.has_vector(name),
-            None => !declared.has_path(member),
+            None => !declared.has_property_path(member),
         };
         let recorded = UNDECLARED.of(&self.folder.state()?)?.unwrap_or_default();
         let members = Vec::from_iter(recorded.lines().filter(is_undeclared));

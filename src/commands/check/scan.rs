@@ -199,7 +199,7 @@ impl<'a> Scan<'a> {
         }
         let others = OtherWriters {
             grace: GRACE,
-            since: client.time_after_last_reply(),
+            since: client.server_time_after_last_reply(),
         };
         // This wait only saves searches. The confirmation of a miss waits for what is still queued.
         QueueWait::new(&self.check, &tenants)

@@ -139,8 +139,10 @@ async fn check_modules_and_nodes(
 fn hint_to_use_restore(file: &Path, flag: Flag) -> Option<String> {
     let is_readable = match Archive::open(file) {
         Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
-        Err(_) => Archive::collections_at(file, &hurried(), &ForeignFileOptions::default())
-            .is_ok_and(|all| !all.is_empty()),
+        Err(_) => {
+            Archive::collections_in_combined_file(file, &hurried(), &ForeignFileOptions::default())
+                .is_ok_and(|all| !all.is_empty())
+        }
     };
     let restore = PrintedCommand::of(Verb::Restore, file.to_str()?).with([Flag::SkipData, flag]);
     is_readable.then(|| format!("run `{restore}`"))

@@ -199,7 +199,7 @@ impl End {
 /// Returns the property types and vectors that the source's objects have once they are written to a target with this
 /// schema.
 pub(super) fn object_shape_in_target(target: &Definition, renames: &Renames) -> Result<Arc<Shape>> {
-    Shape::as_stored_by_server(&with_names(target, &renames.reversed())?, renames.clone())
+    Shape::with_sole_vector_fallback(&with_names(target, &renames.reversed())?, renames.clone())
 }
 
 /// Returns the names of the vectors that the target's server may compute itself. There are none without
@@ -366,7 +366,7 @@ impl Comparison {
         // source's page size serves both, because only the source has shown how large the objects are.
         let keys = self.source.keys.keys_at_once();
         let [source, target] = [&self.source.keys, &self.target.keys].map(|end| {
-            let stored = |key: &Key| key.in_tenant(end.stored_tenant(&key.tenant));
+            let stored = |key: &Key| key.in_tenant(end.tenant_on_server(&key.tenant));
             let after = after.as_ref().map(stored);
             let until = None;
             Keys::within(&self.policy, end, vec![Bounds::Keys { after, until }])
@@ -544,7 +544,8 @@ impl Differences<'_> {
             .0
             .take_counts_by_tenant()
             .into_iter();
-        let stored = listed.map(|(tenant, count)| (source.stored_tenant(&tenant).clone(), count));
+        let stored =
+            listed.map(|(tenant, count)| (source.tenant_on_server(&tenant).clone(), count));
         stored.collect()
     }
 

@@ -117,7 +117,7 @@ pub(super) fn entry_from_archive(archive: &Archive) -> Entry {
     let (_, name) = archive.place();
     let options = &header.options;
     let mark = archive
-        .replica_assurance()
+        .replica_read_guarantee()
         .and_then(ReplicaReadGuarantee::tag);
     let is_half_filled = options
         .tags

@@ -135,7 +135,7 @@ impl Description {
         };
         Description {
             entry: entry_from_archive(archive),
-            outline: archive.summary_readable_without_key(),
+            outline: archive.feature_summary(),
             origin: Origin {
                 collection: header.collection.to_string(),
                 traits: header.options.incarnation.clone(),

@@ -27,7 +27,7 @@ fn open_own_archive(path: &Path) -> Result<Option<Archive>> {
 /// Opens the archive at `path` and returns its outline: the features and files that it shows without a key.
 pub(crate) fn read_archive_outline(path: &Path) -> Result<FeatureOutline> {
     Ok(open_own_archive(path)?
-        .map(|it| it.summary_readable_without_key())
+        .map(|it| it.feature_summary())
         .unwrap_or_default())
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn read_archive_details(path: &Path) -> Result<Details> {
     let is_table = archive.header().options.format == "parquet" && !archive.is_encrypted();
     let base = is_table.then(|| archive.open_base_archive().ok()).flatten();
     Ok(Details {
-        outline: archive.summary_readable_without_key(),
+        outline: archive.feature_summary(),
         query: base.map(|base| duckdb_query(&archive, base.as_ref())),
     })
 }

@@ -156,7 +156,7 @@ impl Listing {
     /// True if the archive `file` is encrypted, and the command has no key.
     pub(super) fn lacks_key_for(&self, file: &str) -> bool {
         let outline = self.outlines.get(file);
-        outline.is_some_and(|it| it.features.encryption.is_some()) && !keyring::has_secrets()
+        outline.is_some_and(|it| it.features.encryption.is_some()) && !keyring::has_user_secrets()
     }
 
     /// True if the archive `file` is a differential whose base is missing or damaged.

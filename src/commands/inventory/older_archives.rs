@@ -241,7 +241,7 @@ pub(in crate::commands) fn next_older_archive(
             let earlier = earlier.map(|it| it.entry);
             let mut earlier =
                 earlier.filter(|it| it.has_objects() && it.selection_by_user().is_empty());
-            let older = match Archive::cluster_of_damaged(&folder.storage, name) {
+            let older = match Archive::cluster_in_damaged_header(&folder.storage, name) {
                 Some(cluster) => earlier.find(|it| it.cluster == cluster)?,
                 None => {
                     let last = earlier.next()?;

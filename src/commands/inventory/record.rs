@@ -95,7 +95,7 @@ pub(in crate::commands) fn mark_damaged(archive: &Archive) -> Result<()> {
 /// Marks `archive`, its base or its holders, if reads have found damage in them that nobody has marked yet.
 pub(in crate::commands) fn mark_damage_found_by_reads(archive: &Archive) -> Result<()> {
     let storage = archive.place().0;
-    for name in archive.names_found_damaged() {
+    for name in archive.damaged_archive_names() {
         if !is_marked_damaged(&**storage, &name)? {
             let damaged = open_for_check(storage, &name)?;
             mark_damaged(&find_damaged_base(&damaged).unwrap_or(damaged))?;

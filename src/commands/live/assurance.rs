@@ -94,7 +94,7 @@ impl<'a> ReadCompletenessCheck<'a> {
     pub async fn reset_and_count_before_read(&mut self) -> Result<()> {
         let client = self.client;
         let name = self.name;
-        client.clear_evidence(name);
+        client.clear_replica_evidence(name);
         self.before = None;
         let is_of_use = client.counts_by_replica_majority() || !client.has_node_urls();
         if client.checks_replicas(name) && is_of_use && !client.are_writes_blocked(name) {
@@ -138,7 +138,7 @@ impl<'a> ReadCompletenessCheck<'a> {
         }
         let evidence = client.replica_evidence(name);
         if !evidence.needs_count && !evidence.is_unchecked {
-            let differs = |listed, count| evidence.shows_omitted_node(listed, count);
+            let differs = |listed, count| evidence.count_reveals_omitted_node(listed, count);
             if evidence.deleted.is_some()
                 && let CountComparison::Differ(why) =
                     self.recount_and_compare(&evidence, differs).await?
@@ -355,7 +355,7 @@ impl<'a> StaleReplicaCheck<'a> {
     /// the check covers the whole read.
     fn adopt_recorded_read_start(&mut self, start: ReadStart) {
         let check = &mut self.counts;
-        check.client.clear_evidence(check.name);
+        check.client.clear_replica_evidence(check.name);
         check.before = start.counts.map(|counts| {
             let tenants = check.tenants.iter();
             tenants
@@ -422,7 +422,7 @@ impl<'a> StaleReplicaCheck<'a> {
         if !client.checks_replicas(name) || client.has_node_urls() {
             return Ok(());
         }
-        self.await_remaining_repair_time(REPAIR_ROUND, client.age_of_command())
+        self.await_remaining_repair_time(REPAIR_ROUND, client.time_since_first_client())
             .await?;
         client.reconnect()
     }

@@ -91,7 +91,7 @@ impl ListedObjects {
 
     /// Replaces the stored evidence about the replicas by what the client's pages of the collection have shown so far.
     pub fn copy_evidence_from_client(&mut self, client: &Client, name: &CollectionName) {
-        self.evidence = client.evidence_without_counts(name);
+        self.evidence = client.replica_evidence_without_counts(name);
     }
 
     /// Adds the object counts of a later part of the same read, and takes over that part's evidence about the replicas.
@@ -114,6 +114,6 @@ impl ListedObjects {
             listed: self.counts.clone(),
             ..self.evidence.clone().unwrap_or_else(unchecked)
         };
-        client.replace_evidence(name, evidence);
+        client.replace_replica_evidence(name, evidence);
     }
 }

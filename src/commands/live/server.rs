@@ -88,15 +88,15 @@ retried! {
     "list the nodes": is_single_node() -> bool;
     "list the nodes": is_in_read_only_mode() -> bool;
     "list the nodes": node_states() -> Vec<(String, String)>;
-    "list aliases": is_behind_alias(name: &CollectionName) -> bool;
+    "list aliases": may_have_alias(name: &CollectionName) -> bool;
     "add a reference": add_property(name: &CollectionName, property: &serde_json::Value) -> bool;
     "list objects": first_keys(name: &CollectionName, tenant: &Tenant, limit: u32) -> Vec<Key>;
-    "delete an object": delete_everywhere(name: &CollectionName, key: &Key) -> ();
+    "delete an object": delete_on_all_replicas(name: &CollectionName, key: &Key) -> ();
     "check the permissions of the key": may_hide_collections() -> bool;
     "check the permissions of the key":
         actions_denied_to_key(name: &str, actions: &[&'static str]) -> Vec<&'static str>;
     "read roles and users": access_rules() -> AccessRules;
     "read roles and users": has_database_users() -> bool;
-    "list roles": role_rules() -> AccessRules;
+    "list roles": access_rules_of_roles() -> AccessRules;
     "create a user": deactivate_user(name: &str) -> ();
 }

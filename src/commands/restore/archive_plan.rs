@@ -40,7 +40,10 @@ impl RestoreOperation<'_> {
             for (request, part) in self.requests.iter().zip(&group.parts) {
                 let look = || {
                     let there = client.collection(&part.name);
-                    client.prefetch_during(there, request.check_read_permission(client, &part.name))
+                    client.prefetch_during_if_remote(
+                        there,
+                        request.check_read_permission(client, &part.name),
+                    )
                 };
                 found.push(policy.run("find the collection", look).await?);
             }

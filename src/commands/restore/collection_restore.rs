@@ -64,7 +64,7 @@ pub(super) fn archived_object_hasher(
 ) -> Result<ContentHasher> {
     // The objects in the archive refer to the old names.
     let archived = with_names(definition, &renames.reversed())?;
-    let shape = Shape::as_stored_by_server(&archived, renames.clone())?;
+    let shape = Shape::with_sole_vector_fallback(&archived, renames.clone())?;
     Ok(ContentHasher {
         hidden_vectors: selection.left_out.clone(),
         ..ContentHasher::ignoring_properties(shape, selection.left_out_properties.clone())

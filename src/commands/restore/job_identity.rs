@@ -105,7 +105,7 @@ impl ArchiveToRestore {
             definition = wider;
         }
         if let Some(moved) = self.archive.tenant_move() {
-            part.archive = part.archive.with_tenant_move(moved.clone());
+            part.archive = part.archive.narrowed_to_moved_tenant(moved.clone());
         }
         request.subset.check_selected_properties(&definition)?;
         part.wanted.definition = request.subset.schema_with_selected_properties(definition)?;

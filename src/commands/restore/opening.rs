@@ -159,7 +159,7 @@ impl CommonRestoreOptions<'_> {
         if self.has_new_name_without_old() || !is_incompatible {
             return vec![whole];
         }
-        let all = match Archive::collections_at(
+        let all = match Archive::collections_in_combined_file(
             file,
             &session.context().policy,
             &request.foreign_file_options(),
@@ -194,12 +194,15 @@ impl CommonRestoreOptions<'_> {
         let mut unchosen = request.foreign_file_options();
         unchosen.reading.collections.clear();
         unchosen.reading.definitions.clear();
-        let mut others =
-            match Archive::collections_at(&request.archive, &session.context().policy, &unchosen) {
-                // Some tables can only be read with their schema.
-                Err(error) if error.kind() == Kind::Incompatible => BTreeSet::new(),
-                all => all?,
-            };
+        let mut others = match Archive::collections_in_combined_file(
+            &request.archive,
+            &session.context().policy,
+            &unchosen,
+        ) {
+            // Some tables can only be read with their schema.
+            Err(error) if error.kind() == Kind::Incompatible => BTreeSet::new(),
+            all => all?,
+        };
         if !others.remove(&name) {
             return Ok((name, request));
         }

@@ -265,7 +265,7 @@ impl IndexStageJob for RestoredObjects<'_> {
                             member
                                 .target
                                 .client
-                                .delete_everywhere(&member.target.name, &it.key)
+                                .delete_on_all_replicas(&member.target.name, &it.key)
                                 .await?;
                         }
                         let message = format!(

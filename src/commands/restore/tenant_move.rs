@@ -22,7 +22,7 @@ pub(super) fn renamed_tenant_view(request: &RestoreOptions, archive: Archive) ->
     if !archive.is_ours() {
         let to = Tenant::named(name.unwrap_or_default());
         return Ok(match TenantMove::only_one(&request.tenants) {
-            Some(from) if from != to => archive.with_tenant_move(TenantMove { from, to }),
+            Some(from) if from != to => archive.narrowed_to_moved_tenant(TenantMove { from, to }),
             _ => archive,
         });
     }
@@ -52,7 +52,7 @@ pub(super) fn renamed_tenant_view(request: &RestoreOptions, archive: Archive) ->
             ),
         ));
     }
-    Ok(archive.with_tenant_move(moved))
+    Ok(archive.narrowed_to_moved_tenant(moved))
 }
 
 impl RestoreOptions {

@@ -325,7 +325,7 @@ impl Verb for Restore<'_> {
             .receiver
             .members
             .iter()
-            .map(|it| it.archive.bytes_per_lane());
+            .map(|it| it.archive.memory_bytes_per_lane());
         let ends = ends.with_distant_sink(
             is_far,
             SourceMemoryNeeds {

@@ -14,7 +14,7 @@ use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::job::JobId;
 use crate::model::Selector;
-use crate::storage::{StorageWriteOptions, open_for_backup};
+use crate::storage::{StorageWriteOptions, open_with_write_options};
 use crate::weaviate::Connection;
 
 /// A backup that has not found something.
@@ -39,7 +39,8 @@ impl FruitlessBackup {
     }
 
     async fn record(self, session: &Session, connection: &Connection) -> Result<()> {
-        let storage = open_for_backup(&self.destination, &session.context().policy, self.writing)?;
+        let storage =
+            open_with_write_options(&self.destination, &session.context().policy, self.writing)?;
         let names = storage.list("")?;
         let mut archived = names
             .iter()

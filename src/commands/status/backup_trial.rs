@@ -12,7 +12,7 @@ use crate::commands::live::lookup;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::storage::{StorageWriteOptions, open_for_backup};
+use crate::storage::{StorageWriteOptions, open_with_write_options};
 use crate::weaviate::{Client, Connection, PASS_GRPC_URL_HINT, Role, TenantStatus, Transport};
 
 /// The number of inactive tenants above which `config init` notes that activating all of them makes a nightly backup
@@ -123,7 +123,7 @@ impl BackupTrial {
                 is_append_only,
                 ..StorageWriteOptions::default()
             };
-            let storage = open_for_backup(&place, &session.context().policy, writing)?;
+            let storage = open_with_write_options(&place, &session.context().policy, writing)?;
             if let Some(warning) = storage.check_writable()? {
                 session.warn(&warning);
             }

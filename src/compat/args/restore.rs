@@ -9,7 +9,7 @@ use clap::Args;
 use crate::cli::flags::job::{ResumeArgs, TuningArgs};
 pub use crate::cli::flags::receiver::OnConflict;
 pub use crate::cli::flags::restore::{ForeignArgs, is_path};
-use crate::cli::flags::restore::{check_renames, check_verifiable};
+use crate::cli::flags::restore::{check_renames, refuse_verify_with_kept_references};
 use crate::cli::flags::subset::SubsetArgs;
 use crate::cli::flags::values;
 use crate::error::Result;
@@ -145,7 +145,7 @@ impl RestoreArgs {
 
     /// Refuses a single new name for several archives.
     pub fn check_names(&self) -> Result<()> {
-        check_verifiable(self.merge && self.skip_references, self.verify)?;
+        refuse_verify_with_kept_references(self.merge && self.skip_references, self.verify)?;
         check_renames(&self.names, self.files.len())
     }
 }

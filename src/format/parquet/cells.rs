@@ -65,12 +65,12 @@ fn write_tagged_bytes(tag: &str, bytes: &[u8], out: &mut String) {
 /// nanoseconds overflow outside the years 1677 to 2262. `values` has microseconds, and only the last three digits come
 /// from `fine`.
 #[derive(Clone)]
-pub(super) struct TableColumn {
+pub(super) struct ForeignTableColumn {
     pub values: ArrayRef,
     pub fine: Option<ArrayRef>,
 }
 
-impl TableColumn {
+impl ForeignTableColumn {
     /// Appends the value in `row` as JSON, using the tagged forms of [`NonJsonValue`] where JSON has no type for it or
     /// it is unreadable. NaN becomes null, because programs write it for a missing number.
     pub(super) fn write_cell_as_json(&self, row: usize, out: &mut String) {
@@ -80,7 +80,7 @@ impl TableColumn {
             .as_list_opt::<i32>()
             .filter(|it| it.is_valid(row))
         {
-            Some(lists) if try_write_tagged_floats(&lists.value(row), out) => Ok(()),
+            Some(lists) if try_write_base64_floats(&lists.value(row), out) => Ok(()),
             _ => self.try_write_cell_as_json(row, out),
         };
         if let Err(error) = written {
@@ -91,8 +91,8 @@ impl TableColumn {
         }
     }
 
-    fn map_arrays(&self, of: impl Fn(&ArrayRef) -> ArrayRef) -> TableColumn {
-        TableColumn {
+    fn map_arrays(&self, of: impl Fn(&ArrayRef) -> ArrayRef) -> ForeignTableColumn {
+        ForeignTableColumn {
             values: of(&self.values),
             fine: self.fine.as_ref().map(of),
         }
@@ -215,7 +215,7 @@ fn write_time_of_day(nanoseconds: i128, out: &mut String) -> Result<()> {
 
 /// Appends a list of floats as `{"$f32":…}` or `{"$f64":…}`, with their bytes in base64. Returns false and writes
 /// nothing if the list has a null or another type.
-fn try_write_tagged_floats(values: &ArrayRef, out: &mut String) -> bool {
+fn try_write_base64_floats(values: &ArrayRef, out: &mut String) -> bool {
     match values.data_type() {
         _ if values.null_count() > 0 => return false,
         DataType::Float32 => {

@@ -10,7 +10,7 @@ use arrow_buffer::{NullBuffer, NullBufferBuilder};
 
 use super::columns::{PropertyColumnType, list_element_field};
 use super::numbers::NumberStyle;
-use super::scalars::{ByteStrings, ScalarArrayBuilder, offsets, take_and_reserve};
+use super::scalars::{ByteStrings, ScalarArrayBuilder, arrow_offsets, take_keeping_capacity};
 use super::vector_pages::VectorPageBuilder;
 use super::write_error;
 use crate::error::Result;
@@ -36,7 +36,7 @@ impl TextColumnBuilder {
     pub(super) fn finish(&mut self, rows: usize) -> Result<ArrayRef> {
         let (skipped, nulls) = self.nulls.finish(rows);
         (0..skipped).for_each(|_| self.pieces.push(b""));
-        self.pieces.finish_text(nulls)
+        self.pieces.finish_string_array(nulls)
     }
 }
 
@@ -173,7 +173,11 @@ impl TypedColumnBuilder {
         let Some(lists) = &mut self.lists else {
             return self.values.finish(nulls);
         };
-        build_list_array(&take_and_reserve(lists), self.values.finish(None)?, nulls)
+        build_list_array(
+            &take_keeping_capacity(lists),
+            self.values.finish(None)?,
+            nulls,
+        )
     }
 }
 
@@ -183,7 +187,8 @@ fn build_list_array(
     nulls: Option<NullBuffer>,
 ) -> Result<ArrayRef> {
     let field = list_element_field(values.data_type().clone());
-    let lists = ListArray::try_new(field, offsets(ends)?, values, nulls).map_err(write_error)?;
+    let lists =
+        ListArray::try_new(field, arrow_offsets(ends)?, values, nulls).map_err(write_error)?;
     Ok(Arc::new(lists))
 }
 
@@ -250,12 +255,12 @@ impl MultiVectorColumnBuilder {
     pub(super) fn finish(&mut self, rows: usize) -> Result<ArrayRef> {
         let (_, nulls) = self.nulls.finish(rows);
         self.row_ends.resize(rows, self.vector_ends.len());
-        let numbers = Float32Array::new(take_and_reserve(&mut self.numbers).into(), None);
+        let numbers = Float32Array::new(take_keeping_capacity(&mut self.numbers).into(), None);
         let vectors = build_list_array(
-            &take_and_reserve(&mut self.vector_ends),
+            &take_keeping_capacity(&mut self.vector_ends),
             Arc::new(numbers),
             None,
         )?;
-        build_list_array(&take_and_reserve(&mut self.row_ends), vectors, nulls)
+        build_list_array(&take_keeping_capacity(&mut self.row_ends), vectors, nulls)
     }
 }

@@ -20,7 +20,7 @@ use parquet::errors::ParquetError;
 use parquet::file::reader::{ChunkReader, Length};
 
 use super::any_value::{write_id, write_value_as_json, write_vector};
-use super::cells::{TableColumn, with_int96_as_microseconds};
+use super::cells::{ForeignTableColumn, with_int96_as_microseconds};
 use super::pages::{PageSizeGuard, ReadErrorSlot};
 use super::read::{catch_decoder_panic, rows_per_batch};
 use super::show::validated_json;
@@ -68,7 +68,7 @@ pub struct ForeignReader {
     kept_error: ReadErrorSlot,
     roles: Vec<ColumnRole>,
     /// The columns of the batch that is read, its number of rows, and how many of them were read.
-    current: Vec<TableColumn>,
+    current: Vec<ForeignTableColumn>,
     rows: usize,
     done: usize,
     count: u64,
@@ -307,7 +307,7 @@ impl ForeignReader {
             else {
                 return Ok(None);
             };
-            let cells = |values: &ArrayRef| TableColumn {
+            let cells = |values: &ArrayRef| ForeignTableColumn {
                 values: values.clone(),
                 fine: None,
             };
@@ -410,7 +410,12 @@ struct JsonLineBuilder {
 }
 
 impl JsonLineBuilder {
-    fn add_row(&mut self, roles: &[ColumnRole], columns: &[TableColumn], row: usize) -> Result<()> {
+    fn add_row(
+        &mut self,
+        roles: &[ColumnRole],
+        columns: &[ForeignTableColumn],
+        row: usize,
+    ) -> Result<()> {
         for (role, column) in roles.iter().zip(columns) {
             if column.values.is_null(row) {
                 continue;
@@ -421,7 +426,12 @@ impl JsonLineBuilder {
         Ok(())
     }
 
-    fn add_cell(&mut self, role: &ColumnRole, cells: &TableColumn, row: usize) -> Result<()> {
+    fn add_cell(
+        &mut self,
+        role: &ColumnRole,
+        cells: &ForeignTableColumn,
+        row: usize,
+    ) -> Result<()> {
         let column = &cells.values;
         // JSON text may be stored as text or as bytes, like an id.
         let text = || {
@@ -447,9 +457,11 @@ impl JsonLineBuilder {
                 self.times.push_str(&format!(",\"{name}\":{json}"));
             }
             ColumnRole::Properties => {
-                push_members(&mut self.properties, validated_json(&text()?)?)?
+                push_members_of_object(&mut self.properties, validated_json(&text()?)?)?
             }
-            ColumnRole::Vectors => push_members(&mut self.vectors, validated_json(&text()?)?)?,
+            ColumnRole::Vectors => {
+                push_members_of_object(&mut self.vectors, validated_json(&text()?)?)?
+            }
         }
         Ok(())
     }
@@ -502,7 +514,7 @@ fn push_member(members: &mut String, name: &str, json: &str) {
 }
 
 /// Appends the members of the JSON object `object` to the comma-separated list `members`. `null` adds nothing.
-fn push_members(members: &mut String, object: &str) -> Result<()> {
+fn push_members_of_object(members: &mut String, object: &str) -> Result<()> {
     let inner = object
         .strip_prefix('{')
         .and_then(|rest| rest.strip_suffix('}'));

@@ -61,7 +61,7 @@ impl<R: ChunkReader> ChunkReader for PageSizeGuard<R> {
             .by_ref()
             .take(HEADER_PREFIX_BYTES)
             .read_to_end(&mut header)?;
-        match page_size_and_dictionary_count(&header) {
+        match parse_page_header_sizes(&header) {
             (Some(size), Some(values)) if values > size => Err(ParquetError::General(format!(
                 "a page of {size} bytes claims to hold {values} values"
             ))),
@@ -131,7 +131,7 @@ pub(super) fn push_varint(out: &mut Vec<u8>, mut number: u64) {
 
 /// Reads two numbers from a Parquet page header: the page's uncompressed size, and its number of values if it is a
 /// dictionary page.
-fn page_size_and_dictionary_count(header: &[u8]) -> (Option<i64>, Option<i64>) {
+fn parse_page_header_sizes(header: &[u8]) -> (Option<i64>, Option<i64>) {
     const SIZE: i64 = 2;
     const DICTIONARY: i64 = 7;
     const VALUES: i64 = 1;
@@ -241,7 +241,7 @@ mod tests {
     use crate::format::parquet::{ColumnNames, ForeignReader};
 
     fn decoded_size(header: &[u8]) -> Option<i64> {
-        page_size_and_dictionary_count(header).0
+        parse_page_header_sizes(header).0
     }
 
     /// A file of one page, which says that it has two gigabytes.

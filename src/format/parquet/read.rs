@@ -21,7 +21,7 @@ use super::columns;
 use super::extra::{UndeclaredValues, visit_vector};
 use super::numbers::NumberStyle;
 use super::pages::{PageSizeGuard, ReadErrorSlot};
-use super::show::{PropertyReader, VectorReader, text_column};
+use super::show::{PropertyReader, VectorReader, as_string_array};
 use super::vector_pages::vectors_as_slices;
 use super::{
     COLUMN_LAYOUT_VERSION, CREATION_TIME_COLUMN, EXACT_JSON_PREFIX, FILE_METADATA_KEY,
@@ -33,7 +33,7 @@ use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, Visit, Walk};
 
 /// The size of a decoded batch of objects, in bytes. The allocator reuses the memory of small batches better.
-const BATCH_BYTES: u64 = 128 << 10;
+const DECODED_BATCH_BYTES: u64 = 128 << 10;
 
 /// The size of the largest part whose vectors are read as slices, in bytes. The vectors of larger parts are copied,
 /// because a slice keeps the whole part in memory.
@@ -216,15 +216,15 @@ pub(super) fn catch_decoder_panic<T, E: std::fmt::Display>(
     }
 }
 
-/// How many rows to decode at once, so that a batch has about [`BATCH_BYTES`]. `count` is the number of rows in the
-/// file, and `skipped` the number of its bytes that are not decoded.
+/// How many rows to decode at once, so that a batch has about [`DECODED_BATCH_BYTES`]. `count` is the number of rows in
+/// the file, and `skipped` the number of its bytes that are not decoded.
 pub(super) fn rows_per_batch(metadata: &ParquetMetaData, count: u64, skipped: usize) -> usize {
     let groups = metadata.row_groups().iter();
     let bytes: u64 = groups
         .map(|group| u64::try_from(group.total_byte_size()).unwrap_or(0))
         .fold(0, u64::saturating_add);
     let average = (bytes.saturating_sub(skipped as u64) / count.max(1)).max(1);
-    (BATCH_BYTES / average).clamp(1, 8192) as usize
+    (DECODED_BATCH_BYTES / average).clamp(1, 8192) as usize
 }
 
 /// Reads the number style that the [`PartWriter`](super::PartWriter) stored in the file metadata. Fails if the file has
@@ -303,14 +303,14 @@ impl DecodedObjectBatch {
         vectors.sort_by(|one, two| one.0.cmp(&two.0));
         Ok(DecodedObjectBatch {
             keys: parse_keys(
-                &text_column(column(ID_COLUMN)?)?,
-                &text_column(column(TENANT_COLUMN)?)?,
+                &as_string_array(column(ID_COLUMN)?)?,
+                &as_string_array(column(TENANT_COLUMN)?)?,
             )?,
-            created: timestamp_column(column(CREATION_TIME_COLUMN)?)?,
-            updated: timestamp_column(column(UPDATE_TIME_COLUMN)?)?,
+            created: as_timestamp_array(column(CREATION_TIME_COLUMN)?)?,
+            updated: as_timestamp_array(column(UPDATE_TIME_COLUMN)?)?,
             properties,
             vectors,
-            extra: text_column(column(UNDECLARED_VALUES_COLUMN)?)?,
+            extra: as_string_array(column(UNDECLARED_VALUES_COLUMN)?)?,
             numbers,
             row_bytes: (bytes / batch.num_rows().max(1)).max(1),
         })
@@ -360,7 +360,7 @@ impl DecodedObjectBatch {
     }
 }
 
-fn timestamp_column(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
+fn as_timestamp_array(column: &ArrayRef) -> Result<TimestampMillisecondArray> {
     let times = column.as_primitive_opt::<TimestampMillisecondType>();
     let times = times.filter(|times| times.null_count() == 0).cloned();
     times.ok_or_else(|| {

@@ -79,14 +79,14 @@ impl ByteStrings {
 
     /// Takes the strings as Arrow offsets and bytes. Leaves `self` empty, with room for as many.
     fn take(&mut self) -> Result<(OffsetBuffer<i32>, Buffer)> {
-        let ends = take_and_reserve(&mut self.ends);
+        let ends = take_keeping_capacity(&mut self.ends);
         Ok((
-            offsets(&ends)?,
-            Buffer::from_vec(take_and_reserve(&mut self.bytes)),
+            arrow_offsets(&ends)?,
+            Buffer::from_vec(take_keeping_capacity(&mut self.bytes)),
         ))
     }
 
-    pub(super) fn finish_text(&mut self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
+    pub(super) fn finish_string_array(&mut self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         let (offsets, bytes) = self.take()?;
         let array = StringArray::try_new(offsets, bytes, nulls).map_err(write_error)?;
         Ok(Arc::new(array))
@@ -95,13 +95,13 @@ impl ByteStrings {
 
 /// Takes the values and leaves an empty vector with room for as many, because the next chunk has about the same
 /// size.
-pub(super) fn take_and_reserve<T>(values: &mut Vec<T>) -> Vec<T> {
+pub(super) fn take_keeping_capacity<T>(values: &mut Vec<T>) -> Vec<T> {
     let room = Vec::with_capacity(values.len());
     std::mem::replace(values, room)
 }
 
 /// Converts the ends of the strings to Arrow's offsets, which start with a zero.
-pub(super) fn offsets(ends: &[usize]) -> Result<OffsetBuffer<i32>> {
+pub(super) fn arrow_offsets(ends: &[usize]) -> Result<OffsetBuffer<i32>> {
     if i32::try_from(ends.last().copied().unwrap_or(0)).is_err() {
         return Err(write_error("an object is larger than 2 GB"));
     }
@@ -198,23 +198,23 @@ impl ScalarArrayBuilder {
     pub(super) fn finish(&mut self, nulls: Option<NullBuffer>) -> Result<ArrayRef> {
         Ok(match self {
             ScalarArrayBuilder::Int(values) => {
-                let values = take_and_reserve(values).into();
+                let values = take_keeping_capacity(values).into();
                 Arc::new(Int64Array::new(values, nulls))
             }
             ScalarArrayBuilder::Number(values) => {
-                let values = take_and_reserve(values).into();
+                let values = take_keeping_capacity(values).into();
                 Arc::new(Float64Array::new(values, nulls))
             }
             ScalarArrayBuilder::Boolean(values) => {
-                let values = BooleanBuffer::from(take_and_reserve(values));
+                let values = BooleanBuffer::from(take_keeping_capacity(values));
                 Arc::new(BooleanArray::new(values, nulls))
             }
             ScalarArrayBuilder::Date(values) => {
-                let values = take_and_reserve(values).into();
+                let values = take_keeping_capacity(values).into();
                 let dates = TimestampNanosecondArray::new(values, nulls);
                 Arc::new(dates.with_timezone(UTC))
             }
-            ScalarArrayBuilder::Text(pieces) => pieces.finish_text(nulls)?,
+            ScalarArrayBuilder::Text(pieces) => pieces.finish_string_array(nulls)?,
             ScalarArrayBuilder::Blob(pieces) => {
                 let (offsets, bytes) = pieces.take()?;
                 Arc::new(BinaryArray::try_new(offsets, bytes, nulls).map_err(write_error)?)

@@ -118,7 +118,7 @@ impl PropertyReader {
         };
         Ok(PropertyReader {
             values,
-            exact: exact.map(text_column).transpose()?,
+            exact: exact.map(as_string_array).transpose()?,
         })
     }
 
@@ -173,7 +173,7 @@ fn list_bounds(lists: &ListArray, row: usize) -> (usize, usize) {
 }
 
 /// Downcasts `column` to a string array. Fails with an error about damaged data if it has another type.
-pub(super) fn text_column(column: &ArrayRef) -> Result<StringArray> {
+pub(super) fn as_string_array(column: &ArrayRef) -> Result<StringArray> {
     let text = column.as_string_opt::<i32>().cloned();
     text.ok_or_else(|| {
         damaged_parquet_error(format_args!("a column of text is {}", column.data_type()))

@@ -13,7 +13,7 @@ use super::columns::Columns;
 use super::file::FileWriter;
 use super::fill::{PropertyColumnBuilder, TextColumnBuilder, VectorColumnBuilder};
 use super::numbers::NumberStyle;
-use super::scalars::{ByteStrings, UTC, take_and_reserve};
+use super::scalars::{ByteStrings, UTC, take_keeping_capacity};
 use super::{COLUMN_LAYOUT_VERSION, FILE_METADATA_KEY, write_error};
 use crate::error::{Error, Kind, Result};
 use crate::format::line::write_string;
@@ -23,7 +23,7 @@ use crate::pipe::{Vector, Visit, check_length, decode_vector};
 
 /// The number of collected bytes at which values are encoded. With much larger chunks, the allocator keeps returning
 /// memory to the system, and a backup takes a tenth longer.
-const ENCODING_CHUNK_BYTES: usize = 128 << 10;
+const ENCODE_THRESHOLD_BYTES: usize = 128 << 10;
 /// The number of bytes at which a row group is closed.
 const ROW_GROUP_BYTES: usize = 2 << 20;
 /// The estimated size of an object besides its values: id, times and nulls.
@@ -184,11 +184,11 @@ impl PartWriter {
     fn take_column_arrays(&mut self) -> Result<Vec<ArrayRef>> {
         let rows = self.rows;
         let time = |times: &mut Vec<i64>| -> ArrayRef {
-            let times = TimestampMillisecondArray::new(take_and_reserve(times).into(), None);
+            let times = TimestampMillisecondArray::new(take_keeping_capacity(times).into(), None);
             Arc::new(times.with_timezone(UTC))
         };
         let mut arrays = vec![
-            self.ids.finish_text(None)?,
+            self.ids.finish_string_array(None)?,
             time(&mut self.created),
             time(&mut self.updated),
             self.tenants.finish(rows)?,
@@ -275,7 +275,7 @@ impl Visit for PartWriter {
         self.rows += 1;
         self.group_rows += 1;
         self.bytes += ROW_OVERHEAD_BYTES;
-        if self.bytes >= ENCODING_CHUNK_BYTES {
+        if self.bytes >= ENCODE_THRESHOLD_BYTES {
             self.encode_buffered_rows()?;
         }
         if self.open_row_group_bytes() >= ROW_GROUP_BYTES {

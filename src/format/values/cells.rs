@@ -357,10 +357,10 @@ impl ValueConversion {
             Some(NonJsonValue::F32(bytes)) => bytes_to_base64_f32_vector(&bytes, VectorType::F32)?,
             Some(NonJsonValue::F64(bytes)) => bytes_to_base64_f32_vector(&bytes, VectorType::F64)?,
             Some(NonJsonValue::Bytes(bytes)) => {
-                bytes_to_base64_f32_vector(&bytes, self.binary_vector_type())?
+                bytes_to_base64_f32_vector(&bytes, self.vector_type_or_f32())?
             }
             Some(NonJsonValue::Uuid(uuid)) => {
-                bytes_to_base64_f32_vector(uuid.as_bytes(), self.binary_vector_type())?
+                bytes_to_base64_f32_vector(uuid.as_bytes(), self.vector_type_or_f32())?
             }
             Some(_) => {
                 return Err(value_error(
@@ -383,13 +383,13 @@ impl ValueConversion {
             .ok_or(refusal)
     }
 
-    fn binary_vector_type(self) -> VectorType {
+    fn vector_type_or_f32(self) -> VectorType {
         self.vector_type.unwrap_or(VectorType::F32)
     }
 
     /// True if the value is raw bytes from a Parquet file. If they are a vector, the file does not say which type its
     /// numbers have.
-    pub fn is_bytes(self, json: &str) -> bool {
+    pub fn is_parquet_binary(self, json: &str) -> bool {
         matches!(
             self.parse_non_json_value(json),
             Some(NonJsonValue::Bytes(_) | NonJsonValue::Uuid(_))
@@ -413,7 +413,7 @@ impl ValueConversion {
                     "is not a vector; write it as a list, such as [0.5, 1]",
                 )
             })?;
-            return bytes_to_base64_f32_vector(&bytes, self.binary_vector_type());
+            return bytes_to_base64_f32_vector(&bytes, self.vector_type_or_f32());
         }
         let list = lists::printed_list_to_json(text).map_err(|reason| value_error(text, reason))?;
         if !list.contains('"') || list == text {
@@ -444,7 +444,7 @@ pub(crate) fn as_missing_value_word(json: &str) -> Option<String> {
 }
 
 /// True if words such as `n/a` and `null` mean a missing value in a property of this type.
-pub(crate) fn accepts_missing_value_words(property: &PropertyType) -> bool {
+pub(crate) fn treats_null_words_as_missing(property: &PropertyType) -> bool {
     let takes_any = matches!(
         property.data_type,
         DataType::Text | DataType::Blob | DataType::BlobHash | DataType::Other(_)

@@ -11,7 +11,7 @@ use crate::model::ObjectId;
 use crate::pipe::decode_vector;
 
 /// The names of the metadata that Weaviate's Python client returns beside the properties of an object.
-const CLIENT_METADATA_NAMES: [&str; 8] = [
+const PYTHON_CLIENT_METADATA_NAMES: [&str; 8] = [
     "creation_time",
     "last_update_time",
     "distance",
@@ -203,7 +203,7 @@ pub(crate) fn is_python_client_metadata(value: &str) -> bool {
         || members_of(value).is_ok_and(|members| {
             members
                 .iter()
-                .all(|(name, _)| CLIENT_METADATA_NAMES.contains(&&**name))
+                .all(|(name, _)| PYTHON_CLIENT_METADATA_NAMES.contains(&&**name))
         })
 }
 

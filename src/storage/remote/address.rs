@@ -70,7 +70,7 @@ impl BucketAddress {
                     .with_retry(no_retries());
                 let store = builder.build();
                 if store.is_err() {
-                    settings::check_google_credentials()?;
+                    settings::refuse_unsupported_google_credentials()?;
                 }
                 store.map(|store| Arc::new(store) as _)
             }
@@ -125,7 +125,7 @@ impl BucketAddress {
         };
         let mut options = client_options_from_environment("AWS_")?;
         if let Some(path) = or_profile(&["AWS_CA_BUNDLE"], "ca_bundle") {
-            for certificate in read_certificates(Path::new(&path))? {
+            for certificate in read_pem_certificates(Path::new(&path))? {
                 options = options.with_root_certificate(certificate);
             }
         }
@@ -202,7 +202,7 @@ fn client_options_from_environment(beginning: &str) -> Result<ClientOptions> {
 }
 
 /// Reads the PEM certificates in a file, which are then trusted beside those of the system. Fails if it has none.
-fn read_certificates(path: &Path) -> Result<Vec<Certificate>> {
+fn read_pem_certificates(path: &Path) -> Result<Vec<Certificate>> {
     let bytes = read_small(path).doing(|| format!("cannot read `{}`", path.display()))?;
     match Certificate::from_pem_bundle(&bytes) {
         Ok(found) if !found.is_empty() => Ok(found),

@@ -22,7 +22,7 @@ pub(super) fn builder_from_environment(options: ClientOptions) -> Result<Microso
         .into_iter()
         .filter_map(|(key, name)| Some((key, variable(name)?)));
     let builder = MicrosoftAzureBuilder::from_env().with_client_options(options);
-    let builder = with_missing_settings(builder, of_tool.collect());
+    let builder = with_fallback_settings(builder, of_tool.collect());
     let has_account = builder.get_config_value(&Key::AccountName).is_some()
         || variable("AZURE_STORAGE_USE_EMULATOR").is_some();
     if has_account && has_credentials(&builder) {
@@ -32,7 +32,7 @@ pub(super) fn builder_from_environment(options: ClientOptions) -> Result<Microso
         return Ok(builder);
     };
     match parse_connection_string(&text) {
-        Ok(found) => Ok(with_missing_settings(builder, found)),
+        Ok(found) => Ok(with_fallback_settings(builder, found)),
         Err(_) if has_account => Ok(builder),
         Err(error) => Err(error.within(format_args!("`{CONNECTION_STRING_VARIABLE}`"))),
     }
@@ -46,7 +46,7 @@ fn has_credentials(builder: &MicrosoftAzureBuilder) -> bool {
 
 /// Adds the settings in `more` to the builder, but keeps the credentials and the endpoint that it already has. Adds
 /// nothing if `more` names another account.
-fn with_missing_settings(
+fn with_fallback_settings(
     builder: MicrosoftAzureBuilder,
     mut more: Vec<(Key, String)>,
 ) -> MicrosoftAzureBuilder {
@@ -172,7 +172,7 @@ mod tests {
     fn the_key_of_another_account_is_not_used() {
         for (account, is_used) in [("me", true), ("other", false)] {
             let builder = MicrosoftAzureBuilder::new().with_account(account);
-            let builder = with_missing_settings(
+            let builder = with_fallback_settings(
                 builder,
                 parse_connection_string("AccountName=me;AccountKey=k").unwrap(),
             );

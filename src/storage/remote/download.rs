@@ -10,10 +10,10 @@ use crate::retry::Route;
 
 /// The minimum number of bytes after which a broken download continues. A broken attempt with fewer bytes is a failure,
 /// so that it is repeated after a delay and not forever.
-const MIN_BYTES_TO_RESUME: usize = 16 << 10;
+const MIN_PROGRESS_BYTES_TO_RESUME: usize = 16 << 10;
 /// The most memory that is reserved before a download, in bytes. Memory beyond this is taken only for bytes that have
 /// arrived.
-const MAX_RESERVED_BYTES: u64 = 16 << 20;
+const MAX_PREALLOCATED_BYTES: u64 = 16 << 20;
 
 pub(super) struct DownloadAttemptResult {
     pub bytes: Vec<u8>,
@@ -54,7 +54,7 @@ pub(super) async fn download_once(
     }
     download
         .bytes
-        .reserve_exact(end.saturating_sub(start).min(MAX_RESERVED_BYTES) as usize);
+        .reserve_exact(end.saturating_sub(start).min(MAX_PREALLOCATED_BYTES) as usize);
     let may_continue = wanted.may_continue && download.tag.is_some();
     let mut pieces = found.into_stream();
     let _under_way = Route::Store.begin_transfer();
@@ -64,7 +64,7 @@ pub(super) async fn download_once(
                 Route::Store.note_data();
                 download.bytes.extend_from_slice(&piece);
             }
-            Err(_) if may_continue && download.bytes.len() >= MIN_BYTES_TO_RESUME => {
+            Err(_) if may_continue && download.bytes.len() >= MIN_PROGRESS_BYTES_TO_RESUME => {
                 download.rest.start = start.saturating_add(download.bytes.len() as u64);
                 break;
             }

@@ -12,7 +12,7 @@ use crate::sync::Mutex;
 
 /// The cache size in bytes that is allowed even on tmpfs or a rather full disk, if it is a small share of the free
 /// space.
-const SMALL_CACHE_BYTES: u64 = 16 << 20;
+const BASE_CACHE_ALLOWANCE_BYTES: u64 = 16 << 20;
 
 pub(super) struct DownloadCache {
     file: File,
@@ -44,7 +44,9 @@ impl DownloadCache {
     pub fn get(&self, name: &blake3::Hash) -> Option<Bytes> {
         let mut contents = self.contents.lock();
         // Others have filled the disk since.
-        if contents.length > SMALL_CACHE_BYTES && self.max_cache_bytes() <= SMALL_CACHE_BYTES {
+        if contents.length > BASE_CACHE_ALLOWANCE_BYTES
+            && self.max_cache_bytes() <= BASE_CACHE_ALLOWANCE_BYTES
+        {
             *contents = CacheIndex::default();
             self.file.set_len(0).ok()?;
         }
@@ -83,7 +85,7 @@ impl DownloadCache {
             [disk.f_bavail, disk.f_blocks].map(|it| it.saturating_mul(disk.f_frsize));
         let room = allowed_cache_bytes(free, total);
         if is_on_tmpfs(&self.file) {
-            room.min(SMALL_CACHE_BYTES)
+            room.min(BASE_CACHE_ALLOWANCE_BYTES)
         } else {
             room
         }
@@ -93,7 +95,7 @@ impl DownloadCache {
 /// The number of bytes that the download cache may take on a disk with `free` of `total` bytes left. It leaves room for
 /// a Weaviate server on the same disk, which needs space for the objects and becomes read-only when a tenth is left.
 fn allowed_cache_bytes(free: u64, total: u64) -> u64 {
-    (free.saturating_sub(total / 5) / 4).max(SMALL_CACHE_BYTES.min(free / 64))
+    (free.saturating_sub(total / 5) / 4).max(BASE_CACHE_ALLOWANCE_BYTES.min(free / 64))
 }
 
 /// True if `file` is on Linux's tmpfs, whose files count towards the memory limit of a container.
@@ -118,6 +120,6 @@ mod tests {
     #[test]
     fn the_last_fifth_of_a_disk_is_left_to_others() {
         let rooms = [60, 20, 0].map(|free| allowed_cache_bytes(free << 30, 100 << 30));
-        assert_eq!(rooms, [10 << 30, SMALL_CACHE_BYTES, 0]);
+        assert_eq!(rooms, [10 << 30, BASE_CACHE_ALLOWANCE_BYTES, 0]);
     }
 }

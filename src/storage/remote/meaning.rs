@@ -135,7 +135,7 @@ fn error_from_reply(
                 service.cold_storage_hint()
             )),
         RefusalReason::Encryption => error(refusal, "the settings for server-side encryption do not fit")
-            .with_hint(service.encryption_hint()),
+            .with_hint(service.encryption_error_hint()),
         RefusalReason::Full => error(Kind::Exhausted, "the bucket or the store is full")
             .with_hint("free space in the store, or raise its quota"),
         RefusalReason::Transient => Error::transient(format!("{doing}: {answered}{code}")),
@@ -225,7 +225,7 @@ pub(super) fn innermost_message(cause: &Cause) -> String {
 }
 
 /// True if the store refused to change an object because it has locked it.
-pub(crate) fn is_locked(error: &Error) -> bool {
+pub(crate) fn is_object_lock_error(error: &Error) -> bool {
     refusal_reason_of(error) == Some(RefusalReason::Locked)
 }
 

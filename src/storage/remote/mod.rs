@@ -44,14 +44,15 @@ use self::reply::StoreErrorReply;
 use self::requests::RequestRunner;
 use self::transport::{InArchiveTier, LockedUntil};
 use super::{
-    AlreadyDurable, AppendFile, Handle, Storage, Swapped, Written, file_too_long_error, if_found,
+    AlreadyDurable, AppendFile, Handle, Storage, Swapped, Written, file_too_long_error,
+    none_if_not_found,
 };
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
 use crate::sync::Mutex;
 
 /// The minimum number of bytes that a read of a large object requests.
-const MIN_READ_BYTES: u64 = 4 << 20;
+const READ_AHEAD_BYTES: u64 = 4 << 20;
 
 /// How often a read is retried if the store does not find an object that this process has written.
 const NOT_FOUND_RETRIES: u32 = 3;
@@ -401,7 +402,7 @@ impl Storage for RemoteStorage {
         let about = self.send_read_awaiting_own_writes(key, |store, location| async move {
             head_with_get_fallback(&*store, &location).await.map(drop)
         });
-        Ok(if_found(about)?.is_some())
+        Ok(none_if_not_found(about)?.is_some())
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
@@ -491,7 +492,7 @@ impl Storage for RemoteStorage {
             let about = head_with_get_fallback(&*store, &location).await?;
             Ok(about.extensions.get::<LockedUntil>().map(|lock| lock.0))
         });
-        Ok(if_found(lock)?.flatten())
+        Ok(none_if_not_found(lock)?.flatten())
     }
 
     fn remove_empty(&self, _: &str) -> Result<()> {
@@ -590,7 +591,7 @@ impl Handle for RemoteObject {
             if offset >= self.length || buffer.is_empty() {
                 return Ok(0);
             }
-            let to = offset + MIN_READ_BYTES.max(buffer.len() as u64);
+            let to = offset + READ_AHEAD_BYTES.max(buffer.len() as u64);
             let bytes = self.read_range_with_cache(offset, to);
             *window = (offset, bytes.map_err(std::io::Error::other)?);
         }

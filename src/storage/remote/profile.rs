@@ -7,7 +7,7 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::storage::read_small_text;
 
 /// The settings of an AWS profile that get credentials in a way that only the AWS tools support.
-const INDIRECT_CREDENTIAL_SETTINGS: [&str; 5] = [
+const UNSUPPORTED_CREDENTIAL_SETTINGS: [&str; 5] = [
     "credential_process",
     "credential_source",
     "role_arn",
@@ -45,7 +45,7 @@ impl AwsProfile {
         let long = format!("profile {name}");
         // A value in the file of credentials wins.
         let is_found = [(config, &long), (config, &name), (credentials, &name)]
-            .map(|(text, section)| read_section(text, section, &mut settings));
+            .map(|(text, section)| read_ini_section(text, section, &mut settings));
         if named.is_some() && is_found == [false; 3] {
             let message = format!("there is no AWS profile `{name}`");
             return Err(Error::new(Kind::Usage, message)
@@ -53,7 +53,7 @@ impl AwsProfile {
         }
         let services = settings.get("services").and_then(|name| {
             let mut services = BTreeMap::new();
-            read_section(config, &format!("services {name}"), &mut services).then_some(services)
+            read_ini_section(config, &format!("services {name}"), &mut services).then_some(services)
         });
         Ok(AwsProfile {
             name,
@@ -92,7 +92,7 @@ impl AwsProfile {
         if let (Some(key), Some(secret)) = (key, self.get("aws_secret_access_key")) {
             return Ok(Some((key, secret, self.get("aws_session_token"))));
         }
-        match INDIRECT_CREDENTIAL_SETTINGS
+        match UNSUPPORTED_CREDENTIAL_SETTINGS
             .iter()
             .find(|name| self.get(name).is_some())
         {
@@ -124,7 +124,7 @@ fn read_text_or_empty(path: Option<PathBuf>) -> Result<String> {
 
 /// Adds the settings of `section` in the INI text to `settings`. Returns false if there is no such section. A setting
 /// that is indented below `s3 =` is called `s3.NAME`.
-fn read_section(text: &str, section: &str, settings: &mut BTreeMap<String, String>) -> bool {
+fn read_ini_section(text: &str, section: &str, settings: &mut BTreeMap<String, String>) -> bool {
     let mut is_inside = false;
     let mut is_found = false;
     // The last setting that is not nested, and its indentation.

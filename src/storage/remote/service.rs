@@ -58,7 +58,7 @@ impl ObjectStoreProvider {
     }
 
     /// The hint that tells the user what to do about an error of server-side encryption.
-    pub fn encryption_hint(self) -> &'static str {
+    pub fn encryption_error_hint(self) -> &'static str {
         match self {
             ObjectStoreProvider::S3 => {
                 "set AWS_SERVER_SIDE_ENCRYPTION to AES256, to aws:kms with an AWS_SSE_KMS_KEY_ID that the credentials may use, \

@@ -72,7 +72,7 @@ pub(super) fn check(setting: &str, value: &str) -> Result<()> {
 }
 
 /// Refuses a file with federated or impersonated credentials of Google, which the client cannot use.
-pub(super) fn check_google_credentials() -> Result<()> {
+pub(super) fn refuse_unsupported_google_credentials() -> Result<()> {
     let variable = |name| std::env::var_os(name).map(PathBuf::from);
     let of_gcloud = ".config/gcloud/application_default_credentials.json";
     let path = variable("GOOGLE_SERVICE_ACCOUNT")

@@ -36,7 +36,7 @@ const MIN_UPLOAD_RATE: usize = 16 << 10;
 
 /// The time after which the upload of a part of the usual size counts as stalled, in spite of [`MIN_UPLOAD_RATE`].
 /// A read timeout above the default replaces it, and later attempts after a time-out get more time.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+const UPLOAD_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const USUAL_PART_BYTES: usize = 8 << 20;
 
 /// How often, at most, the time limit of an upload is doubled. It doubles after each time-out of that upload.
@@ -95,7 +95,7 @@ impl HttpService for Transport {
         Box::pin(async move {
             if request.method() == Method::PUT {
                 self.add_checksum(&mut request).await?;
-                add_close_header_to_probe(&mut request);
+                close_connection_after_probe(&mut request);
             }
             let is_listing = listing::is_listing(&request);
             let _under_way = Route::Store.begin_transfer();
@@ -248,7 +248,7 @@ fn compute_upload_timeout(bytes: usize, for_reply: Duration, time_outs: u32) -> 
     let stall = if for_reply > READ_TIMEOUT {
         for_reply
     } else {
-        STALL_TIMEOUT
+        UPLOAD_STALL_TIMEOUT
     };
     let first = at_slowest.min(stall.saturating_mul(bytes.div_ceil(USUAL_PART_BYTES) as u32));
     first.saturating_mul(1 << time_outs.min(MAX_TIMEOUT_DOUBLINGS))
@@ -256,7 +256,7 @@ fn compute_upload_timeout(bytes: usize, for_reply: Duration, time_outs: u32) -> 
 
 /// Adds `Connection: close` to an empty conditional write. MinIO closes the connection after a condition that does not
 /// hold, and does not say so. The next request would fail.
-fn add_close_header_to_probe(request: &mut HttpRequest) {
+fn close_connection_after_probe(request: &mut HttpRequest) {
     let headers = request.headers();
     let is_conditional = headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH);
     if is_conditional && request.body().content_length() == 0 {

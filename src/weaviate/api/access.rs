@@ -82,7 +82,7 @@ impl Client {
     }
 
     /// Like [`Client::access_rules`], with the roles alone.
-    pub(crate) async fn role_rules(&self) -> Result<AccessRules> {
+    pub(crate) async fn access_rules_of_roles(&self) -> Result<AccessRules> {
         let roles = self.roles().await?.into_iter();
         Ok(AccessRules {
             roles: roles

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
-use crate::weaviate::api::restrictions::hint_for_refusal;
+use crate::weaviate::api::restrictions::hint_for_schema_limit;
 use crate::weaviate::api::schema_comparison::SettingDifference;
 use crate::weaviate::checks::replicas::Shard;
 use crate::weaviate::http::client::Client;
@@ -140,14 +140,14 @@ impl Client {
     }
 
     /// Like [`Client::server_time`], as the last reply over REST has shown it.
-    pub(crate) fn time_of_last_reply(&self) -> Option<i64> {
+    pub(crate) fn server_time_of_last_reply(&self) -> Option<i64> {
         let time = (*self.last_reply.lock())?;
         Some(time.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as i64)
     }
 
     /// A time by the server's clock that is later than its last reply over REST, which shows only whole seconds.
-    pub(crate) fn time_after_last_reply(&self) -> Option<i64> {
-        self.time_of_last_reply().map(|time| time + 1_000)
+    pub(crate) fn server_time_after_last_reply(&self) -> Option<i64> {
+        self.server_time_of_last_reply().map(|time| time + 1_000)
     }
 
     /// The definition of a collection. The server resolves aliases, so an alias is reported as such.
@@ -209,7 +209,7 @@ impl Client {
     /// Fails if the server has refused the definition, with a hint if one of its limits is the reason.
     fn expect_schema_accepted(&self, doing: &str, reply: &Reply, class: &Value) -> Result<()> {
         let accepted = self.expect_ok(doing, reply);
-        accepted.map_err(|error| match hint_for_refusal(reply, class) {
+        accepted.map_err(|error| match hint_for_schema_limit(reply, class) {
             Some((option, hint)) => error.with_hint(hint).advising(&[option]),
             None => error,
         })
@@ -282,7 +282,7 @@ impl Client {
         let reply = self
             .post(&format!("schema/{name}/tenants"), &json!(tenants))
             .await?;
-        self.expect_tenants_changed("create tenants", &reply)
+        self.check_tenant_activation_reply("create tenants", &reply)
     }
 
     /// Sets the status of tenants, at most 100 in each call, which is the server's limit.
@@ -303,7 +303,7 @@ impl Client {
             let reply = self
                 .put(&format!("schema/{name}/tenants"), &json!(some))
                 .await?;
-            self.expect_tenants_changed("set the status of tenants", &reply)?;
+            self.check_tenant_activation_reply("set the status of tenants", &reply)?;
             self.shared.activations.note_accepted(activated);
         }
         Ok(())
@@ -316,7 +316,7 @@ impl Client {
 
     /// Checks the reply to a request that may activate tenants. If the server has no room to load them, the error is
     /// transient. It lists them as active all the same, and loads them at a later request (1.39).
-    fn expect_tenants_changed(&self, doing: &str, reply: &Reply) -> Result<()> {
+    fn check_tenant_activation_reply(&self, doing: &str, reply: &Reply) -> Result<()> {
         self.expect_json(doing, reply).map_err(|error| {
             if !reply.server_message().contains("memory pressure") {
                 return error;

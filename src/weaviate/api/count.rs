@@ -45,11 +45,11 @@ impl Client {
     /// [`Client::counts_of`] instead.
     pub async fn count(&self, name: &CollectionName, tenant: &Tenant) -> Result<u64> {
         let count = erased(async move {
-            self.look_for_maintenance(name, tenant).await?;
+            self.detect_node_in_maintenance(name, tenant).await?;
             self.count_by_any_method(&self.request_to_count_all(name, tenant))
                 .await
         });
-        self.count_if_loaded(name, slice::from_ref(tenant), count)
+        self.count_or_fail_if_unloaded(name, slice::from_ref(tenant), count)
             .await
     }
 
@@ -119,7 +119,7 @@ impl Client {
         while let left @ [_, ..] = &tenants[counts.len()..] {
             // Another method may become available after the first tenants.
             let some = erased(self.count_leading_tenants(name, left));
-            counts.extend(self.count_if_loaded(name, left, some).await?);
+            counts.extend(self.count_or_fail_if_unloaded(name, left, some).await?);
         }
         Ok(counts)
     }
@@ -130,7 +130,7 @@ impl Client {
         name: &CollectionName,
         tenants: &[Tenant],
     ) -> Result<Vec<u64>> {
-        self.look_for_maintenance(name, &tenants[0]).await?;
+        self.detect_node_in_maintenance(name, &tenants[0]).await?;
         let some = tenants
             .iter()
             .map(|tenant| self.request_to_count_all(name, tenant));
@@ -166,7 +166,7 @@ impl Client {
         {
             return Ok(count);
         }
-        let count = self.list_to_count(of).await?;
+        let count = self.count_by_rest_listing(of).await?;
         // An empty collection cannot confirm gRPC, and its listing costs no more than a count.
         if count > 0 {
             self.count_methods
@@ -314,7 +314,7 @@ fn is_graphql_disabled(reply: &Reply) -> bool {
 
 /// Counting by listing.
 impl Client {
-    async fn list_to_count(&self, of: &CountRequest<'_>) -> Result<u64> {
+    async fn count_by_rest_listing(&self, of: &CountRequest<'_>) -> Result<u64> {
         let (mut after, until) = match of.ids {
             Some(ids) => (ids.after, ids.until),
             None => (None, ObjectId::MAX),

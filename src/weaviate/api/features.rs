@@ -41,7 +41,7 @@ struct VersionedSetting {
     loss: Loss,
 }
 
-const FEATURES: [VersionedSetting; 14] = [
+const VERSIONED_SETTINGS: [VersionedSetting; 14] = [
     VersionedSetting {
         needs: Capability::BlockMaxWand,
         place: SettingLevel::Class,
@@ -201,7 +201,7 @@ impl Fitted {
         let mut value = definition.value()?;
         let mut lacks = Vec::new();
         let mut has_changed = false;
-        for feature in FEATURES
+        for feature in VERSIONED_SETTINGS
             .iter()
             .filter(|feature| !feature.needs.is_in(version))
         {
@@ -213,7 +213,7 @@ impl Fitted {
             let what = "named vectors beside the one without a name";
             lacks.push((
                 Loss::Data,
-                describe_first_release(what, "", Capability::MixedVectors),
+                describe_required_release(what, "", Capability::MixedVectors),
             ));
         }
         let definition = if has_changed {
@@ -240,7 +240,7 @@ impl VersionedSetting {
         if self.means.is_some_and(|means| means(value)) {
             lacks.push((
                 self.loss,
-                describe_first_release(self.what, owner, self.needs),
+                describe_required_release(self.what, owner, self.needs),
             ));
             return false;
         }
@@ -256,13 +256,13 @@ impl VersionedSetting {
     fn extends_older_setting(&self) -> bool {
         let is_same =
             |other: &VersionedSetting| (other.place, other.pointer) == (self.place, self.pointer);
-        FEATURES
+        VERSIONED_SETTINGS
             .iter()
             .any(|other| is_same(other) && other.needs.since() < self.needs.since())
     }
 }
 
-fn describe_first_release(what: &str, owner: &str, needs: Capability) -> String {
+fn describe_required_release(what: &str, owner: &str, needs: Capability) -> String {
     format!("{what}{owner} came with Weaviate {}", needs.first_release())
 }
 

@@ -87,7 +87,7 @@ impl Client {
         }
         let path = format!("nodes/{name}?output=verbose");
         let began = Instant::now();
-        let Nodes { nodes } = self.get_or_default(&path).await.unwrap_or_default();
+        let Nodes { nodes } = self.get_json_or_default(&path).await.unwrap_or_default();
         // Only the first list decides, which precedes the block. A later one may wait for a node that must not be missed.
         let is_late = began.elapsed() >= SLOW_LISTING_THRESHOLD;
         self.lists_nodes_late

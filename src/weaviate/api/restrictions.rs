@@ -38,7 +38,10 @@ struct Violation {
 
 /// The option that changes the definition `class` so that the server accepts it, and a hint that names it; `None`
 /// if the reply is not about a limit.
-pub(super) fn hint_for_refusal(reply: &Reply, class: &Value) -> Option<(AdvisedOption, String)> {
+pub(super) fn hint_for_schema_limit(
+    reply: &Reply,
+    class: &Value,
+) -> Option<(AdvisedOption, String)> {
     match serde_json::from_slice::<Violation>(&reply.body) {
         Ok(violation) => Some((
             AdvisedOption::SchemaPatch,

@@ -164,7 +164,7 @@ fn remove_settings_where(class: &mut Value, is_removed: impl Fn(SettingTreatment
         .filter(|(_, treatment)| is_removed(*treatment))
     {
         match place {
-            Named(name) => remove_everywhere(class, name),
+            Named(name) => remove_member_recursively(class, name),
             WithTenants(_) if !has_tenants => {}
             At(pointer) | WithTenants(pointer) => {
                 let (parent, name) = pointer.rsplit_once('/').unwrap_or_default();
@@ -176,15 +176,17 @@ fn remove_settings_where(class: &mut Value, is_removed: impl Fn(SettingTreatment
     }
 }
 
-fn remove_everywhere(value: &mut Value, name: &str) {
+fn remove_member_recursively(value: &mut Value, name: &str) {
     match value {
         Value::Object(members) => {
             members.remove(name);
             members
                 .values_mut()
-                .for_each(|it| remove_everywhere(it, name));
+                .for_each(|it| remove_member_recursively(it, name));
         }
-        Value::Array(list) => list.iter_mut().for_each(|it| remove_everywhere(it, name)),
+        Value::Array(list) => list
+            .iter_mut()
+            .for_each(|it| remove_member_recursively(it, name)),
         _ => {}
     }
 }

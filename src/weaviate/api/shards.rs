@@ -100,7 +100,7 @@ impl From<ListedShard> for ShardState {
 impl Client {
     /// The shards of a collection, sorted by name. No tenant is activated.
     pub async fn shard_states(&self, name: &CollectionName) -> Result<Vec<ShardState>> {
-        let listed = self.list_shards_with_fallback(name).await?;
+        let listed = self.list_shards_or_ask_per_tenant(name).await?;
         let mut shards: Vec<ShardState> = listed.into_iter().map(ShardState::from).collect();
         shards.sort_by(|one, two| one.name.cmp(&two.name));
         Ok(shards)
@@ -122,7 +122,7 @@ impl Client {
             let lists: Vec<Vec<ListedShard>> = lists.into_iter().collect::<Result<_>>()?;
             lists.into_iter().flatten().collect()
         } else {
-            self.list_shards_with_fallback(name).await?
+            self.list_shards_or_ask_per_tenant(name).await?
         };
         Ok(listed.iter().any(|shard| {
             let nodes = shard.per_node_status.iter().flat_map(BTreeMap::values);
@@ -155,7 +155,10 @@ impl Client {
     /// Lists the shards of a collection. A node asks the others for the shard of each inactive tenant, and gives up
     /// after 7 seconds for each of them (1.40). So if the list is late, only the active tenants are asked for, one by
     /// one. With 1.39 the list then fails, and those requests wait for it.
-    async fn list_shards_with_fallback(&self, name: &CollectionName) -> Result<Vec<ListedShard>> {
+    async fn list_shards_or_ask_per_tenant(
+        &self,
+        name: &CollectionName,
+    ) -> Result<Vec<ListedShard>> {
         let of_tenants = || {
             Box::pin(async move {
                 let listed = match self.list_shards_tenant_by_tenant(name).await {

@@ -40,7 +40,7 @@ impl Client {
     /// The tenants of a collection that the key may see, sorted by name.
     pub async fn tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
         match self.tenant_lists.tracked_and_active_tenants(name) {
-            Some(watched) if self.is_cheaper_by_name(name, watched.len()) => {
+            Some(watched) if self.is_tenant_lookup_by_name_cheaper(name, watched.len()) => {
                 let names = Vec::from_iter(watched.iter().cloned());
                 let answer = Box::pin(self.states_of(name, &names)).await?;
                 Ok(self.tenant_lists.update(name, &watched, answer))
@@ -68,7 +68,10 @@ impl Client {
     ) -> Result<Vec<TenantState>> {
         let may_be_long =
             !self.tenant_lists.was_listed(name) && tenants.len() <= MAX_TENANTS_FETCHED_BY_NAME;
-        if tenants.is_empty() || may_be_long || self.is_cheaper_by_name(name, tenants.len()) {
+        if tenants.is_empty()
+            || may_be_long
+            || self.is_tenant_lookup_by_name_cheaper(name, tenants.len())
+        {
             let names = Vec::from_iter(tenants.iter().cloned());
             return self.states_of(name, &names).await;
         }
@@ -86,7 +89,7 @@ impl Client {
     ) -> Result<Vec<TenantState>> {
         let mut names = self.tenant_lists.last_active(name);
         names.extend(shown);
-        if self.is_cheaper_by_name(name, names.len()) {
+        if self.is_tenant_lookup_by_name_cheaper(name, names.len()) {
             return self.states_of(name, &Vec::from_iter(names)).await;
         }
         self.list_all_tenants(name).await
@@ -122,7 +125,7 @@ impl Client {
     }
 
     /// True if it costs less to ask for the states of `count` tenants by their names than to list all.
-    fn is_cheaper_by_name(&self, name: &CollectionName, count: usize) -> bool {
+    fn is_tenant_lookup_by_name_cheaper(&self, name: &CollectionName, count: usize) -> bool {
         // One call over gRPC takes any number of names.
         let is_few = self.tenant_lists.tenant_count(name)
             > MAX_SHORT_TENANT_LIST_LENGTH.max(count.saturating_mul(2));

@@ -49,20 +49,20 @@ impl Client {
         tenants: &[String],
     ) -> Result<Vec<TenantState>> {
         self.shared.abandoned.wait().await;
-        let mut states = self.states_over_grpc(name, tenants).await?;
+        let mut states = self.tenant_states_over_grpc(name, tenants).await?;
         // A missing tenant may be deleted, or the key may not see it. REST distinguishes the two.
         let others: Vec<&String> = tenants
             .iter()
             .filter(|name| !states.contains_key(*name))
             .collect();
-        for state in self.states_over_rest(name, &others).await? {
+        for state in self.tenant_states_over_rest(name, &others).await? {
             states.insert(state.name.clone(), state);
         }
         Ok(states.into_values().collect())
     }
 
     /// The states of these tenants according to gRPC; empty unless gRPC is confirmed.
-    async fn states_over_grpc(
+    async fn tenant_states_over_grpc(
         &self,
         name: &CollectionName,
         tenants: &[String],
@@ -86,7 +86,7 @@ impl Client {
 
     /// Requests each tenant separately, several at a time. If the server does not support that (up to 1.27), lists all
     /// tenants.
-    pub(crate) async fn states_over_rest(
+    pub(crate) async fn tenant_states_over_rest(
         &self,
         name: &CollectionName,
         tenants: &[&String],

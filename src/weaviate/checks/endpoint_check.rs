@@ -23,7 +23,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::http::connection::Transport;
 use crate::weaviate::read::list_page::RestPage;
-use crate::weaviate::read::search_page::{RequestedParts, SearchPage};
+use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts};
 
 /// The number of objects in a page that is compared over gRPC and REST.
 const OBJECTS_TO_COMPARE: u32 = 16;
@@ -79,7 +79,7 @@ impl Client {
             Ok(None) => format!("it has other objects in `{name}`"),
             Err(error) => {
                 let is_missing = error.message() == self.missing_collection_error(name).message();
-                if !is_missing || !self.is_listed_over_rest(name, tenant).await {
+                if !is_missing || !self.rest_still_lists_objects(name, tenant).await {
                     return Err(error);
                 }
                 format!("it has no collection `{name}`")
@@ -90,9 +90,11 @@ impl Client {
 
     /// True if REST still lists the objects of `tenant`. If so, an earlier refusal was not caused by a deletion or a
     /// deactivation.
-    async fn is_listed_over_rest(&self, name: &CollectionName, tenant: &Tenant) -> bool {
+    async fn rest_still_lists_objects(&self, name: &CollectionName, tenant: &Tenant) -> bool {
         let mut request = first_page_request(name, tenant);
-        erased(self.list_sample(&mut request)).await.is_ok()
+        erased(self.list_small_rest_page(&mut request))
+            .await
+            .is_ok()
     }
 
     /// Has `warn` called if a comparison in the middle of a job rules gRPC out, and the job continues over REST.
@@ -125,7 +127,7 @@ impl Client {
             && compared.insert(name.clone())
             && let Err(error) = erased(self.confirm_grpc(name, tenant)).await
             && error.reaction() == Reaction::Permanent
-            && self.is_listed_over_rest(name, tenant).await
+            && self.rest_still_lists_objects(name, tenant).await
         {
             if is_demanded {
                 // The caller may repeat its request, and must then fail again.
@@ -183,7 +185,9 @@ impl Client {
     ) -> Result<bool> {
         if let Some(grpc) = self.grpc.get()
             && self.confirmed_grpc_for(name).is_none()
-            && self.agrees_at_all_cursors(grpc, name, tenant).await?
+            && self
+                .protocols_agree_at_all_cursors(grpc, name, tenant)
+                .await?
         {
             self.confirmations.add(name, SameServerEvidence::Objects);
         }
@@ -225,7 +229,7 @@ impl Client {
     }
 
     /// True if there are objects, and both protocols return the same ones at several positions.
-    async fn agrees_at_all_cursors(
+    async fn protocols_agree_at_all_cursors(
         &self,
         grpc: &GrpcClient,
         collection: &CollectionName,
@@ -266,7 +270,7 @@ impl Client {
         while tries < TRIES {
             let mut sample = PageRequest { ..request };
             let (listed, found) = tokio::join!(
-                self.list_sample(&mut sample),
+                self.list_small_rest_page(&mut sample),
                 self.search_page_over_grpc(grpc, &request, RequestedParts::Keys)
             );
             match listed.and_then(|listed| Ok((listed, found?))) {
@@ -351,7 +355,7 @@ impl Client {
         }
         let request = ObjectRequest::for_timestamps(name, key);
         if self.replication(name).is_some() {
-            return match self.newest_object(request).await {
+            return match self.fetch_newest_object(request).await {
                 Ok(Some(body)) => Ok(Some(
                     RestPage::parse_single_object(body, &key.tenant)?.times(0),
                 )),
@@ -411,7 +415,7 @@ fn times_from_rest_page(page: &RestPage) -> Vec<KeyWithTimes> {
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }
 
-fn times_from_grpc_page(page: &SearchPage) -> Vec<KeyWithTimes> {
+fn times_from_grpc_page(page: &GrpcSearchPage) -> Vec<KeyWithTimes> {
     let keys = page.keys().cloned().enumerate();
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }

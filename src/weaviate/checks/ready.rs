@@ -34,11 +34,11 @@ const SHORTEST_RESTART: Duration = Duration::from_secs(1);
 impl Client {
     /// Fails with a transient error while the server reports that it is not ready.
     pub async fn check_ready(&self) -> Result<()> {
-        self.expect_ready().await
+        self.check_and_cache_ready().await
     }
 
     /// Implements [`Client::check_ready`]. Remembers that the server was ready until the next transient failure.
-    pub(in crate::weaviate) async fn expect_ready(&self) -> Result<()> {
+    pub(in crate::weaviate) async fn check_and_cache_ready(&self) -> Result<()> {
         let asked = self.get_unchecked(".well-known/ready");
         let is_ready = match asked.await?.status {
             StatusCode::SERVICE_UNAVAILABLE => self.are_all_nodes_loaded().await,
@@ -58,9 +58,9 @@ impl Client {
 
     /// Fails with a transient error if the server or one of its nodes is still loading. Call it after a refusal, with
     /// the server's text as `said`, because loading may be the cause.
-    pub(in crate::weaviate) async fn expect_all_ready(&self, said: &str) -> Result<()> {
+    pub(in crate::weaviate) async fn fail_if_any_node_loading(&self, said: &str) -> Result<()> {
         erased(async move {
-            self.expect_ready().await?;
+            self.check_and_cache_ready().await?;
             self.fail_on_missing_index_message(said).await?;
             if !self.has_loading_node().await {
                 return Ok(());
@@ -150,7 +150,7 @@ impl Client {
             if error.kind() == Kind::Unauthorised {
                 return self.transient_if_key_renewable(error).await;
             }
-            let ready = self.expect_all_ready(error.message()).await;
+            let ready = self.fail_if_any_node_loading(error.message()).await;
             ready.err().unwrap_or(error)
         })
         .await

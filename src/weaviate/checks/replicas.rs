@@ -140,7 +140,7 @@ impl Client {
     }
 
     /// The names of all members of the cluster; empty if the key may not read them.
-    pub(in crate::weaviate) async fn member_names(&self) -> Result<BTreeSet<String>> {
+    pub(in crate::weaviate) async fn cluster_member_names(&self) -> Result<BTreeSet<String>> {
         let members = self.members().await?;
         let names = members
             .statistics

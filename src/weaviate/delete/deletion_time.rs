@@ -62,7 +62,7 @@ impl Client {
             .max()
             .map(|it| it.saturating_add(1));
         Ok(DeletionTiming {
-            time: after_all.max(self.time_of_last_reply()),
+            time: after_all.max(self.server_time_of_last_reply()),
             too_new: too_new.cloned().collect(),
         })
     }

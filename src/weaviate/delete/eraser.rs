@@ -114,7 +114,7 @@ impl CollectionEraser {
     }
 
     /// Removes objects from a repeated batch that were updated in the meantime.
-    async fn skip_updated(&self, batch: &mut DeleteBatch) -> Result<()> {
+    async fn spare_updated_objects(&self, batch: &mut DeleteBatch) -> Result<()> {
         if !batch.is_repeated {
             return Ok(());
         }
@@ -217,18 +217,18 @@ impl CollectionEraser {
         let mut deleted = 0;
         if has_replicas || !self.needs_spellings.load(Ordering::Relaxed) {
             let ids = keys.iter().map(|key| key.id.to_string()).collect();
-            deleted = self.delete_ids(tenant, ids, time).await?;
+            deleted = self.send_batch_delete(tenant, ids, time).await?;
         }
         if deleted < keys.len() && !has_replicas {
             self.needs_spellings.store(true, Ordering::Relaxed);
             let ids = keys.iter().flat_map(|key| key.id.spellings()).collect();
-            deleted = deleted.saturating_add(self.delete_ids(tenant, ids, time).await?);
+            deleted = deleted.saturating_add(self.send_batch_delete(tenant, ids, time).await?);
         }
         Ok(deleted >= keys.len())
     }
 
     /// Sends one deletion, and returns how many of the `ids` it matched. In a deleted tenant, all count as matched.
-    async fn delete_ids(
+    async fn send_batch_delete(
         &self,
         tenant: &Tenant,
         ids: Vec<String>,
@@ -315,7 +315,7 @@ impl Sink for CollectionEraser {
         // The next try may come minutes after the listing.
         batch.is_repeated |= checked.is_err();
         checked?;
-        self.skip_updated(batch).await?;
+        self.spare_updated_objects(batch).await?;
         batch.is_repeated = true;
         let deleted = self.delete_all(batch).await;
         if deleted.is_err() {

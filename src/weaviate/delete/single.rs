@@ -14,7 +14,7 @@ impl Client {
         let request = ObjectRequest::for_timestamps(name, key);
         let mut level = "";
         if self.replication(name).is_some() {
-            match self.newest_object(request).await {
+            match self.fetch_newest_object(request).await {
                 Err(error) if error.reaction() == Reaction::Suspect => {
                     level = "consistency_level=ONE"
                 }
@@ -40,11 +40,11 @@ impl Client {
     /// Deletes one object with a REST request for its id. Unlike a deletion by a filter, this works however the id is
     /// spelled in the server's index. A missing object is not an error.
     pub async fn delete_object(&self, name: &CollectionName, key: &Key) -> Result<()> {
-        self.delete_at(&ObjectRequest::for_timestamps(name, key).path(""))
+        self.delete_object_if_present(&ObjectRequest::for_timestamps(name, key).path(""))
             .await
     }
 
-    pub(in crate::weaviate) async fn delete_at(&self, path: &str) -> Result<()> {
+    pub(in crate::weaviate) async fn delete_object_if_present(&self, path: &str) -> Result<()> {
         let reply = self
             .send(Method::DELETE, path, None, TimeoutKind::Write)
             .await?;

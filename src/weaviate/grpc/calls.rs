@@ -17,7 +17,7 @@ use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::{TimeoutKind, Transport};
-use crate::weaviate::http::text::is_read_only_mode;
+use crate::weaviate::http::text::is_read_only_mode_message;
 use crate::weaviate::wire::protobuf::ProtobufFields;
 
 /// How long each protocol gets to show that it works, after calls have failed.
@@ -50,7 +50,7 @@ impl Client {
             if method.timeout_kind() == TimeoutKind::Write {
                 self.run_pre_write_check(false)?;
             }
-            match self.call_with_key(grpc, method, message.clone()).await {
+            match self.call_with_api_key(grpc, method, message.clone()).await {
                 Ok(reply) => Ok(reply),
                 Err(status) => Err(self.error_for_grpc_status(grpc, &message, &status).await),
             }
@@ -65,7 +65,7 @@ impl Client {
         method: Method,
         message: Bytes,
     ) -> Result<Option<Bytes>> {
-        match self.call_with_key(grpc, method, message.clone()).await {
+        match self.call_with_api_key(grpc, method, message.clone()).await {
             Ok(reply) => Ok(Some(reply)),
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
             Err(status) => Err(self.error_for_grpc_status(grpc, &message, &status).await),
@@ -144,7 +144,7 @@ impl Client {
         }
     }
 
-    async fn call_with_key(
+    async fn call_with_api_key(
         &self,
         grpc: &GrpcClient,
         method: Method,
@@ -231,10 +231,13 @@ impl Client {
     /// Checks the health of gRPC. An error tells why it cannot be used.
     pub(in crate::weaviate) async fn check_grpc(&self, grpc: &GrpcClient) -> Result<()> {
         const SERVING: u64 = 1;
-        let reply = match self.call_with_key(grpc, Method::Health, Bytes::new()).await {
+        let reply = match self
+            .call_with_api_key(grpc, Method::Health, Bytes::new())
+            .await
+        {
             Ok(reply) => reply,
             // In that mode the server takes this check for a write, and answers all reads.
-            Err(status) if is_read_only_mode(status.message()) => {
+            Err(status) if is_read_only_mode_message(status.message()) => {
                 self.shared
                     .has_refused_health
                     .store(true, Ordering::Relaxed);

@@ -26,7 +26,7 @@ impl Client {
         let address = &grpc.address;
         let refused = |what: &str| self.refusal_error(format!("{address} {what}: {said}"));
         let transient = |what: &str| {
-            let way = grpc.proxy_note();
+            let way = grpc.proxy_error_suffix();
             Error::transient(format!("{address} {what}{way}: {said}"))
         };
         let asked = status.metadata().get("retry-after");

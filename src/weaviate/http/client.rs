@@ -34,7 +34,8 @@ pub(in crate::weaviate) mod server_facts;
 
 use confirmations::{GrpcConfirmations, SameServerEvidence};
 use server_facts::{
-    CachedAnswers, CountMethodAvailability, MissingReplicas, NextGrpcAttempt, SharedServerState,
+    CachedServerInfo, CountMethodAvailability, GrpcRetrySchedule, MissingReplicas,
+    SharedServerState,
 };
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
@@ -72,12 +73,12 @@ pub struct Client {
     pub(in crate::weaviate) grpc: OnceLock<Arc<GrpcClient>>,
     /// The gRPC connection that an earlier client has used. This client must confirm it again.
     earlier_grpc: Option<Arc<GrpcClient>>,
-    pub(in crate::weaviate) answers: Arc<CachedAnswers>,
+    pub(in crate::weaviate) answers: Arc<CachedServerInfo>,
     /// True if this client has taken over from an earlier client.
     pub(in crate::weaviate) is_successor: bool,
     /// True after the first attempt to connect to gRPC, whatever its result.
     is_grpc_tried: AtomicBool,
-    pub(in crate::weaviate) next_grpc_attempt: Mutex<Option<NextGrpcAttempt>>,
+    pub(in crate::weaviate) next_grpc_attempt: Mutex<Option<GrpcRetrySchedule>>,
     pub(in crate::weaviate) confirmations: GrpcConfirmations,
     /// True after a successful call: this address belongs to a Weaviate server.
     pub(super) has_answered: AtomicBool,
@@ -241,7 +242,7 @@ impl Client {
 
     /// A new client for the same server that may continue while replicas are missing. It shares what this one knows
     /// about replicated collections and about the lists of tenants.
-    pub(crate) fn allowing_degraded(&self) -> Result<Self> {
+    pub(crate) fn new_allowing_degraded(&self) -> Result<Self> {
         let connection = Connection {
             allow_degraded: true,
             ..self.connection.clone()
@@ -285,7 +286,7 @@ impl Client {
     }
 
     /// The time since the command created its first client for this server.
-    pub(crate) fn age_of_command(&self) -> Duration {
+    pub(crate) fn time_since_first_client(&self) -> Duration {
         self.shared.began.get().unwrap_or(&self.created).elapsed()
     }
 
@@ -294,7 +295,7 @@ impl Client {
     }
 
     /// True if a write with this stamp, in Unix milliseconds, had time to reach every replica before the first request.
-    pub(in crate::weaviate) fn was_replicated_before_run(&self, stamp: i64) -> bool {
+    pub(in crate::weaviate) fn had_time_to_replicate(&self, stamp: i64) -> bool {
         const MAX_REPLICATION_DELAY: Duration = Duration::from_secs(2);
         let stamp = Duration::from_millis(stamp.try_into().unwrap_or(0));
         let first = self
@@ -355,7 +356,7 @@ impl Client {
         }
         let may_return = checked.as_ref().is_err_and(Error::is_unavailable);
         *self.next_grpc_attempt.lock() = may_return
-            .then(|| NextGrpcAttempt::new(limit).rescheduled_after_failure(began.elapsed()));
+            .then(|| GrpcRetrySchedule::new(limit).rescheduled_after_failure(began.elapsed()));
         checked?;
         // If another caller was faster, its client is equivalent.
         let _ = self.grpc.set(Arc::new(grpc));

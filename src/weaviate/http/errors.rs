@@ -45,7 +45,7 @@ impl Client {
         if status.is_success() && reply.has_non_json_body() {
             let what =
                 describe_page(&reply.body_prefix_text()).unwrap_or_else(|| "a text".to_owned());
-            return Err(self.foreign_reply_error(&format!(
+            return Err(self.not_weaviate_error(&format!(
                 "{} returned {what} instead of JSON: {status}",
                 self.address()
             )));
@@ -61,7 +61,7 @@ impl Client {
             format!(
                 "{} {what}: {status}{}",
                 self.address(),
-                message_suffix(&said)
+                server_message_suffix(&said)
             )
         };
         Err(match status.as_u16() {
@@ -111,8 +111,8 @@ impl Client {
 
     /// The error for a status that asks to try again later.
     pub(super) fn unavailable_error(&self, reply: &Reply) -> Error {
-        let what = reply.unavailable_message();
-        let said = message_suffix(&reply.server_message());
+        let what = reply.unavailable_message_suffix();
+        let said = server_message_suffix(&reply.server_message());
         let after = reply.retry_after;
         Error::transient(format!("{} {what}: {}{said}", self.address(), reply.status))
             .with_reaction(Reaction::Transient { after })
@@ -121,17 +121,17 @@ impl Client {
     /// The error for a path that does not exist, although every Weaviate has it.
     pub(in crate::weaviate) fn missing_route_error(&self, reply: &Reply) -> Error {
         let status = reply.status;
-        let said = message_suffix(&reply.server_message());
+        let said = server_message_suffix(&reply.server_message());
         let message = format!(
             "{} has no Weaviate at this path: {status}{said}",
             self.address()
         );
-        self.foreign_reply_error(&message)
+        self.not_weaviate_error(&message)
     }
 
     /// The error for a reply that does not come from Weaviate. If Weaviate was reached before, it is transient;
     /// otherwise the address is wrong.
-    fn foreign_reply_error(&self, message: &str) -> Error {
+    fn not_weaviate_error(&self, message: &str) -> Error {
         if self.shared.routes.has_rest.load(Ordering::Relaxed) {
             Error::transient(message)
         } else {
@@ -161,7 +161,7 @@ impl Client {
             "{} refused to {doing}: {}{}",
             self.address(),
             reply.status,
-            message_suffix(&said)
+            server_message_suffix(&said)
         );
         self.with_tenant_hint(self.refusal_error(message), &said)
     }
@@ -285,7 +285,7 @@ fn was_request_truncated(said: &str) -> bool {
         && SIGNS.iter().any(|sign| said.contains(sign))
 }
 
-fn message_suffix(said: &str) -> String {
+fn server_message_suffix(said: &str) -> String {
     if said.is_empty() {
         String::new()
     } else {

@@ -24,7 +24,7 @@ pub(in crate::weaviate) struct Reply {
 impl Reply {
     /// The end of the message for an unavailable server: "is not available". It also names the delay that the server
     /// requests, if that is longer than elysiactl waits.
-    pub fn unavailable_message(&self) -> String {
+    pub fn unavailable_message_suffix(&self) -> String {
         let asked = self.retry_after.filter(|asked| *asked > LONGEST_ASKED);
         let asked = asked.map(|asked| Duration::from_secs(asked.as_secs()));
         match asked {

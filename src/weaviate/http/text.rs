@@ -31,6 +31,6 @@ pub(in crate::weaviate) fn is_read_only(said: &str) -> bool {
 }
 
 /// True if this is the server's text for a write under `OPERATIONAL_MODE=ReadOnly` or `ScaleOut`.
-pub(in crate::weaviate) fn is_read_only_mode(said: &str) -> bool {
+pub(in crate::weaviate) fn is_read_only_mode_message(said: &str) -> bool {
     said.contains("mode is enabled temporally at the config level: write operations")
 }

@@ -72,7 +72,7 @@ impl Doubts {
 
     /// The sorted keys of the objects that may still have a nudge: a temporary change of one bit in a vector or in
     /// coordinates, which makes the server index the object again.
-    pub fn keys_with_altered_values(&self) -> Vec<Key> {
+    pub fn keys_with_flipped_bits(&self) -> Vec<Key> {
         let open = self
             .nudges
             .iter()

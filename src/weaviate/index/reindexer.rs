@@ -91,11 +91,11 @@ impl Reindexer {
     }
 
     /// Records that a batch may have stored an object, whatever becomes of the batch.
-    pub(in crate::weaviate) fn note_stored(&self) {
+    pub(in crate::weaviate) fn note_possibly_stored(&self) {
         self.has_stored.store(true, Ordering::Relaxed);
     }
 
-    /// True if a batch of this run may have stored an object; see [`Reindexer::note_stored`].
+    /// True if a batch of this run may have stored an object; see [`Reindexer::note_possibly_stored`].
     pub fn may_have_stored_objects(&self) -> bool {
         self.has_stored.load(Ordering::Relaxed)
     }
@@ -165,7 +165,7 @@ impl Reindexer {
 
     /// Adds `count` to the number of objects that may be missing from an index, and for which
     /// [`Reindexer::reindex_objects`] could do nothing.
-    pub(in crate::weaviate) fn note_not_reindexed(&self, count: usize) -> Result<()> {
+    pub(in crate::weaviate) fn add_not_reindexed_count(&self, count: usize) -> Result<()> {
         match count {
             0 => Ok(()),
             _ => self.update_and_save_state(|doubts| doubts.unmended += count as u64),
@@ -238,7 +238,7 @@ impl Reindexer {
         let mut doubts = self.doubts.lock();
         let before = doubts.outages.clone();
         if before.count.is_none() {
-            doubts.outages.since = client.time_of_last_reply().unwrap_or(0);
+            doubts.outages.since = client.server_time_of_last_reply().unwrap_or(0);
         }
         let count = doubts.outages.record_observation(NodeObservation {
             starts: members.log_indexes_at_startup(),
@@ -258,8 +258,8 @@ impl Reindexer {
         let is_unfinished = |key: &Key| self.doubts.lock().unfinished.contains(key);
         let (unfinished, others): (Vec<Key>, Vec<Key>) =
             keys.iter().cloned().partition(is_unfinished);
-        self.note_not_reindexed(self.reindex_objects(&unfinished).await?.len())?;
-        self.restore_original_values(&others).await?;
+        self.add_not_reindexed_count(self.reindex_objects(&unfinished).await?.len())?;
+        self.undo_stored_bit_flips(&others).await?;
         self.update_and_save_state(|doubts| keys.iter().for_each(|key| doubts.forget(key)))
     }
 
@@ -363,7 +363,7 @@ impl Reindexer {
     }
 
     /// Writes the original value back to those of these objects that still have a bit flipped for reindexing.
-    pub async fn restore_original_values(&self, keys: &[Key]) -> Result<()> {
+    pub async fn undo_stored_bit_flips(&self, keys: &[Key]) -> Result<()> {
         let results = run_all_to_completion(keys, |key| self.undo_stored_bit_flip(key)).await;
         results.into_iter().collect()
     }
@@ -381,8 +381,8 @@ impl Reindexer {
 
     /// These stored objects as they are without the one-bit changes (nudges) that the job has made to have them
     /// indexed.
-    pub fn with_original_values(&self, objects: Arc<dyn Walk>) -> Result<Arc<dyn Walk>> {
-        if self.doubts.lock().keys_with_altered_values().is_empty() {
+    pub fn with_bit_flips_undone(&self, objects: Arc<dyn Walk>) -> Result<Arc<dyn Walk>> {
+        if self.doubts.lock().keys_with_flipped_bits().is_empty() {
             return Ok(objects);
         }
         let mut values = BTreeMap::new();
@@ -409,10 +409,14 @@ impl Reindexer {
             let read = match client.collection_if_replicas_checked(&self.name) {
                 Some(it) => {
                     client
-                        .read_true_version(&it, request, client.highest_consistency_level())
+                        .read_authoritative_version(
+                            &it,
+                            request,
+                            client.highest_consistency_level(),
+                        )
                         .await
                 }
-                None => client.newest_object(request).await,
+                None => client.fetch_newest_object(request).await,
             };
             match read {
                 Err(error) if error.is_transient() && reads < MAX_IMMEDIATE_READ_ATTEMPTS => {}
@@ -480,7 +484,7 @@ impl Reindexer {
         &self,
         points: &ObjectEmbeddings,
     ) {
-        for node in self.client.clients_to_search(&self.name) {
+        for node in self.client.replica_search_clients(&self.name) {
             for (index, near) in &points.values {
                 let query = IndexQuery {
                     collection: &self.name,

@@ -11,7 +11,7 @@ use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::points::Embedding;
-use crate::weaviate::read::search_page::{RequestedParts, SearchPage, add_id_filter};
+use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, add_id_filter};
 use crate::weaviate::wire::protobuf::WriteProtobufFields;
 
 /// The radius of a search by coordinates, in metres.
@@ -139,7 +139,7 @@ impl Client {
             .await?;
         if let Some(grpc) = self.confirmed_grpc_for(query.collection) {
             let reply = self.call(grpc, GrpcMethod::Search, query.encode_search_request());
-            let page = SearchPage::parse(reply.await?, query.tenant)?;
+            let page = GrpcSearchPage::parse(reply.await?, query.tenant)?;
             let hit = |at| Hit {
                 id: page.key(at).id,
                 distance: page.distance(at),
@@ -180,7 +180,7 @@ impl Client {
     }
 
     /// This client, and that of each given node if the collection has replicas.
-    pub(crate) fn clients_to_search(&self, name: &CollectionName) -> Vec<&Client> {
+    pub(crate) fn replica_search_clients(&self, name: &CollectionName) -> Vec<&Client> {
         let mut clients = vec![self];
         if self.replication(name).is_some() {
             clients.extend(&self.nodes);
@@ -194,7 +194,7 @@ impl Client {
             .is_some_and(|it| self.nodes.len() < it.factor)
     }
 
-    /// Like [`Client::search_index`] at one of [`Client::clients_to_search`]; `None` if it is a node that may be down.
+    /// Like [`Client::search_index`] at one of [`Client::replica_search_clients`]; `None` if it is a node that may be down.
     pub(crate) async fn search_index_at_node(
         &self,
         node: &Client,

@@ -22,7 +22,7 @@ use crate::weaviate::replicas::options::ConsistencyLevel;
 
 /// How many ids a request needs for each shard, so that every shard gets at least one of them. A shard is then missed
 /// once in a million times.
-const IDS_PER_SHARD: u32 = 14;
+const IDS_TO_REACH_EACH_SHARD: u32 = 14;
 
 /// The state of the indexes in one replica of a shard.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -79,9 +79,9 @@ impl Client {
         &self,
         name: &CollectionName,
     ) -> Result<Option<Vec<ShardIndexes>>> {
-        let all = self.ask_for_shards(name, None).await?;
+        let all = self.fetch_shard_index_states(name, None).await?;
         let names = BTreeSet::from_iter(all.iter().flatten().map(|it| it.name.as_str()));
-        self.tenant_lists.remember_shards(name, names.len());
+        self.tenant_lists.remember_shard_count(name, names.len());
         Ok(all)
     }
 
@@ -95,7 +95,7 @@ impl Client {
             return self.shard_index_states(name).await;
         }
         if self.is_request_per_shard_cheaper(name, tenants.len())
-            && let Some(shards) = Box::pin(self.shards_by_name(name, tenants)).await?
+            && let Some(shards) = Box::pin(self.shard_index_states_by_name(name, tenants)).await?
         {
             return Ok(Some(shards));
         }
@@ -107,7 +107,7 @@ impl Client {
     }
 
     /// Asks for the shard of each tenant by its name. `None` if one is not shown, or if a node ignores the name (1.30).
-    async fn shards_by_name(
+    async fn shard_index_states_by_name(
         &self,
         name: &CollectionName,
         tenants: &BTreeSet<Tenant>,
@@ -117,7 +117,9 @@ impl Client {
         let (first, others) = tenants.split_at(tenants.len().min(1));
         let mut all = Vec::new();
         for some in [first, others] {
-            let requests = some.iter().map(|it| self.ask_for_shards(name, Some(it)));
+            let requests = some
+                .iter()
+                .map(|it| self.fetch_shard_index_states(name, Some(it)));
             let replies = run_tenant_requests_concurrently(requests).await;
             for (tenant, reply) in some.iter().zip(replies) {
                 let Some(shards) = reply? else {
@@ -134,7 +136,7 @@ impl Client {
     }
 
     /// Asks the nodes for all shards of a collection, or `only` for that of one tenant. `None` if they show none.
-    async fn ask_for_shards(
+    async fn fetch_shard_index_states(
         &self,
         name: &CollectionName,
         only: Option<&Tenant>,
@@ -183,7 +185,7 @@ impl Client {
         shards: u32,
     ) -> Result<bool> {
         let mut limit = if shards > 1 {
-            shards.saturating_mul(IDS_PER_SHARD)
+            shards.saturating_mul(IDS_TO_REACH_EACH_SHARD)
         } else {
             1
         };
@@ -191,10 +193,10 @@ impl Client {
             if self.replication(name).is_none() {
                 // Without replicas, the filter need not match an object.
                 let unused = Key::of(ObjectId(uuid::Uuid::new_v4().into_bytes())).in_tenant(tenant);
-                break self.delete_by_filter(name, &[unused], true).await;
+                break self.batch_delete_by_ids(name, &[unused], true).await;
             }
             match self.first_keys(name, tenant, limit).await {
-                Ok(keys) => break self.delete_by_filter(name, &keys, true).await,
+                Ok(keys) => break self.batch_delete_by_ids(name, &keys, true).await,
                 Err(error) if error.reaction() == Reaction::TooLarge && limit > 1 => limit /= 2,
                 Err(error) => break Err(error),
             }
@@ -211,8 +213,8 @@ impl Client {
     ) -> Result<bool> {
         let enough = keys
             .len()
-            .min(shards.saturating_mul(IDS_PER_SHARD) as usize);
-        self.interpret_flush_result(self.delete_by_filter(name, &keys[..enough], true).await)
+            .min(shards.saturating_mul(IDS_TO_REACH_EACH_SHARD) as usize);
+        self.interpret_flush_result(self.batch_delete_by_ids(name, &keys[..enough], true).await)
     }
 
     fn interpret_flush_result(&self, dry_run: Result<bool>) -> Result<bool> {
@@ -267,7 +269,7 @@ impl Client {
 
     /// Deletes those of these objects of one tenant that the index of ids has; a dry run deletes nothing. True if the
     /// server's limit was reached, so that some may be left.
-    pub(in crate::weaviate) async fn delete_by_filter(
+    pub(in crate::weaviate) async fn batch_delete_by_ids(
         &self,
         name: &CollectionName,
         keys: &[Key],
@@ -304,15 +306,19 @@ impl Client {
     }
 
     /// Deletes an object at every replica, even if the index of ids lacks it.
-    pub(crate) async fn delete_everywhere(&self, name: &CollectionName, key: &Key) -> Result<()> {
+    pub(crate) async fn delete_on_all_replicas(
+        &self,
+        name: &CollectionName,
+        key: &Key,
+    ) -> Result<()> {
         self.expect_all_replicas_up(name, &key.tenant).await?;
         let path =
             self.with_write_consistency(name, ObjectRequest::for_timestamps(name, key).path(""));
-        self.delete_at(&path).await
+        self.delete_object_if_present(&path).await
     }
 
     /// True if an alias leads to the collection, so that applications may use it, or if the key cannot rule that out.
-    pub(crate) async fn is_behind_alias(&self, name: &CollectionName) -> Result<bool> {
+    pub(crate) async fn may_have_alias(&self, name: &CollectionName) -> Result<bool> {
         let (aliases, unlisted) = self.visible_aliases(name).await?;
         Ok(!aliases.is_empty() || unlisted.is_some())
     }

@@ -20,7 +20,7 @@ use crate::weaviate::http::client::requests::MAX_SAMPLE_BYTES;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::read_ahead::{NextPageRequest, ReadAhead};
-use crate::weaviate::read::search_page::{PropertyBuffers, RequestedParts, SearchPage};
+use crate::weaviate::read::search_page::{GrpcSearchPage, PropertyBuffers, RequestedParts};
 
 /// The requested parts of each object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,11 +158,11 @@ impl Client {
         grpc: &GrpcClient,
         request: &PageRequest<'_>,
         parts: RequestedParts,
-    ) -> Result<SearchPage> {
+    ) -> Result<GrpcSearchPage> {
         let reply = self
             .call(grpc, Method::Search, request.encode_grpc_search(parts))
             .await?;
-        SearchPage::parse(reply, request.tenant)
+        GrpcSearchPage::parse(reply, request.tenant)
     }
 
     /// Returns the page that was requested ahead if it matches, and requests the following one.
@@ -172,12 +172,12 @@ impl Client {
         request: &PageRequest<'_>,
         parts: RequestedParts,
         read_ahead: &mut ReadAhead,
-    ) -> Result<SearchPage> {
+    ) -> Result<GrpcSearchPage> {
         let (before, follow) = read_ahead.take_prefetched_and_plan_next(request, parts);
         let next = follow.clone().map(NextPageRequest::into_request_builder);
         let turn = self.call_with_read_ahead(grpc, request.encode_grpc_search(parts), before, next);
         let (reply, behind) = turn.await?;
-        let page = SearchPage::parse(reply, request.tenant)?;
+        let page = GrpcSearchPage::parse(reply, request.tenant)?;
         read_ahead.store_prefetched(follow, &page, behind);
         Ok(page)
     }
@@ -195,7 +195,7 @@ impl Client {
 
     /// The start of a page, without vectors. REST cannot leave out properties, so the limit of `request` is lowered until
     /// the reply is small or has one object.
-    pub(in crate::weaviate) async fn list_sample(
+    pub(in crate::weaviate) async fn list_small_rest_page(
         &self,
         request: &mut PageRequest<'_>,
     ) -> Result<RestPage> {
@@ -227,7 +227,7 @@ impl Client {
         request: &PageRequest<'_>,
     ) -> Result<ReadPage> {
         for index in 0..page.objects.len() {
-            if !matches!(page.objects[index].1, ObjectOrigin::Unknown) {
+            if !matches!(page.objects[index].1, ObjectDataLocation::Unknown) {
                 continue;
             }
             let key = page.objects[index].0.clone();
@@ -235,24 +235,24 @@ impl Client {
                 .fetch_object_with_vectors(request.collection, &key)
                 .await?
             {
-                Some(body) => ObjectOrigin::Alone(Box::new(RestPage::parse_single_object(
+                Some(body) => ObjectDataLocation::Alone(Box::new(RestPage::parse_single_object(
                     body,
                     request.tenant,
                 )?)),
-                None => ObjectOrigin::Gone,
+                None => ObjectDataLocation::Gone,
             };
         }
         page.objects
-            .retain(|(_, place)| !matches!(place, ObjectOrigin::Gone));
+            .retain(|(_, place)| !matches!(place, ObjectDataLocation::Gone));
         Ok(page)
     }
 }
 
 /// Objects of one tenant, ordered by id, from either protocol.
 pub(in crate::weaviate) struct ReadPage {
-    objects: Vec<(Key, ObjectOrigin)>,
+    objects: Vec<(Key, ObjectDataLocation)>,
     listed: Option<RestPage>,
-    searched: Option<SearchPage>,
+    searched: Option<GrpcSearchPage>,
     /// The number of objects that the server returned, including those left out.
     returned: usize,
     /// The key of the last object that the server returned.
@@ -260,7 +260,7 @@ pub(in crate::weaviate) struct ReadPage {
 }
 
 /// Where the data of one object of a page is: in the REST reply, the gRPC reply, both, a reply of its own, or nowhere.
-enum ObjectOrigin {
+enum ObjectDataLocation {
     Listed(usize),
     Searched(usize),
     /// Properties from REST, vectors from gRPC.
@@ -292,7 +292,7 @@ impl ReadPage {
             objects: listed
                 .keys()
                 .enumerate()
-                .map(|(index, key)| (key.clone(), ObjectOrigin::Listed(index)))
+                .map(|(index, key)| (key.clone(), ObjectDataLocation::Listed(index)))
                 .collect(),
             returned: listed.len(),
             last_returned: listed.keys().last().cloned(),
@@ -301,12 +301,12 @@ impl ReadPage {
         }
     }
 
-    fn from_grpc_page(searched: SearchPage) -> Self {
+    fn from_grpc_page(searched: GrpcSearchPage) -> Self {
         let place = |index| {
             if searched.may_be_inexact(index) {
-                ObjectOrigin::Unknown
+                ObjectDataLocation::Unknown
             } else {
-                ObjectOrigin::Searched(index)
+                ObjectDataLocation::Searched(index)
             }
         };
         ReadPage {
@@ -324,7 +324,7 @@ impl ReadPage {
 
     /// Combines the properties in a REST page with the vectors in a gRPC page. An object that the gRPC page lacks, or
     /// has in another version, is marked to be read again.
-    fn join_rest_and_grpc(listed: RestPage, searched: SearchPage) -> Self {
+    fn join_rest_and_grpc(listed: RestPage, searched: GrpcSearchPage) -> Self {
         let mut partners = (0..searched.len()).peekable();
         let mut objects = Vec::with_capacity(listed.len());
         for (index, key) in listed.keys().enumerate() {
@@ -337,11 +337,11 @@ impl ReadPage {
                     && searched.times(*partner).updated == listed.times(index).updated
             };
             let place = match partners.next_if(is_same) {
-                Some(partner) => ObjectOrigin::Both {
+                Some(partner) => ObjectDataLocation::Both {
                     listed: index,
                     searched: partner,
                 },
-                None => ObjectOrigin::Unknown,
+                None => ObjectDataLocation::Unknown,
             };
             objects.push((key.clone(), place));
         }
@@ -357,17 +357,19 @@ impl ReadPage {
     /// Marks objects that are nested too deeply. They could not be written, and visiting them could overflow the
     /// stack.
     fn mark_too_deep_unreadable(mut self) -> Self {
-        let is_too_deep = |place: &ObjectOrigin| match (place, &self.listed) {
-            (ObjectOrigin::Alone(page), _) => (0..page.len()).any(|index| page.is_too_deep(index)),
+        let is_too_deep = |place: &ObjectDataLocation| match (place, &self.listed) {
+            (ObjectDataLocation::Alone(page), _) => {
+                (0..page.len()).any(|index| page.is_too_deep(index))
+            }
             (
-                ObjectOrigin::Listed(index) | ObjectOrigin::Both { listed: index, .. },
+                ObjectDataLocation::Listed(index) | ObjectDataLocation::Both { listed: index, .. },
                 Some(listed),
             ) => listed.is_too_deep(*index),
             _ => false,
         };
         for (_, place) in &mut self.objects {
             if is_too_deep(place) {
-                *place = ObjectOrigin::TooDeep;
+                *place = ObjectDataLocation::TooDeep;
             }
         }
         self
@@ -380,13 +382,15 @@ impl ReadPage {
 
     /// The keys of the page, without those of objects that are nested too deeply to be read.
     pub fn readable_keys(&self) -> impl Iterator<Item = &Key> {
-        let shown = |(_, place): &&(Key, ObjectOrigin)| !matches!(place, ObjectOrigin::TooDeep);
+        let shown =
+            |(_, place): &&(Key, ObjectDataLocation)| !matches!(place, ObjectDataLocation::TooDeep);
         self.objects.iter().filter(shown).map(|(key, _)| key)
     }
 
     /// The objects of the page that are nested too deeply to be read, each with the reason.
     pub fn unreadable(&self) -> impl Iterator<Item = Reject> {
-        let hidden = |(_, place): &&(Key, ObjectOrigin)| matches!(place, ObjectOrigin::TooDeep);
+        let hidden =
+            |(_, place): &&(Key, ObjectDataLocation)| matches!(place, ObjectDataLocation::TooDeep);
         self.objects.iter().filter(hidden).map(|(key, _)| Reject {
             key: key.clone(),
             reason: format!("a value of it {TOO_DEEP}"),
@@ -410,16 +414,16 @@ impl ReadPage {
     }
 
     pub fn bytes(&self) -> usize {
-        let alone = |place: &ObjectOrigin| match place {
-            ObjectOrigin::Alone(page) => page.bytes(),
+        let alone = |place: &ObjectDataLocation| match place {
+            ObjectDataLocation::Alone(page) => page.bytes(),
             _ => 0,
         };
         self.listed.as_ref().map_or(0, RestPage::bytes)
-            + self.searched.as_ref().map_or(0, SearchPage::bytes)
+            + self.searched.as_ref().map_or(0, GrpcSearchPage::bytes)
             + self
                 .objects
                 .iter()
-                .map(|(_, place)| size_of::<(Key, ObjectOrigin)>() + alone(place))
+                .map(|(_, place)| size_of::<(Key, ObjectDataLocation)>() + alone(place))
                 .sum::<usize>()
     }
 
@@ -431,21 +435,21 @@ impl ReadPage {
     fn walk_object<'a>(
         &'a self,
         key: &'a Key,
-        place: &'a ObjectOrigin,
+        place: &'a ObjectDataLocation,
         scratch: &mut PropertyBuffers<'a>,
         visit: &mut dyn Visit,
     ) -> Result<()> {
         match (place, &self.listed, &self.searched) {
-            (ObjectOrigin::Alone(page), ..) => page.walk(visit),
-            (ObjectOrigin::Listed(index), Some(listed), _) => listed.walk_one(*index, visit),
-            (ObjectOrigin::Searched(index), _, Some(searched)) => {
+            (ObjectDataLocation::Alone(page), ..) => page.walk(visit),
+            (ObjectDataLocation::Listed(index), Some(listed), _) => listed.walk_one(*index, visit),
+            (ObjectDataLocation::Searched(index), _, Some(searched)) => {
                 visit.object(key, searched.times(*index))?;
                 searched.walk_properties(*index, scratch, visit)?;
                 searched.walk_vectors(*index, visit)?;
                 visit.end()
             }
             (
-                ObjectOrigin::Both {
+                ObjectDataLocation::Both {
                     listed: index,
                     searched: partner,
                 },

@@ -7,7 +7,7 @@ use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::pipe::Page;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{NextRequestBuilder, PendingCall};
-use crate::weaviate::read::search_page::{PageExtent, RequestedParts, SearchPage};
+use crate::weaviate::read::search_page::{GrpcSearchPage, PageExtent, RequestedParts};
 
 /// What a lane keeps in order to request its next page in advance: the pending request, its limits, and the distance
 /// between ids.
@@ -86,7 +86,7 @@ impl ReadAhead {
     pub fn store_prefetched(
         &mut self,
         follow: Option<NextPageRequest>,
-        page: &SearchPage,
+        page: &GrpcSearchPage,
         reply: Option<PendingCall>,
     ) {
         let place = follow
@@ -139,7 +139,7 @@ impl NextPageRequest {
     /// Returns a function that builds the next page's request from a reply, as soon as that has arrived.
     pub fn into_request_builder(self) -> NextRequestBuilder {
         Box::new(move |reply| {
-            let place = self.next_page_position(&SearchPage::extent_of(reply)?)?;
+            let place = self.next_page_position(&GrpcSearchPage::extent_of(reply)?)?;
             Some(self.encode_request_at(place))
         })
     }

@@ -12,7 +12,7 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::replicas::options::ConsistencyLevel;
 use crate::weaviate::wire::protobuf::{ProtobufFields, WireValue, WriteProtobufFields, malformed};
 use crate::weaviate::wire::values::{
-    has_possibly_inexact_int, is_too_deep, may_be_too_deep, may_hold_inexact_int, write_value,
+    has_possibly_clamped_int, is_too_deep, may_be_too_deep, may_hold_clamped_int, write_value,
 };
 
 /// The requested parts of each object, in addition to its id and times.
@@ -96,7 +96,7 @@ pub(in crate::weaviate) struct PageExtent {
 }
 
 /// A reply with objects of one tenant.
-pub(in crate::weaviate) struct SearchPage {
+pub(in crate::weaviate) struct GrpcSearchPage {
     message: Bytes,
     objects: Vec<SearchObject>,
 }
@@ -109,7 +109,7 @@ struct SearchObject {
     is_doubtful: bool,
 }
 
-impl SearchPage {
+impl GrpcSearchPage {
     /// Parses a SearchReply.
     pub fn parse(message: Bytes, tenant: &Tenant) -> Result<Self> {
         let mut objects = Vec::new();
@@ -118,7 +118,7 @@ impl SearchPage {
                 objects.push(SearchObject::parse(&message, result, tenant)?);
             }
         }
-        Ok(SearchPage { message, objects })
+        Ok(GrpcSearchPage { message, objects })
     }
 
     /// The range of the page; `None` if it has no objects.
@@ -293,12 +293,12 @@ impl SearchObject {
 }
 
 fn may_have_inexact_values(properties: &[u8]) -> Result<bool> {
-    let ints = may_hold_inexact_int(properties);
+    let ints = may_hold_clamped_int(properties);
     let depth = may_be_too_deep(properties);
     let mut is_doubtful = false;
     if ints || depth {
         each_member(properties, |_, value| {
-            is_doubtful |= ints && has_possibly_inexact_int(value)? || depth && is_too_deep(value)?;
+            is_doubtful |= ints && has_possibly_clamped_int(value)? || depth && is_too_deep(value)?;
             Ok(())
         })?;
     }
@@ -343,7 +343,7 @@ fn each_member<'a>(
     const PLAIN: u64 = 11;
     for field in ProtobufFields::of(properties) {
         if let (PLAIN, WireValue::Bytes(plain)) = field? {
-            crate::weaviate::wire::values::each_field(plain, &mut take)?;
+            crate::weaviate::wire::values::for_each_property(plain, &mut take)?;
         }
     }
     Ok(())

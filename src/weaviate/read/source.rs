@@ -24,7 +24,7 @@ use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
-use small_tenants::PrefetchedReplies;
+use small_tenants::PrefetchedTenantReplies;
 
 /// A source that reads the objects of one collection from a server, page by page.
 pub struct CollectionSource {
@@ -153,12 +153,12 @@ impl CollectionSource {
     }
 
     /// The name by which the server knows the tenant of one of its objects.
-    pub(crate) fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
+    pub(crate) fn tenant_on_server<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
         self.moved.as_ref().map_or(tenant, |moved| &moved.from)
     }
 
     /// The keys by which the server knows these objects.
-    fn stored_keys<'k>(&self, keys: &'k [Key]) -> Cow<'k, [Key]> {
+    fn keys_on_server<'k>(&self, keys: &'k [Key]) -> Cow<'k, [Key]> {
         match &self.moved {
             Some(moved) => keys.iter().map(|key| key.in_tenant(&moved.from)).collect(),
             None => Cow::Borrowed(keys),
@@ -175,21 +175,21 @@ impl CollectionSource {
     pub fn keys_at_once(&self) -> Option<u32> {
         const MAX_KEYS: usize = 10_000;
         const MIN_KEYS: usize = 100;
-        const OBJECT_BYTES: usize = 64 << 20;
+        const MAX_LOADED_OBJECT_BYTES: usize = 64 << 20;
         let is_cheap = self.plan == ReadPlan::KeysOverGrpc
             && self.client.confirmed_grpc_for(&self.name).is_some();
-        let fitting = OBJECT_BYTES / self.client.typical_object_bytes().max(1);
+        let fitting = MAX_LOADED_OBJECT_BYTES / self.client.typical_object_bytes().max(1);
         is_cheap.then_some(fitting.clamp(MIN_KEYS, MAX_KEYS) as u32)
     }
 
     /// The number of objects that a tenant had a moment ago. `recent` has counts that are newer than those of the
     /// source.
-    fn count_of(&self, tenant: &Tenant, recent: &BTreeMap<Tenant, u64>) -> Option<u64> {
+    fn recent_count_of(&self, tenant: &Tenant, recent: &BTreeMap<Tenant, u64>) -> Option<u64> {
         recent.get(tenant).or(self.counted.get(tenant)).copied()
     }
 
     /// True if a page from the start of a tenant proves its end: it is short and has the counted number of objects.
-    fn is_whole_tenant(
+    fn page_holds_whole_tenant(
         &self,
         tenant: &Tenant,
         asked: u32,
@@ -208,7 +208,7 @@ impl CollectionSource {
             });
         is_credible
             && returned < asked as usize
-            && self.count_of(tenant, recent) == Some(returned as u64)
+            && self.recent_count_of(tenant, recent) == Some(returned as u64)
     }
 
     async fn list_from_any_replica(
@@ -256,7 +256,9 @@ impl CollectionSource {
                     }
                     // If gRPC cannot return a single object, REST may be able to.
                     Err(error)
-                        if is_unreadable(&error) && request.limit == 1 && plan.has_vectors() =>
+                        if may_mean_unreadable_object(&error)
+                            && request.limit == 1
+                            && plan.has_vectors() =>
                     {
                         let other = self.read(ReadPlan::Rest, &request, &mut purpose).await;
                         return other.map_err(|_| error);
@@ -351,11 +353,11 @@ impl CollectionSource {
                 .list_with_fallbacks(tenant, after, 1_000, purpose)
                 .await
             {
-                Err(error) if is_unreadable(&error) => return Ok(None),
+                Err(error) if may_mean_unreadable_object(&error) => return Ok(None),
                 page => page?,
             };
             let tenant = tenant.clone();
-            check_order(&page, after.map(|id| Key { tenant, id }).as_ref())?;
+            check_page_follows_cursor(&page, after.map(|id| Key { tenant, id }).as_ref())?;
             listed += page.len() as u64;
             match page.last_returned() {
                 Some(last) => after = Some(last.id),
@@ -427,7 +429,7 @@ impl CollectionSource {
         let mut objects = 0;
         let mut bytes = 0;
         let tenants = self.tenants_from(from, until);
-        let mut early = PrefetchedReplies::default();
+        let mut early = PrefetchedTenantReplies::default();
         for (at, tenant) in tenants.iter().enumerate() {
             loop {
                 let after = position
@@ -439,7 +441,7 @@ impl CollectionSource {
                     .map(|until| until.id);
                 let room = budget.objects.saturating_sub(objects).max(1);
                 if !counts.is_empty() && early.is_empty() && after.is_none() {
-                    let small = self.read_small_tenants(&tenants[at..], counts, until, room);
+                    let small = self.prefetch_small_tenants(&tenants[at..], counts, until, room);
                     early = erased(small).await;
                 }
                 let (limit, listed) = if let Some(reply) = early.take(tenant, after) {
@@ -466,12 +468,13 @@ impl CollectionSource {
                     Err(error) => return Err(error),
                 };
                 let read = page.returned_count();
-                check_order(&page, position.as_ref())?;
+                check_page_follows_cursor(&page, position.as_ref())?;
                 let within = page
                     .keys()
                     .take_while(|key| until.is_none_or(|until| *key <= until))
                     .count();
-                let is_whole = after.is_none() && self.is_whole_tenant(tenant, limit, read, counts);
+                let is_whole =
+                    after.is_none() && self.page_holds_whole_tenant(tenant, limit, read, counts);
                 let last = page.last_returned().cloned();
                 let is_beyond = last
                     .as_ref()
@@ -513,7 +516,7 @@ impl CollectionSource {
 
 /// True if one unreadable object may be the cause of this error: it makes its page fail, or exceeds the maximum size of
 /// a message.
-fn is_unreadable(error: &Error) -> bool {
+fn may_mean_unreadable_object(error: &Error) -> bool {
     matches!(error.reaction(), Reaction::Suspect | Reaction::TooLarge)
 }
 
@@ -534,7 +537,7 @@ fn cursor_after_tenant(tenant: &Tenant, until: Option<&Key>) -> Key {
 }
 
 /// Fails if the page does not lie after the cursor, because such replies would be read forever.
-fn check_order(page: &ReadPage, after: Option<&Key>) -> Result<()> {
+fn check_page_follows_cursor(page: &ReadPage, after: Option<&Key>) -> Result<()> {
     let mut last = after;
     let out_of_order = |key: &Key| {
         Error::new(
@@ -602,7 +605,7 @@ impl Source for CollectionSource {
     }
 
     async fn again(&self, _: &Lane, _: &Intent, keys: &[Key]) -> Result<Page> {
-        Ok(self.to_output_page(self.reread_batch(&self.stored_keys(keys)).await?))
+        Ok(self.to_output_page(self.reread_batch(&self.keys_on_server(keys)).await?))
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {

@@ -67,7 +67,7 @@ impl Client {
         let limit =
             (bytes / self.typical_object_bytes().max(1)).clamp(1, OBJECTS_PER_PAGE as usize) as u32;
         let listings =
-            (tenants.iter()).map(|it| self.newest_update(name, it, i64::MAX, limit, excuse));
+            (tenants.iter()).map(|it| self.newest_update_time(name, it, i64::MAX, limit, excuse));
         let (offset, newest) = tokio::join!(
             self.clock_offset(),
             run_tenant_requests_concurrently(listings)
@@ -112,7 +112,7 @@ impl Client {
             {
                 Some(latest) if newest > latest => {
                     suspect = self
-                        .newest_update(name, watched, latest, limit, excuse)
+                        .newest_update_time(name, watched, latest, limit, excuse)
                         .await;
                 }
                 _ => return Ok(true),
@@ -122,7 +122,7 @@ impl Client {
 
     /// True if one of the first objects of an active tenant was created before this time of our own clock, in Unix
     /// milliseconds; `None` if the tenant is empty.
-    pub(crate) async fn has_object_from_before(
+    pub(crate) async fn has_object_created_before(
         &self,
         collection: &CollectionName,
         tenant: &Tenant,
@@ -145,7 +145,7 @@ impl Client {
     }
 
     /// Lists a tenant in pages of `limit` objects, and returns the newest update time that is not after `until`.
-    async fn newest_update(
+    async fn newest_update_time(
         &self,
         collection: &CollectionName,
         watched: &TenantWriteCheck,

@@ -21,18 +21,18 @@ const MAX_REFERENCES_PER_APPEND: usize = 3_000;
 
 impl ReferenceSink {
     /// Appends references that were never sent, in a collection that only the job writes.
-    pub(super) async fn append_all(&self, batch: &mut ReferenceBatch) -> Result<()> {
+    pub(super) async fn append_unsent_references(&self, batch: &mut ReferenceBatch) -> Result<()> {
         loop {
             let chosen = self.next_to_append(&batch.objects);
             if chosen.is_empty() {
                 return Ok(());
             }
-            self.append_once(batch, &chosen).await?;
+            self.send_append_request(batch, &chosen).await?;
         }
     }
 
     /// Appends references that were never sent to the objects that the
-    /// [lookout](crate::weaviate::write::lookout::Lookout) allows right before each request.
+    /// [lookout](crate::weaviate::write::lookout::ConcurrentWriteLookout) allows right before each request.
     pub(super) async fn append_where_guard_allows(&self, batch: &mut ReferenceBatch) -> Result<()> {
         let Some(lookout) = batch.lookout.clone() else {
             return Ok(());
@@ -66,13 +66,17 @@ impl ReferenceSink {
             }
             chosen.retain(|at| allowed.contains(&batch.objects[*at].links.key));
             if !chosen.is_empty() {
-                self.append_once(batch, &chosen).await?;
+                self.send_append_request(batch, &chosen).await?;
             }
         }
     }
 
     /// Sends one request for the objects at these positions. Lists that the server refuses are replaced later.
-    async fn append_once(&self, batch: &mut ReferenceBatch, chosen: &[usize]) -> Result<()> {
+    async fn send_append_request(
+        &self,
+        batch: &mut ReferenceBatch,
+        chosen: &[usize],
+    ) -> Result<()> {
         for at in chosen {
             let object = &mut batch.objects[*at];
             // Marked before the request, so that it is never sent again, whatever its outcome.

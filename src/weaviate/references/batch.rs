@@ -6,7 +6,7 @@ use crate::job::{Conflicts, LaneId, Receipt, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Reject, Suspicion};
 use crate::weaviate::references::links::ObjectReferences;
-use crate::weaviate::write::lookout::Lookout;
+use crate::weaviate::write::lookout::ConcurrentWriteLookout;
 
 /// The maximum number of attempts to write the references of an object that differ when they are read back.
 const MAX_WRITE_ATTEMPTS: u32 = 3;
@@ -110,7 +110,7 @@ pub struct ReferenceBatch {
     pub(super) objects: Vec<ObjectWriteProgress>,
     /// The total number of objects written by all lanes when an object of this batch last failed.
     pub(super) written_at_failure: Option<u64>,
-    pub(super) lookout: Option<Arc<dyn Lookout>>,
+    pub(super) lookout: Option<Arc<dyn ConcurrentWriteLookout>>,
     /// The maximum number of objects in the next question to the lookout before an append.
     pub(super) objects_per_look: usize,
 }
@@ -142,7 +142,7 @@ impl ReferenceBatch {
 
     /// Marks the objects of which this run has sent nothing, so that they are read before they are written. Only the
     /// first call has an effect.
-    pub(super) fn mark_new_for_reading_first(&mut self) {
+    pub(super) fn require_read_before_write(&mut self) {
         if !std::mem::replace(&mut self.is_looked_at, true) {
             let new = self.objects.iter_mut();
             let new = new.filter(|object| object.state == ReferenceWriteState::New);
@@ -151,7 +151,7 @@ impl ReferenceBatch {
     }
 
     /// The number of finished steps. If it grows, the batch makes progress.
-    pub(super) fn finished_steps(&self) -> usize {
+    pub(super) fn progress_step_count(&self) -> usize {
         let steps = self.objects.iter().map(|object| match object.state {
             ReferenceWriteState::Unseen | ReferenceWriteState::New => 0,
             ReferenceWriteState::Replacing(next) => next,

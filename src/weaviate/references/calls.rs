@@ -12,7 +12,7 @@ use crate::weaviate::http::reply::Reply;
 use crate::weaviate::http::text::sanitize_and_truncate;
 use crate::weaviate::references::links::{ObjectReferences, ReferenceList};
 use crate::weaviate::write::outcomes::{
-    ObjectWriteOutcome, StoredResult, is_temporary, outcome_from_rest_result,
+    ObjectWriteOutcome, StoredResult, is_transient_reason, outcome_from_rest_result,
 };
 
 /// The result of a request that writes the references of one object.
@@ -39,7 +39,7 @@ pub(super) fn is_deleted_tenant_message(words: &str) -> bool {
 
 impl Client {
     /// The REST path for a write to an object, followed by `rest`, with the tenant and the consistency level of writes.
-    fn path_to_write(&self, name: &CollectionName, key: &Key, rest: &str) -> String {
+    fn object_write_path(&self, name: &CollectionName, key: &Key, rest: &str) -> String {
         let tenant = key.tenant.name().map(|tenant| format!("?tenant={tenant}"));
         let path = format!(
             "objects/{name}/{}{rest}{}",
@@ -57,7 +57,7 @@ impl Client {
         key: &Key,
         list: &ReferenceList,
     ) -> Result<ReferenceWriteOutcome> {
-        let path = self.path_to_write(name, key, &format!("/references/{}", list.property));
+        let path = self.object_write_path(name, key, &format!("/references/{}", list.property));
         let targets = list.targets.iter();
         let beacons: Value = targets.map(|target| json!({"beacon": target})).collect();
         let reply = self.put(&path, &beacons).await?;
@@ -75,7 +75,7 @@ impl Client {
         if let Some(tenant) = key.tenant.name() {
             object["tenant"] = tenant.into();
         }
-        let path = self.path_to_write(name, key, "");
+        let path = self.object_write_path(name, key, "");
         let reply = self
             .send_json(Method::PATCH, &path, &object, TimeoutKind::Write)
             .await?;
@@ -100,7 +100,7 @@ impl Client {
         object: Vec<u8>,
     ) -> Result<ReferenceWriteOutcome> {
         let doing = "replace an object";
-        let path = self.path_to_write(name, key, "");
+        let path = self.object_write_path(name, key, "");
         let reply = self
             .send(Method::PUT, &path, Some(object.into()), TimeoutKind::Write)
             .await?;
@@ -126,7 +126,7 @@ impl Client {
                 Err(self.unexpected_reply_error(doing, reply))
             }
             _ if is_deleted_tenant_message(&words) => Ok(ReferenceWriteOutcome::Dangling),
-            _ if is_temporary(&words) => Err(Error::transient(format!(
+            _ if is_transient_reason(&words) => Err(Error::transient(format!(
                 "the server cannot {doing} now: {words}"
             ))),
             _ if words.contains("no object with id") => Ok(ReferenceWriteOutcome::Dangling),

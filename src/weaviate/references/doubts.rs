@@ -42,7 +42,7 @@ impl ReferenceSink {
                 }
                 object.is_doubted = false;
             }
-            reindexer.note_not_reindexed(unmended)?;
+            reindexer.add_not_reindexed_count(unmended)?;
         }
         Ok(is_open)
     }

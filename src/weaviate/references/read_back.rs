@@ -43,7 +43,10 @@ impl ReferenceSink {
                 .iter()
                 .take_while(|object| object.links.key.tenant == key.tenant);
             let count = beside.count();
-            let shown = match self.read_links_from(&key, count.max(least)).await {
+            let shown = match self
+                .read_references_starting_at(&key, count.max(least))
+                .await
+            {
                 Err(error) if super::calls::is_deleted_tenant_message(error.message()) => {
                     let (deleted, left) = rest.split_at_mut(count);
                     deleted
@@ -112,25 +115,29 @@ impl ReferenceSink {
     }
 
     /// The references of the object with this key, if it exists, and of some objects after it.
-    async fn read_links_from(&self, key: &Key, wanted: usize) -> Result<Vec<ObjectReferences>> {
+    async fn read_references_starting_at(
+        &self,
+        key: &Key,
+        wanted: usize,
+    ) -> Result<Vec<ObjectReferences>> {
         let usual = self.client.typical_object_bytes().max(1);
         let most = wanted
             .min(MAX_OBJECTS_PER_LISTING)
             .min(MAX_BYTES_PER_LISTING / usual)
             .max(1);
-        match self.list_from(key, most).await {
+        match self.list_references_from(key, most).await {
             // An object after the first may be too large or unreadable.
             Err(error)
                 if most > 1
                     && matches!(error.reaction(), Reaction::TooLarge | Reaction::Suspect) =>
             {
-                self.list_from(key, 1).await
+                self.list_references_from(key, 1).await
             }
             listed => listed,
         }
     }
 
-    async fn list_from(&self, key: &Key, limit: usize) -> Result<Vec<ObjectReferences>> {
+    async fn list_references_from(&self, key: &Key, limit: usize) -> Result<Vec<ObjectReferences>> {
         let before = key.id.to_u128().checked_sub(1);
         let listing = PageRequest {
             collection: &self.name,

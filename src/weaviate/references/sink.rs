@@ -29,7 +29,7 @@ use crate::weaviate::references::calls::ReferenceWriteOutcome;
 use crate::weaviate::references::links::{
     ObjectReferences, ReferenceCollector, ReferenceProperties,
 };
-use crate::weaviate::write::lookout::Lookout;
+use crate::weaviate::write::lookout::ConcurrentWriteLookout;
 
 /// The reason that is reported for an object that was deleted before its references were written.
 pub(super) const OBJECT_DELETED_REASON: &str = "it was deleted before its references were written";
@@ -43,11 +43,12 @@ pub(super) const REFERENCES_CHANGED_REASON: &str =
 const OBJECT_REWRITTEN_REASON: &str =
     "it has changed since the job wrote it, so its references were not written";
 
-/// Creates the [`Lookout`] that detects other programs' writes to the objects of a page.
-type OverwriteGuardFactory = Box<dyn Fn(&Page) -> Result<Arc<dyn Lookout>> + Send + Sync>;
+/// Creates the [`ConcurrentWriteLookout`] that detects other programs' writes to the objects of a page.
+type OverwriteGuardFactory =
+    Box<dyn Fn(&Page) -> Result<Arc<dyn ConcurrentWriteLookout>> + Send + Sync>;
 
 /// A callback that receives the keys of the objects in a finished batch whose references are all written.
-type OnWritten = Box<dyn Fn(Vec<Key>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
+type OnReferencesWritten = Box<dyn Fn(Vec<Key>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
 
 /// The maximum number of objects of a batch whose lists are replaced at the same time.
 const MAX_PARALLEL_REPLACEMENTS: usize = 16;
@@ -71,7 +72,7 @@ pub struct ReferenceSink {
     /// The number of objects whose references were written so far.
     pub(super) written: AtomicU64,
     watch: Option<OverwriteGuardFactory>,
-    on_written: Option<OnWritten>,
+    on_written: Option<OnReferencesWritten>,
 }
 
 impl ReferenceSink {
@@ -140,7 +141,7 @@ impl ReferenceSink {
         ReferenceSink { watch, ..self }
     }
 
-    pub(crate) fn reporting_writes_to(self, on_written: OnWritten) -> Self {
+    pub(crate) fn reporting_writes_to(self, on_written: OnReferencesWritten) -> Self {
         let on_written = Some(on_written);
         ReferenceSink { on_written, ..self }
     }
@@ -156,15 +157,15 @@ impl ReferenceSink {
 
     async fn write(&self, batch: &mut ReferenceBatch) -> Result<()> {
         if self.keeps_others {
-            batch.mark_new_for_reading_first();
+            batch.require_read_before_write();
             self.verify_by_reading_back(&mut batch.objects).await?;
         }
         if self.are_new && !batch.is_repeated {
             if self.is_resumed {
-                batch.mark_new_for_reading_first();
+                batch.require_read_before_write();
                 self.verify_by_reading_back(&mut batch.objects).await?;
             }
-            self.append_all(batch).await?;
+            self.append_unsent_references(batch).await?;
         } else if !batch.is_repeated {
             Box::pin(self.append_where_guard_allows(batch)).await?;
         }
@@ -174,7 +175,7 @@ impl ReferenceSink {
                 .reindex_after_uncertain_writes(&mut batch.objects)
                 .await?
         {
-            self.replace_all(batch).await?;
+            self.replace_reference_lists(batch).await?;
             self.verify_by_reading_back(&mut batch.objects).await?;
         }
         for object in &mut batch.objects {
@@ -229,10 +230,10 @@ impl ReferenceSink {
 
     /// Replaces the lists of references in a batch, for several objects at a time. It begins with one, so that a
     /// failing server or link gets few requests.
-    async fn replace_all(&self, batch: &mut ReferenceBatch) -> Result<()> {
+    async fn replace_reference_lists(&self, batch: &mut ReferenceBatch) -> Result<()> {
         let mut at_once = 1;
         loop {
-            if skip_changed(batch, at_once).await? {
+            if skip_externally_changed(batch, at_once).await? {
                 continue;
             }
             let mut keys = HashSet::new();
@@ -276,7 +277,7 @@ impl ReferenceSink {
     async fn replace_lists(
         &self,
         object: &mut ObjectWriteProgress,
-        mut lookout: Option<&dyn Lookout>,
+        mut lookout: Option<&dyn ConcurrentWriteLookout>,
     ) -> Result<()> {
         let mut next = match object.state {
             ReferenceWriteState::Unseen | ReferenceWriteState::New => 0,
@@ -344,7 +345,7 @@ impl ReferenceSink {
         &self,
         links: &mut ObjectReferences,
         at: usize,
-        lookout: Option<&dyn Lookout>,
+        lookout: Option<&dyn ConcurrentWriteLookout>,
     ) -> Result<Option<ReferenceWriteOutcome>> {
         let list = links.lists[at].clone();
         if must_skip(lookout, &links.key).await? {
@@ -414,16 +415,16 @@ fn is_unsent(object: &ObjectWriteProgress) -> bool {
     )
 }
 
-async fn must_skip(lookout: Option<&dyn Lookout>, key: &Key) -> Result<bool> {
+async fn must_skip(lookout: Option<&dyn ConcurrentWriteLookout>, key: &Key) -> Result<bool> {
     match lookout {
         Some(lookout) => Ok(!lookout.keys_to_skip(vec![key.clone()]).await?.is_empty()),
         None => Ok(false),
     }
 }
 
-/// Asks the [`Lookout`] which of the next `count` unsent objects must no longer be written, and marks them as failed.
+/// Asks the [`ConcurrentWriteLookout`] which of the next `count` unsent objects must no longer be written, and marks them as failed.
 /// True if there are any.
-async fn skip_changed(batch: &mut ReferenceBatch, count: usize) -> Result<bool> {
+async fn skip_externally_changed(batch: &mut ReferenceBatch, count: usize) -> Result<bool> {
     let Some(lookout) = &batch.lookout else {
         return Ok(false);
     };
@@ -486,7 +487,7 @@ impl Sink for ReferenceSink {
     }
 
     fn done(batch: &ReferenceBatch) -> usize {
-        batch.finished_steps()
+        batch.progress_step_count()
     }
 
     /// Nothing to do: an acknowledged write is durable on the server.

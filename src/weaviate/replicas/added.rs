@@ -75,7 +75,7 @@ impl Client {
             ReplicaCounts::new()
         };
         self.replicated
-            .learn_replica_counts(name, definition, counts)
+            .record_extra_replicas(name, definition, counts)
     }
 
     /// False if the server is known to be a single node.
@@ -83,7 +83,7 @@ impl Client {
         if let Some(known) = self.shared.may_be_cluster.get() {
             return Ok(*known);
         }
-        let members: Members = self.get_or_default("cluster/statistics").await?;
+        let members: Members = self.get_json_or_default("cluster/statistics").await?;
         Ok(*self
             .shared
             .may_be_cluster
@@ -93,18 +93,23 @@ impl Client {
     /// The number of replicas of each shard. Empty if the key has neither `read_replicate` nor `read_nodes`.
     async fn replica_counts(&self, name: &CollectionName) -> Result<ReplicaCounts> {
         let state = format!("replication/sharding-state?collection={name}");
-        let counts = self.get_or_default::<Placement>(&state).await?.counts();
+        let counts = self
+            .get_json_or_default::<Placement>(&state)
+            .await?
+            .counts();
         if !counts.is_empty() {
             return Ok(counts);
         }
         // The replicas stay when movement is turned off again, and with it that route.
         let nodes = format!("nodes/{name}?output=verbose");
-        self.get_or_default(&nodes).await.map(Placement::counts)
+        self.get_json_or_default(&nodes)
+            .await
+            .map(Placement::counts)
     }
 
     /// The parsed reply to a GET of `path`; the default if the server refuses the request, or if a gateway does not
     /// pass the route on.
-    pub(in crate::weaviate) async fn get_or_default<T: Default + DeserializeOwned>(
+    pub(in crate::weaviate) async fn get_json_or_default<T: Default + DeserializeOwned>(
         &self,
         path: &str,
     ) -> Result<T> {
@@ -118,7 +123,7 @@ impl Client {
         }
         let reply = match answer {
             Ok(reply) if reply.status == StatusCode::NOT_FOUND => {
-                return self.expect_ready().await.map(|()| T::default());
+                return self.check_and_cache_ready().await.map(|()| T::default());
             }
             Ok(reply) if reply.status == StatusCode::UNAUTHORIZED => self.get(path).await,
             reply => reply.and_then(|reply| self.check_status(reply)),

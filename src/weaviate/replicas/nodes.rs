@@ -36,7 +36,7 @@ impl Client {
         self.collection_if_replicas_checked(name).is_some()
     }
 
-    /// What the pages of a collection have shown about its replicas since [`Client::clear_evidence`].
+    /// What the pages of a collection have shown about its replicas since [`Client::clear_replica_evidence`].
     pub(crate) fn replica_evidence(&self, name: &CollectionName) -> Evidence {
         let collection = self.replicated.get(name);
         collection
@@ -45,7 +45,10 @@ impl Client {
     }
 
     /// Like [`Client::replica_evidence`], without the counts of the tenants; `None` for a collection with one replica.
-    pub(crate) fn evidence_without_counts(&self, name: &CollectionName) -> Option<Evidence> {
+    pub(crate) fn replica_evidence_without_counts(
+        &self,
+        name: &CollectionName,
+    ) -> Option<Evidence> {
         let collection = self.replicated.get(name)?;
         let mut evidence = collection.evidence.lock();
         let listed = std::mem::take(&mut evidence.listed);
@@ -55,13 +58,13 @@ impl Client {
     }
 
     /// Replaces the collection's [`Evidence`] by that which another process has gathered. Later pages add to it.
-    pub(crate) fn replace_evidence(&self, name: &CollectionName, evidence: Evidence) {
+    pub(crate) fn replace_replica_evidence(&self, name: &CollectionName, evidence: Evidence) {
         if let Some(collection) = self.replicated.get(name) {
             *collection.evidence.lock() = evidence;
         }
     }
 
-    pub(crate) fn clear_evidence(&self, name: &CollectionName) {
+    pub(crate) fn clear_replica_evidence(&self, name: &CollectionName) {
         if let Some(collection) = self.replicated.get(name) {
             let mut evidence = collection.evidence.lock();
             *evidence = Evidence {
@@ -216,7 +219,7 @@ impl Client {
         if !known.is_empty() {
             return Ok(known);
         }
-        let mut names = self.member_names().await?;
+        let mut names = self.cluster_member_names().await?;
         if names.is_empty() {
             let shards = self.shards_of(&collection.name, tenant).await?;
             names.extend(shards.iter().flat_map(Shard::nodes).cloned());
@@ -282,7 +285,7 @@ impl Client {
                 "servers before {since} count only one of them"
             )));
         }
-        let names = self.member_names().await?;
+        let names = self.cluster_member_names().await?;
         let why = "the key lacks the permission read_cluster, so the nodes are not known";
         Ok((names.len() < collection.settings().factor).then(|| why.to_owned()))
     }

@@ -83,7 +83,7 @@ impl ReplicaVersions {
 impl Client {
     /// Fetches one object as the server returns it; `None` if it does not exist. In a replicated collection, it is
     /// normally the newest version that a quorum has.
-    pub(in crate::weaviate) async fn newest_object(
+    pub(in crate::weaviate) async fn fetch_newest_object(
         &self,
         request: ObjectRequest<'_>,
     ) -> Result<Option<Bytes>> {
@@ -102,7 +102,8 @@ impl Client {
             } else {
                 ConsistencyLevel::Quorum
             };
-            self.read_true_version(&collection, request, level).await
+            self.read_authoritative_version(&collection, request, level)
+                .await
         })
         .await
     }
@@ -113,7 +114,7 @@ impl Client {
         name: &CollectionName,
         key: &Key,
     ) -> Result<Option<Bytes>> {
-        self.newest_object(ObjectRequest::including_vectors(name, key))
+        self.fetch_newest_object(ObjectRequest::including_vectors(name, key))
             .await
     }
 
@@ -128,7 +129,7 @@ impl Client {
 
     /// Reads the version of an object that counts when its replicas differ; `None` if the object does not exist. Where
     /// the server may, it repairs the replicas of this level.
-    pub(in crate::weaviate) async fn read_true_version(
+    pub(in crate::weaviate) async fn read_authoritative_version(
         &self,
         collection: &ReplicatedCollection,
         request: ObjectRequest<'_>,
@@ -175,7 +176,7 @@ impl Client {
         let newest = if exists { poll.newest() } else { None };
         if let Some(node) = poll.outdated_node() {
             collection.record_replica_disagreement(request.key);
-            let is_old = newest.is_some_and(|it| self.was_replicated_before_run(it.updated));
+            let is_old = newest.is_some_and(|it| self.had_time_to_replicate(it.updated));
             if is_old
                 && holders < answers
                 && !collection.are_writes_blocked()

@@ -41,7 +41,7 @@ impl Client {
     /// Finds out whether a node with a replica is in maintenance, if the client may continue without it. Call it before
     /// a count, or a listing at level ALL. These wait up to a minute for a node in maintenance, while a request to one
     /// replica fails at once.
-    pub(in crate::weaviate) async fn look_for_maintenance(
+    pub(in crate::weaviate) async fn detect_node_in_maintenance(
         &self,
         name: &CollectionName,
         tenant: &Tenant,

@@ -60,7 +60,7 @@ impl Client {
             .check_replica_nodes_up(&collection, &first.tenant)
             .await?
         {
-            self.note_unknown_nodes(name);
+            self.note_possibly_down_node(name);
         }
         let mut rewritten = Vec::new();
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
@@ -121,7 +121,7 @@ impl Client {
         }
     }
 
-    fn note_unknown_nodes(&self, name: &CollectionName) {
+    fn note_possibly_down_node(&self, name: &CollectionName) {
         self.missing.lacking.get_or_init(|| {
             format!("a node with `{name}` may be down: the key lacks the permission read_cluster, and the addresses of the nodes were not given")
         });
@@ -145,7 +145,12 @@ impl Client {
                 self.update_times_of_keys(self.highest_consistency_level(), &request, keys)
                     .await?,
             ]
-        } else if self.nodes.len() >= self.member_names().await?.len().max(settings.factor)
+        } else if self.nodes.len()
+            >= self
+                .cluster_member_names()
+                .await?
+                .len()
+                .max(settings.factor)
             && self.degraded().is_none()
         {
             let lists = self
@@ -223,7 +228,7 @@ impl Client {
     ) -> Result<Option<ReplicaVersions>> {
         let request = ObjectRequest::including_vectors(&collection.name, key);
         let Some(poll) = self.fetch_each_replica_version(collection, request).await? else {
-            self.note_unknown_nodes(&collection.name);
+            self.note_possibly_down_node(&collection.name);
             return Ok(None);
         };
         let answers = poll.answer_count();

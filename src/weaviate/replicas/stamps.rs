@@ -18,7 +18,7 @@ use crate::weaviate::Capability;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::read::search_page::{RequestedParts, SearchPage, with_id_filter};
+use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, with_id_filter};
 use crate::weaviate::replicas::options::ConsistencyLevel;
 use crate::weaviate::replicas::state::ReplicatedCollection;
 
@@ -94,7 +94,7 @@ impl Client {
             search = with_id_filter(&search, keys);
         }
         let reply = self.call(grpc, GrpcMethod::Search, search).await?;
-        let found = SearchPage::parse(reply, request.tenant)?;
+        let found = GrpcSearchPage::parse(reply, request.tenant)?;
         let stamp = |at| (is_alone || found.is_consistent(at)).then(|| found.times(at).updated);
         let stamps = (0..found.len()).map(|at| (found.key(at).id, stamp(at)));
         Ok(Some(stamps.collect()))

@@ -83,7 +83,7 @@ impl Evidence {
 
     /// True if the `count` of the majority exceeds what was `listed` through the addresses of the nodes. Then some of
     /// these addresses lead to the same node, and another node was left out.
-    pub fn shows_omitted_node(&self, listed: u64, count: u64) -> bool {
+    pub fn count_reveals_omitted_node(&self, listed: u64, count: u64) -> bool {
         self.deleted.is_some_and(|deleted| count > listed + deleted)
     }
 }
@@ -131,7 +131,7 @@ impl ReplicatedCollection {
 }
 
 /// The ids of the keys in a range of one tenant.
-pub(in crate::weaviate) fn ids_within(
+pub(in crate::weaviate) fn tenant_ids_in_range(
     keys: &BTreeSet<Key>,
     tenant: &Tenant,
     ids: &RangeInclusive<ObjectId>,
@@ -169,7 +169,7 @@ impl ReplicatedCollections {
     }
 
     /// Records the shards that have more replicas than the factor in the definition.
-    pub fn learn_replica_counts(
+    pub fn record_extra_replicas(
         &self,
         name: &CollectionName,
         definition: &Definition,

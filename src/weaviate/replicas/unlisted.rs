@@ -16,7 +16,7 @@ use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
-use crate::weaviate::replicas::state::{ReplicatedCollection, ids_within};
+use crate::weaviate::replicas::state::{ReplicatedCollection, tenant_ids_in_range};
 
 /// The maximum number of ids that are searched during one block. Each takes about a hundred requests.
 const MAX_UNLISTED_IDS: usize = 256;
@@ -57,7 +57,7 @@ impl Client {
                 return Ok(None);
             }
             let allowed = MAX_UNLISTED_IDS.saturating_sub(block.unlisted.len());
-            (ids_within(&block.unlisted, tenant, range), allowed)
+            (tenant_ids_in_range(&block.unlisted, tenant, range), allowed)
         };
         let mut known: Vec<u128> = listed.iter().chain(&found).map(|id| id.to_u128()).collect();
         known.sort_unstable();
@@ -111,7 +111,10 @@ impl UnlistedIdSearch<'_> {
             if gaps.is_empty() {
                 return Ok(Some(ids));
             }
-            let halves: Vec<_> = gaps.iter().map(|gap| self.split_gap(gap)).collect();
+            let halves: Vec<_> = gaps
+                .iter()
+                .map(|gap| self.split_range_at_prefix(gap))
+                .collect();
             let halves = stream::iter(halves).buffered(PARALLEL_REQUESTS);
             let halves: Vec<Option<[RangeWithUnknownIds; 2]>> = halves.try_collect().await?;
             let Some(halves) = halves.into_iter().collect::<Option<Vec<_>>>() else {
@@ -122,7 +125,7 @@ impl UnlistedIdSearch<'_> {
     }
 
     /// Divides a range at the highest bit in which its ends differ, so that few prefixes describe each half.
-    async fn split_gap(
+    async fn split_range_at_prefix(
         &self,
         gap: &RangeWithUnknownIds,
     ) -> Result<Option<[RangeWithUnknownIds; 2]>> {

@@ -37,11 +37,11 @@ mod list {
 
 /// Values of `int` that may not be exact. The server converts f64 to i64 with Go's conversion. Values out of range
 /// become -2^63 on amd64 and the nearest limit on arm64.
-const POSSIBLY_INEXACT_INTS: [i64; 2] = [i64::MIN, i64::MAX];
+const POSSIBLY_CLAMPED_INTS: [i64; 2] = [i64::MIN, i64::MAX];
 
-/// False if these bytes cannot contain one of [`POSSIBLY_INEXACT_INTS`]. Searches for its encodings as a varint and as
+/// False if these bytes cannot contain one of [`POSSIBLY_CLAMPED_INTS`]. Searches for its encodings as a varint and as
 /// the eight bytes in a list.
-pub(in crate::weaviate) fn may_hold_inexact_int(properties: &[u8]) -> bool {
+pub(in crate::weaviate) fn may_hold_clamped_int(properties: &[u8]) -> bool {
     const MIN_INT_VARINT: [u8; 10] = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1];
     const MIN_INT_IN_LIST: [u8; 8] = i64::MIN.to_le_bytes();
     /// The bytes of the largest `int` in a list. Its varint has one more 0xff at the start.
@@ -55,7 +55,7 @@ pub(in crate::weaviate) fn may_hold_inexact_int(properties: &[u8]) -> bool {
 }
 
 /// Calls `take` with the name and the Value of each entry in Properties.
-pub(in crate::weaviate) fn each_field<'a>(
+pub(in crate::weaviate) fn for_each_property<'a>(
     properties: &'a [u8],
     mut take: impl FnMut(&'a str, &'a [u8]) -> Result<()>,
 ) -> Result<()> {
@@ -78,11 +78,11 @@ pub(in crate::weaviate) fn each_field<'a>(
 }
 
 /// True if the value contains an `int` that may not be exact.
-pub(in crate::weaviate) fn has_possibly_inexact_int(value: &[u8]) -> Result<bool> {
+pub(in crate::weaviate) fn has_possibly_clamped_int(value: &[u8]) -> Result<bool> {
     for kind in ProtobufFields::of(value) {
         let is_doubtful = match kind? {
-            (field::INT, int) => POSSIBLY_INEXACT_INTS.contains(&(int.number() as i64)),
-            (field::LIST, list) => has_possibly_inexact_list(list.bytes())?,
+            (field::INT, int) => POSSIBLY_CLAMPED_INTS.contains(&(int.number() as i64)),
+            (field::LIST, list) => list_has_clamped_int(list.bytes())?,
             _ => false,
         };
         if is_doubtful {
@@ -92,11 +92,11 @@ pub(in crate::weaviate) fn has_possibly_inexact_int(value: &[u8]) -> Result<bool
     Ok(false)
 }
 
-fn has_possibly_inexact_list(value: &[u8]) -> Result<bool> {
+fn list_has_clamped_int(value: &[u8]) -> Result<bool> {
     for kind in ProtobufFields::of(value) {
         if let (list::INTS, ints) = kind? {
             return Ok(eight_byte_chunks(packed_number_bytes(ints.bytes())?)?
-                .any(|bytes| POSSIBLY_INEXACT_INTS.contains(&i64::from_le_bytes(bytes))));
+                .any(|bytes| POSSIBLY_CLAMPED_INTS.contains(&i64::from_le_bytes(bytes))));
         }
     }
     Ok(false)
@@ -127,7 +127,7 @@ pub(in crate::weaviate) fn is_too_deep(value: &[u8]) -> Result<bool> {
         }
         match ProtobufFields::of(value).last().transpose()? {
             Some((field::OBJECT, object)) => {
-                each_field(object.bytes(), |_, value| {
+                for_each_property(object.bytes(), |_, value| {
                     left.push((value, depth + 1));
                     Ok(())
                 })?;
@@ -139,7 +139,7 @@ pub(in crate::weaviate) fn is_too_deep(value: &[u8]) -> Result<bool> {
                     continue;
                 };
                 for object in ProtobufFields::of(objects.bytes()) {
-                    each_field(object?.1.bytes(), |_, value| {
+                    for_each_property(object?.1.bytes(), |_, value| {
                         left.push((value, depth + 2));
                         Ok(())
                     })?;
@@ -269,7 +269,7 @@ fn write_bools(values: &[u8], json: &mut String) -> Result<()> {
 fn write_object(properties: &[u8], json: &mut String, depth: usize) -> Result<()> {
     json.push('{');
     let mut is_first = true;
-    each_field(properties, |name, value| {
+    for_each_property(properties, |name, value| {
         if !std::mem::take(&mut is_first) {
             json.push(',');
         }

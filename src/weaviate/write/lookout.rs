@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::model::Key;
 
 /// Watches the objects of one batch for writes of applications, so that the sink does not overwrite those.
-pub(crate) trait Lookout: Send + Sync {
+pub(crate) trait ConcurrentWriteLookout: Send + Sync {
     /// Those of these objects that must no longer be written.
     fn keys_to_skip(&self, keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>>;
 

@@ -218,7 +218,7 @@ pub(in crate::weaviate) fn outcome_from_rest_result(
 }
 
 /// True if the state of the server has caused a failure, and not the object.
-pub(in crate::weaviate) fn is_temporary(reason: &str) -> bool {
+pub(in crate::weaviate) fn is_transient_reason(reason: &str) -> bool {
     TRANSIENT_ERROR_TEXTS
         .iter()
         .any(|passing| reason.contains(passing))
@@ -237,7 +237,7 @@ fn rejection_or_transient_error(reason: String) -> Result<ObjectWriteOutcome> {
         // The server refuses a request as a whole only if all its objects have met the limit.
         return Err(Error::new(Kind::TargetRefused, reason).with_reaction(Reaction::Split));
     }
-    if !is_temporary(&reason) {
+    if !is_transient_reason(&reason) {
         return Ok(ObjectWriteOutcome::Rejected(reason));
     }
     let message = format!("the server cannot store objects now: {reason}");

@@ -95,7 +95,7 @@ pub fn reason_of(words: &str) -> Reason {
         .contains(DIMENSION_MISMATCH_TEXT.0)
         .then_some(&DIMENSION_MISMATCH_TEXT);
     Reason {
-        words: without_values(words),
+        words: mask_values(words),
         hint: known.or(of_dimensions).map(|(_, hint)| *hint),
         is_of_definition: known.is_some(),
     }
@@ -114,7 +114,7 @@ fn is_rejection_of_kind(words: &str, part: &str) -> bool {
 const VALUE_PREFIXES: [&str; 3] = ["value is ", "JSON number ", "tenant not found: "];
 
 /// The text without values, ids and numbers.
-fn without_values(words: &str) -> String {
+fn mask_values(words: &str) -> String {
     let mut kept = String::with_capacity(words.len());
     let mut rest = words;
     while let Some(first) = rest.chars().next() {

@@ -202,7 +202,7 @@ impl Visit for RequestWriter<'_> {
     /// Encodes a property. A value that cannot be encoded (an incomplete surrogate pair, 1e999) affects only its own
     /// object.
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        if self.rules.1.is_hidden(name) {
+        if self.rules.1.is_left_out(name) {
             return Ok(());
         }
         if let Some(why) = self.rules.1.why_property_is_refused(name) {

@@ -167,14 +167,14 @@ impl CollectionSink {
         // A stack of ranges, so that finished objects stay finished if the attempt is interrupted.
         let mut ranges = batch.unsettled_ranges();
         while let Some(range) = ranges.pop() {
-            let range = self.take_fitting_range(batch, range, &mut ranges);
+            let range = self.take_request_sized_range(batch, range, &mut ranges);
             let limit = &self.size_limits[batch.request.protocol() as usize];
             let bytes = batch.request.bytes_of(range.clone());
             if range.len() > 1 && bytes > limit.load(Ordering::Relaxed) {
                 push_both_halves(range, &mut ranges);
                 continue;
             }
-            if batch.skip_changed(range.clone()).await? {
+            if batch.skip_externally_changed(range.clone()).await? {
                 ranges = batch.unsettled_ranges();
                 continue;
             }
@@ -232,7 +232,7 @@ impl CollectionSink {
     }
 
     /// The start of a range, as large as a request may be. The rest is pushed back to `ranges`.
-    fn take_fitting_range(
+    fn take_request_sized_range(
         &self,
         batch: &Batch,
         range: Range<usize>,
@@ -287,10 +287,10 @@ impl CollectionSink {
         } else {
             1
         } {
-            if !self.is_server_working(batch).await {
+            if !self.server_accepts_other_objects(batch).await {
                 return Err(failure);
             }
-            if batch.skip_changed(index..index + 1).await? {
+            if batch.skip_externally_changed(index..index + 1).await? {
                 return Ok(false);
             }
             match self.send(batch, index..index + 1).await {
@@ -305,12 +305,14 @@ impl CollectionSink {
 
     /// True if the server still accepts other objects. Stores an object again that was accepted a moment ago. If the
     /// batch has none, progress of other lanes between two failures is used instead.
-    async fn is_server_working(&self, batch: &mut Batch) -> bool {
+    async fn server_accepts_other_objects(&self, batch: &mut Batch) -> bool {
         let taken =
             |outcome: &Option<ObjectWriteOutcome>| *outcome == Some(ObjectWriteOutcome::Accepted);
         if let Some(index) = batch.settled.iter().position(taken) {
-            return matches!(batch.skip_changed(index..index + 1).await, Ok(false))
-                && self.send(batch, index..index + 1).await.is_ok();
+            return matches!(
+                batch.skip_externally_changed(index..index + 1).await,
+                Ok(false)
+            ) && self.send(batch, index..index + 1).await.is_ok();
         }
         let accepted = self.accepted.load(Ordering::Relaxed);
         let before = batch.accepted_at_failure.replace(accepted);
@@ -329,7 +331,7 @@ impl CollectionSink {
             Err(error) => error.is_transient() || error.reaction() == Reaction::Split,
         };
         if may_have_stored && let Some(repeats) = &self.repeats {
-            repeats.reindexer.note_stored();
+            repeats.reindexer.note_possibly_stored();
         }
         outcomes
     }
@@ -378,7 +380,7 @@ impl CollectionSink {
 
     async fn store_forcing_reindex(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
         let displaced = Box::pin(self.alter_or_delete_for_reindex(batch, &range)).await?;
-        if !displaced.is_empty() && batch.skip_changed(range.clone()).await? {
+        if !displaced.is_empty() && batch.skip_externally_changed(range.clone()).await? {
             return Ok(());
         }
         let outcomes = self.store(&mut batch.request, &range).await;
@@ -408,7 +410,7 @@ impl CollectionSink {
         let postponed = error_if_postponed(&outcomes);
         if accepted < outcomes.len() && postponed.is_none() {
             // The server may also refuse an object because the class is not loaded yet.
-            let ready = self.client.expect_all_ready("").await;
+            let ready = self.client.fail_if_any_node_loading("").await;
             ready.inspect_err(|_| batch.mark_range_for_reindex(range.clone()))?;
         }
         self.accepted.fetch_add(accepted as u64, Ordering::Relaxed);
@@ -503,7 +505,7 @@ impl CollectionSink {
 
     /// Reads refused objects back, because an object may be stored although the server reported FAILED. It stays
     /// rejected with the server's text, to which a note is added if the collection has an object with its id.
-    async fn read_back_rejects(&self, batch: &mut Batch) -> Result<()> {
+    async fn annotate_stored_rejects(&self, batch: &mut Batch) -> Result<()> {
         while batch.read_back < batch.request.len() {
             let index = batch.read_back;
             if let Some(ObjectWriteOutcome::Rejected(reason)) = &batch.settled[index] {
@@ -572,7 +574,7 @@ impl Sink for CollectionSink {
 
     async fn apply(&self, batch: &mut Batch) -> Result<Applied> {
         let mut alone = self.first.wait().await?;
-        Box::pin(self.check_replica_outages(batch)).await?;
+        Box::pin(self.mark_for_resend_after_outage(batch)).await?;
         if self.identity.knows_any(&mut batch.request.keys()) {
             self.identity.distrust();
         }
@@ -595,12 +597,12 @@ impl Sink for CollectionSink {
         self.client.explain_read_only(&self.name, settled).await?;
         self.resend_over_rest(batch).await?;
         alone.map_or(Ok(()), |alone| alone.fail_on_common_schema_rejection(batch))?;
-        self.read_back_rejects(batch).await?;
+        self.annotate_stored_rejects(batch).await?;
         if self.identity.wants_written() {
             self.identity.wrote(batch.accepted_keys()).await?;
         }
-        Box::pin(self.reindex_remaining(batch)).await?;
-        let flushed = Box::pin(self.flush_replicas(batch)).await;
+        Box::pin(self.reindex_possibly_unindexed(batch)).await?;
+        let flushed = Box::pin(self.flush_replica_indexes(batch)).await;
         flushed.inspect_err(|_| self.identity.distrust())?;
         if batch.request.protocol() == Protocol::Rest && batch.request.len() > 0 {
             let bytes = batch.request.bytes_of(0..batch.request.len());
@@ -612,7 +614,7 @@ impl Sink for CollectionSink {
     }
 
     fn done(batch: &Batch) -> usize {
-        batch.finished_steps()
+        batch.progress_step_count()
     }
 
     /// Nothing to do: an acknowledged write is durable on the server.

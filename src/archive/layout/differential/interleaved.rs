@@ -26,7 +26,7 @@ impl InterleavedPage {
         count == 0 || count < budget.objects as usize && self.bytes < budget.bytes
     }
 
-    pub fn has_base(&self) -> bool {
+    pub fn has_base_objects(&self) -> bool {
         self.base.is_some()
     }
 

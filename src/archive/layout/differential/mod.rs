@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use interleaved::InterleavedPage;
 use streams::{BaseObjectStream, ChangedObjectStream, DeletedKeyStream};
-pub(in crate::archive) use streams::{ReadDamagedPart, SortedParts};
+pub(in crate::archive) use streams::{DamagedPartRescuer, SortedParts};
 
 use super::{ArchiveUnits, UnitPage, UnitReader};
 use crate::archive::trailer::{Frame, Trailer};
@@ -38,19 +38,19 @@ pub(in crate::archive) struct BaseAndDifferentialFiles {
 }
 
 /// A differential merged with its base. Its units are ranges of keys that together cover all objects.
-pub(in crate::archive) struct MergedDifferential(Arc<SharedReadState>);
+pub(in crate::archive) struct MergedDifferential(Arc<SharedMergeState>);
 
-struct SharedReadState {
+struct SharedMergeState {
     sources: BaseAndDifferentialFiles,
     state: Arc<Trailer>,
     /// Places in the streams, each with the unit that starts there.
-    waiting: Mutex<VecDeque<(u64, StreamPositions)>>,
+    waiting: Mutex<VecDeque<(u64, MergeCursor)>>,
     /// The files whose stored bytes were checked, by their checksums.
     checked: Mutex<BTreeSet<[u8; 32]>>,
 }
 
 #[derive(Default)]
-struct StreamPositions {
+struct MergeCursor {
     kept: BaseObjectStream,
     changed: ChangedObjectStream,
     deleted: DeletedKeyStream,
@@ -61,7 +61,7 @@ type Range = std::ops::RangeInclusive<Key>;
 
 impl MergedDifferential {
     pub fn new(state: Arc<Trailer>, sources: BaseAndDifferentialFiles) -> Self {
-        MergedDifferential(Arc::new(SharedReadState {
+        MergedDifferential(Arc::new(SharedMergeState {
             sources,
             state,
             waiting: Mutex::default(),
@@ -123,14 +123,14 @@ impl ArchiveUnits for MergedDifferential {
 }
 
 struct RangeReader {
-    shared: Arc<SharedReadState>,
+    shared: Arc<SharedMergeState>,
     index: u64,
     range: Range,
     /// The reader's position in the three streams; `None` after the end of the range.
-    place: Option<StreamPositions>,
+    place: Option<MergeCursor>,
 }
 
-impl StreamPositions {
+impl MergeCursor {
     /// The next objects in the range, with at most one page of the base; none at its end.
     fn read_merged_page(
         &mut self,
@@ -140,7 +140,7 @@ impl StreamPositions {
     ) -> Result<InterleavedPage> {
         let mut page = InterleavedPage::default();
         while page.has_room(budget) {
-            if self.kept.is_at_end_of_page() && page.has_base() {
+            if self.kept.is_at_end_of_page() && page.has_base_objects() {
                 break;
             }
             // Smaller than the budget, so that it usually fits together with the changed objects.

@@ -27,7 +27,7 @@ pub(super) fn files_overlapping_range(files: &[Frame], range: &Range) -> std::op
 }
 
 /// Reads what is left of a damaged part, in the order of its keys.
-pub(in crate::archive) type ReadDamagedPart =
+pub(in crate::archive) type DamagedPartRescuer =
     Box<dyn Fn(&Frame) -> Result<Box<dyn UnitReader>> + Send + Sync>;
 
 /// The parts of an archive in the order of their keys.
@@ -39,7 +39,7 @@ pub(in crate::archive) struct SortedParts {
     /// The unit of each frame.
     indexes: Vec<u64>,
     /// Reads what is left of a damaged part; `None` if damage is an error.
-    pub rescue: Option<ReadDamagedPart>,
+    pub rescue: Option<DamagedPartRescuer>,
 }
 
 impl SortedParts {

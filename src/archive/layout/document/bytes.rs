@@ -12,7 +12,7 @@ use crate::archive::trailer::{
     MAX_TRAILER_BYTES, Trailer, broken_seal_error, compute_seal_hash, damaged_or_edited_error, hex,
 };
 use crate::error::{Error, IoContext as _, Kind, Result};
-use crate::format::{Codec, Decoder, Scanner, damaged, decode_exact, if_well_formed};
+use crate::format::{Codec, Decoder, Scanner, damaged, decode_exact, none_if_malformed};
 use crate::model::Definition;
 use crate::printed;
 use crate::storage::{Handle, Storage, Stream};
@@ -108,7 +108,7 @@ fn recompressed_error(written: &str, found: Codec) -> Error {
 }
 
 /// The maximum number of bytes that are read to recover a damaged header.
-const MAX_TORN_HEADER_BYTES: usize = 16 << 20;
+const MAX_HEADER_RECOVERY_BYTES: usize = 16 << 20;
 /// The number of bytes that are read first to recover a header. Most headers are shorter.
 const USUAL_HEADER_BYTES: usize = 256 << 10;
 
@@ -134,7 +134,7 @@ pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<
         header::reset_final_fields(&mut start);
         read_metadata_and_schema(codec, start.as_slice())
     };
-    let mut heads = [USUAL_HEADER_BYTES, MAX_TORN_HEADER_BYTES]
+    let mut heads = [USUAL_HEADER_BYTES, MAX_HEADER_RECOVERY_BYTES]
         .into_iter()
         .map(within);
     let Some((metadata, schema)) = heads.find_map(Result::transpose).transpose()? else {
@@ -170,10 +170,10 @@ fn read_metadata_and_schema(codec: Codec, input: impl BufRead) -> Result<Option<
             .then(|| scanner.text())
             .transpose()
     };
-    let Some(metadata) = if_well_formed(member(b'{', "\"metadata\""))?.flatten() else {
+    let Some(metadata) = none_if_malformed(member(b'{', "\"metadata\""))?.flatten() else {
         return Ok(None);
     };
-    let schema = if_well_formed(member(b',', "\"schema\""))?.flatten();
+    let schema = none_if_malformed(member(b',', "\"schema\""))?.flatten();
     Ok(schema.map(|schema| (metadata, schema)))
 }
 
@@ -223,9 +223,10 @@ fn read(handle: &dyn Handle, offset: u64, length: u64) -> Result<Vec<u8>> {
 /// than 32 MiB, of which the unused part takes no memory.
 fn short_lived_buffer(length: usize) -> Vec<u8> {
     const LARGE_BUFFER_BYTES: usize = 8 << 20;
-    const ALWAYS_RELEASED_BYTES: usize = 33 << 20;
+    // glibc maps a block of this size separately, and so returns it to the system when it is freed.
+    const GLIBC_MMAP_ALLOCATION_BYTES: usize = 33 << 20;
     let reserved = if length > LARGE_BUFFER_BYTES {
-        ALWAYS_RELEASED_BYTES
+        GLIBC_MMAP_ALLOCATION_BYTES
     } else {
         0
     };

@@ -15,7 +15,9 @@ use super::lines::LineReader;
 use super::sealed_units::{ChecksummedUnits, OpenUnitReader};
 use super::{ArchiveContents, Layout, Location, SealInputs, Sealed, UnitWriter};
 use crate::archive::header::Header;
-use crate::archive::trailer::{Trailer, broken_seal_error, check_counts, complete_header, hex};
+use crate::archive::trailer::{
+    Trailer, broken_seal_error, check_counts, fill_header_from_trailer, hex,
+};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::format::{Codec, InMemoryLineReader, SEPARATOR, damaged};
 use crate::job::Receipt;
@@ -120,7 +122,7 @@ pub(in crate::archive) fn open_if_ours(at: &Location) -> Result<Option<ArchiveCo
     let handle = at.storage.read(&at.key)?;
     let closing = read_trailer_and_seal(&*handle, &opening)?;
     if opening.header.is_streamed {
-        complete_header(&mut opening.header, &closing.trailer);
+        fill_header_from_trailer(&mut opening.header, &closing.trailer);
         opening.is_sealed = true;
     }
     check_counts(&opening.header, opening.is_sealed, &closing.trailer)?;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::parts::{can_be_part, list_file_lengths};
+use super::parts::{has_part_file_name, list_file_lengths};
 use crate::archive::features::Features;
 use crate::archive::header::{Header, VERSION_2, other_version_error, sealed_flag};
 use crate::archive::layout::{Location, Sealed};
@@ -15,7 +15,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::damaged;
 use crate::model::Definition;
 use crate::printed;
-use crate::storage::if_found;
+use crate::storage::none_if_not_found;
 
 /// The text of `metadata.json`.
 pub(super) fn metadata_file_text(header: &Header, is_sealed: bool) -> String {
@@ -85,7 +85,7 @@ pub(in crate::archive) fn read_archive_file(at: &Location, path: &str) -> Result
 
 /// The bytes of `manifest.json`, which only a finished folder has.
 pub(super) fn read_manifest(at: &Location) -> Result<Vec<u8>> {
-    let bytes = if_found(read_archive_file(at, "manifest.json"))?;
+    let bytes = none_if_not_found(read_archive_file(at, "manifest.json"))?;
     bytes.ok_or_else(|| {
         let salvage = printed::verify_salvage();
         damaged("the folder has no `manifest.json`: it is unfinished").with_hint(format!(
@@ -119,7 +119,7 @@ pub(super) fn read_and_verify_manifest(
     {
         return Err(broken_seal_error());
     }
-    check_listing(at, folder, &trailer.integrity.frames)?;
+    check_folder_matches_manifest(at, folder, &trailer.integrity.frames)?;
     Ok((trailer, seal))
 }
 
@@ -145,12 +145,12 @@ pub(super) fn first_missing_or_resized(
     files.iter().find_map(flaw)
 }
 
-fn check_listing(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
+fn check_folder_matches_manifest(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
     let mut found = list_file_lengths(at, folder)?;
     if let Some(flaw) = first_missing_or_resized(frames, &mut found) {
         return Err(damaged(flaw));
     }
-    match found.keys().find(|path| can_be_part(path)) {
+    match found.keys().find(|path| has_part_file_name(path)) {
         Some(path) => Err(damaged(format!("`{path}` is not in the manifest"))
             .with_hint("move that file out of the archive")),
         None => Ok(()),
@@ -181,13 +181,13 @@ pub(super) fn write_metadata_and_manifest(
     Ok(Sealed {
         seal,
         object_count: trailer.object_count,
-        bytes: parts_bytes(trailer)
+        bytes: total_part_bytes(trailer)
             + (metadata.len() + header.definition.text().len() + manifest.len()) as u64,
     })
 }
 
 /// The total size of all parts.
-pub(super) fn parts_bytes(trailer: &Trailer) -> u64 {
+pub(super) fn total_part_bytes(trailer: &Trailer) -> u64 {
     let frames = trailer.integrity.frames.iter();
     frames.map(|frame| frame.length).sum()
 }

@@ -13,12 +13,12 @@ pub(in crate::archive) mod version_2;
 use std::sync::Arc;
 
 use manifest::{
-    FolderHeader, metadata_file_text, not_an_archive, parts_bytes, read_and_verify_manifest,
-    read_folder_header, write_metadata_and_manifest,
+    FolderHeader, metadata_file_text, not_an_archive, read_and_verify_manifest, read_folder_header,
+    total_part_bytes, write_metadata_and_manifest,
 };
 use part_format::PartFormat;
 use parts::{
-    PartFileWriter, check_written, frames_from_receipts, list_file_lengths, put_empty_part,
+    PartFileWriter, check_part_lengths, frames_from_receipts, list_file_lengths, put_empty_part,
     remove_unlisted,
 };
 
@@ -77,7 +77,7 @@ impl Layout for FolderLayout {
         header: &Header,
         receipts: &[&Receipt],
     ) -> Result<Box<dyn UnitWriter>> {
-        check_written(
+        check_part_lengths(
             at,
             self.0.folder(),
             &frames_from_receipts(at, receipts, &*self.0),
@@ -96,7 +96,7 @@ impl Layout for FolderLayout {
                 .iter()
                 .all(|it| found.get(&it.path) == Some(&it.length));
         if !is_exact {
-            check_written(at, folder, &frames)?;
+            check_part_lengths(at, folder, &frames)?;
         }
         if frames.is_empty() && header.contents == Contents::Full {
             frames.push(put_empty_part(at, header, format)?);
@@ -130,7 +130,7 @@ impl FolderLayout {
             header: head.header,
             hash: hex(&seal),
             object_count: trailer.object_count,
-            bytes: parts_bytes(&trailer),
+            bytes: total_part_bytes(&trailer),
             doubt: trailer.incompleteness_reason(),
             foreign: None,
             units: Box::new(ChecksummedUnits::new(at, &trailer, decode)),

@@ -41,7 +41,7 @@ pub(crate) trait PartFormat: Send + Sync {
 
     /// Like [`PartFormat::reader`], for a part that somebody edited. Objects that name another collection than the
     /// header are returned as unreadable.
-    fn edited_reader(
+    fn reader_for_edited_part(
         &self,
         header: &Header,
         stored: Buffer,

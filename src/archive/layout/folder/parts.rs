@@ -67,7 +67,7 @@ impl UnitUploader for PartFileWriter {
     }
 
     fn read_back(&self, encoder: &mut dyn Encoder) -> Result<Box<dyn UnitReader>> {
-        let plain = encoder.finish_plain()?;
+        let plain = encoder.finish_unencrypted()?;
         let buffers = Buffers::default();
         let mut bytes = buffers.take(plain.len());
         bytes.extend_from_slice(plain);
@@ -137,7 +137,7 @@ pub(super) fn frames_from_receipts(
 }
 
 /// Checks that these parts exist and have the recorded lengths.
-pub(super) fn check_written(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
+pub(super) fn check_part_lengths(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
     // A share that begins need not list the parts of all others.
     if frames.is_empty() {
         return Ok(());
@@ -166,7 +166,7 @@ pub(super) fn list_file_lengths(at: &Location, folder: &str) -> Result<BTreeMap<
 
 /// True if the file name looks like that of a part. False for what file managers and copy tools leave in a folder, such
 /// as `.DS_Store` and `Thumbs.db`.
-pub(super) fn can_be_part(path: &str) -> bool {
+pub(super) fn has_part_file_name(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path);
     let mut extensions = name.split('.').skip(1);
     let is_data = extensions.any(|extension| matches!(extension, "jsonl" | "parquet"));

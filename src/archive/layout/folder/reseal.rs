@@ -2,7 +2,7 @@
 
 use super::manifest::{read_archive_file, write_metadata_and_manifest};
 use super::part_format::PartFormat;
-use super::parts::{can_be_part, list_file_lengths};
+use super::parts::{has_part_file_name, list_file_lengths};
 use crate::archive::header::{Contents, Header};
 use crate::archive::layout::{Location, Sealed};
 use crate::archive::trailer::{Ending, Frame, KeyText, Trailer};
@@ -23,12 +23,12 @@ pub(super) fn reseal(
     let mut frames = Vec::new();
     for path in list_file_lengths(at, format.folder())?.into_keys() {
         let frame = tally_and_checksum_part(format, at, &path, header, &mut tallies);
-        if !can_be_part(&path) && !frame.as_ref().is_ok_and(|frame| frame.count > 0) {
+        if !has_part_file_name(&path) && !frame.as_ref().is_ok_and(|frame| frame.count > 0) {
             continue;
         }
         frames.push(frame.map_err(|error| error.within(path))?);
     }
-    let mut sealed = header.before_completion();
+    let mut sealed = header.without_final_fields();
     sealed.finished = header.finished;
     sealed.resumed = header.resumed;
     if header.contents == Contents::Full {
@@ -52,7 +52,7 @@ fn tally_and_checksum_part(
     let buffers = Buffers::default();
     let mut stored = buffers.take(0);
     *stored = bytes;
-    let mut reader = format.edited_reader(header, stored, &buffers)?;
+    let mut reader = format.reader_for_edited_part(header, stored, &buffers)?;
     let mut digester = Digester::new(Shape::of(&header.definition)?);
     let mut count = 0;
     let mut first = None;

@@ -139,7 +139,7 @@ fn choose_definition(
         None
     };
     let defined = names_of(&all)?;
-    let wanted = reading.only_requested_collection(&defined).or(only);
+    let wanted = reading.sole_requested_collection(&defined).or(only);
     if defined.len() > 1 && !wanted.is_some_and(|name| defined.contains(name)) {
         Err(several_collections_error(&defined))
     } else {
@@ -169,7 +169,7 @@ fn choose_without_definition(
     }
     let said = outline.class.as_deref().map(CollectionName::parse);
     let said = said.and_then(Result::ok);
-    let name = match (reading.only_requested_collection(named), named.len(), said) {
+    let name = match (reading.sole_requested_collection(named), named.len(), said) {
         (Some(name), ..) => name.clone(),
         (_, _, Some(said)) => said,
         (_, 0, _) => match &given_names[..] {

@@ -62,7 +62,7 @@ impl FlagSuggestions {
 
     /// Like [`Self::hint_if_any_flags`], for a file without usable ids. Also suggests `--derive-ids`, unless the ids
     /// are already derived or a suggested flag supplies them.
-    pub fn hint_with_id_flag(&self) -> Option<String> {
+    pub fn hint_for_missing_ids(&self) -> Option<String> {
         let mut advice = self.clone();
         if !(self.flags.is_empty() || self.derives_ids || self.supplies_ids) {
             advice.flags.push("--derive-ids".to_owned());
@@ -146,7 +146,7 @@ struct ObservedColumn {
 
 impl ObservedColumn {
     /// The words that follow a vector's name in a message, such as `, 3 dimensions`; empty if the column is no vector.
-    fn shown_dimensions(&self) -> String {
+    fn dimensions_suffix(&self) -> String {
         let shown = self.dimensions.map(|it| format!(", {it} dimensions"));
         shown.unwrap_or_default()
     }
@@ -205,7 +205,7 @@ impl ObservedColumns {
             decode_vector(&vector, &mut buffer).ok()?.map(dimensions)
         });
         let kind = match value.as_bytes().first() {
-            _ if conversion.is_bytes(value) => "bytes",
+            _ if conversion.is_parquet_binary(value) => "bytes",
             Some(b'{') if context.origin == ValueOrigin::Parquet && value.starts_with("{\"$f") => {
                 "list"
             }
@@ -524,7 +524,7 @@ impl ObservedColumns {
         for (name, column) in &self.by_name {
             let (target, also) = mapping.target(name, &column.sample, column.context);
             let shown = shown_column(name);
-            let dimensions = column.shown_dimensions();
+            let dimensions = column.dimensions_suffix();
             let is_vector = matches!(target, ColumnTarget::Vector | ColumnTarget::NamedVector(_));
             if is_vector
                 && column.kind == "bytes"
@@ -582,7 +582,7 @@ impl ObservedColumns {
         doubts: &mut Vec<String>,
     ) -> String {
         let shown = shown_column(name);
-        let dimensions = column.shown_dimensions();
+        let dimensions = column.dimensions_suffix();
         match target {
             ColumnTarget::Id => "id".to_owned(),
             ColumnTarget::Class => "collection".to_owned(),

@@ -56,7 +56,7 @@ pub(super) fn load_folder_schema_and_metadata(
 
 /// The location of `metadata.json`, to be read as a document, if another program saved this folder without objects.
 /// `None` for any other folder.
-pub(in crate::archive) fn schema_only_document(at: &Location) -> Result<Option<Location>> {
+pub(in crate::archive) fn locate_schema_only_metadata(at: &Location) -> Result<Option<Location>> {
     let entries = at.storage.list(&at.key)?;
     let is_bare = entries
         .iter()

@@ -15,7 +15,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::ForeignReader;
 use crate::format::{damaged, unreadable_text_error};
-use crate::storage::{Storage, Stream, if_found};
+use crate::storage::{Storage, Stream, none_if_not_found};
 
 pub(in crate::archive) const EXPORT_METADATA_FILE: &str = "export_metadata.json";
 /// The maximum size of a status file, in bytes.
@@ -208,7 +208,7 @@ fn read_json_if_exists<T: serde::de::DeserializeOwned>(
     storage: &dyn Storage,
     key: &str,
 ) -> Result<Option<T>> {
-    let Some(handle) = if_found(storage.read(key))? else {
+    let Some(handle) = none_if_not_found(storage.read(key))? else {
         return Ok(None);
     };
     let parsed = serde_json::from_reader(std::io::BufReader::new(

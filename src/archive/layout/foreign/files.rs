@@ -10,7 +10,7 @@ use crate::archive::layout::Location;
 use crate::archive::layout::document::bytes::detect_codec;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::Input;
-use crate::format::{Codec, Decoder, if_well_formed, unreadable_text_error};
+use crate::format::{Codec, Decoder, none_if_malformed, unreadable_text_error};
 use crate::storage::{Handle, Stream};
 use crate::sync::Mutex;
 
@@ -50,7 +50,7 @@ impl InputFile {
         let mut start = Vec::new();
         // Those who read the text report what is wrong with it.
         let read = text.take(size as u64).read_to_end(&mut start);
-        if_well_formed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
+        none_if_malformed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
         let unsupported = |what: &str, hint: &str| {
             Err(Error::new(Kind::Incompatible, format!("the file is {what}")).with_hint(hint))
         };
@@ -78,7 +78,7 @@ impl InputFile {
                 return Err(server_backup_error("the file belongs to"));
             }
             _ if table::is_csv(&start, &at.key, &file_options.reading) => {
-                table::check_header(&start, file_options)?;
+                table::refuse_lines_above_header(&start, file_options)?;
                 InputFileFormat::Csv
             }
             _ => InputFileFormat::Json,

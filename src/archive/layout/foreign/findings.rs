@@ -10,7 +10,7 @@ use crate::archive::wrong_class::ClassCounts;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::Lines;
-use crate::format::values::cells::accepts_missing_value_words;
+use crate::format::values::cells::treats_null_words_as_missing;
 use crate::format::values::json::{MAX_COLUMNS, members_of, short_excerpt, vectors_by_name};
 
 /// The maximum number of member names that are kept.
@@ -163,7 +163,7 @@ impl ObjectListStatistics {
             let general = "pass --flat if they are properties, or remove them from the objects; \
                            --column NAME= leaves one out";
             let flags = if self.first_lacks_id && self.refused == self.objects {
-                advice.hint_with_id_flag()
+                advice.hint_for_missing_ids()
             } else {
                 advice.hint_if_any_flags()
             };
@@ -197,7 +197,7 @@ impl ObjectListStatistics {
                         or take them from another column with --id-column <NAME>";
             return error.with_remedy(Remedy::DescribeFile, hint);
         }
-        if let Some(flags) = advice.hint_with_id_flag() {
+        if let Some(flags) = advice.hint_for_missing_ids() {
             return error.with_remedy(Remedy::DescribeFile, flags);
         }
         let hint = format!(
@@ -209,7 +209,7 @@ impl ObjectListStatistics {
     }
 
     /// True if the list is readable and at least one object can be restored.
-    pub fn has_restorable(&self) -> bool {
+    pub fn has_restorable_objects(&self) -> bool {
         self.failure.is_none() && self.objects > self.refused
     }
 
@@ -237,7 +237,7 @@ impl ObjectListStatistics {
             mapping.is_selected(name)
                 && mapping
                     .property(name)
-                    .is_some_and(accepts_missing_value_words)
+                    .is_some_and(treats_null_words_as_missing)
         };
         let all = Vec::from_iter(
             self.missing

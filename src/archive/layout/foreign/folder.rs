@@ -54,7 +54,7 @@ impl FolderEntries {
             found.is_managed |= MANAGED_TABLE_MARKERS.contains(&name.as_str())
                 || path.starts_with("metadata/") && name.ends_with(".metadata.json");
             match extension_without_compression(&name).as_str() {
-                extension if is_marker_file(&name, extension) => {}
+                extension if is_sidecar_file(&name, extension) => {}
                 _ if at.storage.is_folder(&at.key_of_file(&path))? => found.folders.push(path),
                 _ if name.starts_with('.') => found.others.push(path),
                 extension if TABLE_EXTENSIONS.contains(&extension) => found.tables.push(path),
@@ -110,7 +110,7 @@ impl FolderEntries {
 }
 
 /// True for what programs put beside their tables, such as `_SUCCESS`, `.a.csv.crc` and `._a.csv`.
-fn is_marker_file(name: &str, extension: &str) -> bool {
+fn is_sidecar_file(name: &str, extension: &str) -> bool {
     name.starts_with("._")
         || name.starts_with('.') && !TABLE_EXTENSIONS.contains(&extension)
         || name.starts_with('_') && extension.is_empty()

@@ -366,7 +366,9 @@ impl ColumnMapping {
         match name {
             _ if context.is_index => ColumnTarget::Index,
             "class" if !is_table => ColumnTarget::Class,
-            "class" | "collection" if context.has_properties || self.may_be_collection(value) => {
+            "class" | "collection"
+                if context.has_properties || self.may_be_collection_name(value) =>
+            {
                 ColumnTarget::Class
             }
             "vectors" if is_table || !value.starts_with('"') => ColumnTarget::Vectors,
@@ -395,7 +397,7 @@ impl ColumnMapping {
 
     /// True if a cell may be the name of the object's collection: it names one of the expected collections, or none is
     /// known.
-    fn may_be_collection(&self, value: &str) -> bool {
+    fn may_be_collection_name(&self, value: &str) -> bool {
         let name = CollectionName::parse(&unquote_if_json_string(value));
         self.collections.is_empty() || name.is_ok_and(|name| self.collections.contains(&name))
     }

@@ -34,7 +34,7 @@ mod text;
 use std::collections::BTreeSet;
 
 pub(crate) use columns::ColumnPlan;
-pub(in crate::archive) use description::schema_only_document;
+pub(in crate::archive) use description::locate_schema_only_metadata;
 pub(in crate::archive) use export::EXPORT_METADATA_FILE as EXPORT_METADATA;
 pub(in crate::archive) use export::collections as exported;
 pub(in crate::archive) use folder::is_folder_of_foreign_tables;
@@ -61,7 +61,7 @@ pub(in crate::archive) fn open_document(
 }
 
 /// The collections of a document that has several, if they can be restored together; otherwise none.
-pub(in crate::archive) fn collections_in(
+pub(in crate::archive) fn collections_in_combined_document(
     at: &Location,
     file_options: &ForeignFileOptions,
 ) -> Result<BTreeSet<CollectionName>> {
@@ -93,7 +93,7 @@ fn open_after_first_pass(
     survey
         .wrong_class
         .refuse_if_all_wrong(survey.object_count)?;
-    survey.check_first_batch()?;
+    survey.check_first_objects_convertible()?;
     let own = (survey.wrong_class.count > 0).then(|| survey.header.collection.clone());
     Ok(ArchiveContents {
         bytes: pass.source.files.length(),
@@ -138,7 +138,7 @@ impl ArchiveUnits for ForeignFileUnits {
         Some(&self.survey.columns)
     }
 
-    fn doubt_beside_objects(&self) -> Option<&str> {
+    fn tenants_or_aliases_warning(&self) -> Option<&str> {
         self.survey.doubt_beside_objects.as_deref()
     }
 

@@ -7,7 +7,7 @@ use super::convert::{Converter, Row};
 use super::outline::ListLocation;
 use super::source::{ForeignSource, MultiFileRowReader};
 use super::text::{JsonScanner, next_object};
-use crate::archive::layout::lines::{has_room, page_from_lines, push_or_reject};
+use crate::archive::layout::lines::{has_room, page_from_lines, push_or_reject_wrong_class};
 use crate::archive::layout::{UnitPage, UnitReader};
 use crate::error::Result;
 use crate::format::{Lines, damaged};
@@ -98,7 +98,12 @@ impl ForeignObjectReader {
     fn push_current_object(&self, lines: &mut Lines, unreadable: &mut Vec<Reject>) -> Result<()> {
         let converted = self.converter.convert(&self.row, None)?;
         let Some(reason) = converted.refusal else {
-            return push_or_reject(&converted.line, self.own.as_ref(), lines, unreadable);
+            return push_or_reject_wrong_class(
+                &converted.line,
+                self.own.as_ref(),
+                lines,
+                unreadable,
+            );
         };
         let mut alone = Lines::default();
         alone.push(&converted.line)?;

@@ -12,7 +12,7 @@ use super::source::ForeignSource;
 use super::text::{JsonScanner, ListShape, invalid_json_error, next_object, read_member_name};
 use crate::error::{Error, Result};
 use crate::format::values::json::{members_of, short_excerpt};
-use crate::format::{Scanner, damaged, if_well_formed};
+use crate::format::{Scanner, damaged, none_if_malformed};
 
 /// The maximum depth of nested members in which lists are searched.
 const MAX_DEPTH: usize = 4;
@@ -151,7 +151,7 @@ impl DocumentStructure {
             return Ok(self);
         }
         // A text that is too long to be read whole is no schema.
-        let text = if_well_formed(source.open_beginning(MAX_FIRST_OBJECT_BYTES)?.text())?;
+        let text = none_if_malformed(source.scan_first_bytes(MAX_FIRST_OBJECT_BYTES)?.text())?;
         let is_schema = |text: &String| {
             let value: Value = serde_json::from_str(text).unwrap_or_default();
             let properties = value["properties"].as_array();
@@ -166,7 +166,8 @@ impl DocumentStructure {
         })
     }
 
-    /// True if no list has objects, so that the members of the text may be columns.
+    /// True if the members of the text may be the columns of a table: at least one member looks like a column, and the
+    /// text has no schema, no seal and no list with objects.
     pub fn may_be_column_oriented(&self) -> bool {
         let has_objects = |list: &ObjectList| match &list.path[..] {
             [name] if !OBJECT_LIST_NAMES.contains(&name.as_str()) => {
@@ -183,7 +184,8 @@ impl DocumentStructure {
     /// True if a list has objects that could be restored.
     pub fn has_objects(&self) -> bool {
         self.lists.iter().any(|list| {
-            list.findings.has_restorable() && (list.findings.recognised > 0 || list.path.is_empty())
+            list.findings.has_restorable_objects()
+                && (list.findings.recognised > 0 || list.path.is_empty())
         })
     }
 
@@ -382,18 +384,18 @@ fn is_object_sequence(source: &ForeignSource) -> Result<bool> {
         names.any(|name| ["schema", "objects", "classes"].contains(&name.as_str()))
     };
     // Most documents show it at once, and need not be read to their end.
-    if is_document(&top_level_member_names(source.open_beginning(64 << 10)?)?) {
+    if is_document(&top_level_member_names(source.scan_first_bytes(64 << 10)?)?) {
         return Ok(false);
     }
-    let mut text = source.open_beginning(MAX_FIRST_OBJECT_BYTES)?;
+    let mut text = source.scan_first_bytes(MAX_FIRST_OBJECT_BYTES)?;
     if text.peek_token()? != Some(b'{') {
         return Ok(false);
     }
     // The first value may be too long or wrong; those who read it find out.
-    let first = if_well_formed(text.text())?;
+    let first = none_if_malformed(text.text())?;
     let names = match &first {
         Some(first) => top_level_member_names(Scanner::new(first.as_bytes()))?,
-        None => top_level_member_names(source.open_beginning(MAX_FIRST_OBJECT_BYTES)?)?,
+        None => top_level_member_names(source.scan_first_bytes(MAX_FIRST_OBJECT_BYTES)?)?,
     };
     let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
     if first.is_none() {
@@ -429,7 +431,7 @@ fn top_level_member_names(mut text: Scanner<impl std::io::Read>) -> Result<Vec<S
         }
     };
     // It ends at the closing brace at the latest.
-    if_well_formed(read())?;
+    none_if_malformed(read())?;
     Ok(names)
 }
 

@@ -45,7 +45,7 @@ impl Reading {
 
     /// The collection that the user names, if the user names exactly one of `all`. If `all` is empty, any name counts,
     /// because the objects of a file that names no collection may belong to any.
-    pub(super) fn only_requested_collection(
+    pub(super) fn sole_requested_collection(
         &self,
         all: &BTreeSet<CollectionName>,
     ) -> Option<&CollectionName> {

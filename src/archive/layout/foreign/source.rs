@@ -17,7 +17,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::parquet::{ArchiveColumnRecognizer, ForeignReader};
 use crate::format::values::cells::ValueOrigin;
 use crate::format::values::json::{MAX_COLUMNS, too_many_columns_error};
-use crate::format::{Codec, Decoder, Scanner, if_well_formed, unreadable_text_error};
+use crate::format::{Codec, Decoder, Scanner, none_if_malformed, unreadable_text_error};
 use crate::storage::Stream;
 
 /// The input that another program wrote, and how it is read: a single file, a folder of tables, or a server's export.
@@ -80,7 +80,7 @@ impl ForeignSource {
             .open_decompressed(0)?
             .take(by_columns::MAX_TEXT_BYTES)
             .read_to_string(&mut text);
-        let read = if_well_formed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
+        let read = none_if_malformed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
         let table = read.and_then(|_| ColumnOrientedTable::parse(text));
         Ok(table.map(|table| ForeignSource {
             kind: SourceKind::ColumnOrientedTable(Arc::new(table)),
@@ -140,11 +140,11 @@ impl ForeignSource {
 
     /// Opens a scanner at the start of the source's JSON text.
     pub fn open(&self) -> Result<JsonScanner> {
-        self.open_beginning(u64::MAX)
+        self.scan_first_bytes(u64::MAX)
     }
 
     /// Opens the first `length` bytes of the text.
-    pub fn open_beginning(&self, length: u64) -> Result<JsonScanner> {
+    pub fn scan_first_bytes(&self, length: u64) -> Result<JsonScanner> {
         self.open_json_scanner(0, length)
     }
 
@@ -243,7 +243,7 @@ impl MultiFileRowReader {
                 row.file = self.source.files.all[index].name().to_owned();
             }
             let reader = self.open(index)?;
-            row.own_names = reader.archive_column_names();
+            row.own_names = reader.archive_column_recognizer();
             self.current = Some(reader);
             if self.names.len() > MAX_COLUMNS {
                 return Err(too_many_columns_error());
@@ -278,7 +278,7 @@ impl MultiFileRowReader {
 impl FileRowReader {
     /// Recognises, from the table's header, which columns have the special names that our own archives use. `None` for
     /// a file without a header.
-    fn archive_column_names(&self) -> Option<ArchiveColumnRecognizer> {
+    fn archive_column_recognizer(&self) -> Option<ArchiveColumnRecognizer> {
         match self {
             FileRowReader::Csv(table) => Some(ArchiveColumnRecognizer::from_column_names(
                 table.names.iter().map(String::as_str),

@@ -30,7 +30,8 @@ use crate::format::Codec;
 use crate::format::values::json::{list_first_names_for_message, short_excerpt};
 use crate::model::{CollectionName, Definition};
 
-/// The number of objects that are tried first. A file is refused if all of them fail.
+/// The number of objects at the start of a file without a definition that are converted as a test. The file is refused
+/// if all of them fail, and its sample object fails too.
 const FIRST_BATCH_OBJECTS: u64 = 1_000;
 
 /// What is known about a file of another program: its tenants and aliases, whether it lacks a definition, and notes on
@@ -89,7 +90,7 @@ impl FirstPass {
         let mut pass = FirstPass::scan_source(ForeignSource::of(at, file_options)?, file_options)?;
         if let SourceKind::Folder(others) = &pass.source.kind {
             for name in others {
-                if holds_rows(
+                if file_has_objects(
                     &Location::new(&at.storage, at.key_of_file(name)),
                     file_options,
                 )? {
@@ -126,7 +127,7 @@ impl FirstPass {
 }
 
 /// True if the file has objects when it is read by itself.
-fn holds_rows(at: &Location, file_options: &ForeignFileOptions) -> Result<bool> {
+fn file_has_objects(at: &Location, file_options: &ForeignFileOptions) -> Result<bool> {
     match FirstPass::of(at, file_options) {
         Ok(pass) => Ok(pass.source.is_table() || pass.outline.has_objects()),
         Err(error) if matches!(error.kind(), Kind::Incompatible | Kind::Difference) => Ok(false),
@@ -350,7 +351,7 @@ impl ForeignFileAnalysis {
     /// Refuses a file without a definition if none of its first [`FIRST_BATCH_OBJECTS`] objects can be converted,
     /// because the column mapping or the definition in use is wrong then. Checks nothing if the file has its own
     /// definition, or if its sample object converts.
-    pub(super) fn check_first_batch(&self) -> Result<()> {
+    pub(super) fn check_first_objects_convertible(&self) -> Result<()> {
         if !self.foreign.lacks_definition || self.object_count == 0 {
             return Ok(());
         }

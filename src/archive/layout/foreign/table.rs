@@ -49,7 +49,10 @@ fn starts_with_csv_header(start: &[u8], reading: &Reading) -> bool {
 
 /// Refuses a table with a title, comments or a second header above the names of its columns. These are recognised by
 /// the name of the ids, or by two properties if no ids are needed.
-pub(super) fn check_header(start: &[u8], file_options: &ForeignFileOptions) -> Result<()> {
+pub(super) fn refuse_lines_above_header(
+    start: &[u8],
+    file_options: &ForeignFileOptions,
+) -> Result<()> {
     let reading = &file_options.reading;
     let renames = &file_options.columns.renames;
     let mut declared = BTreeSet::from_iter(renames.keys().map(|name| name.to_lowercase()));
@@ -190,12 +193,12 @@ impl<R: Read> CsvReader<R> {
             is_first: true,
         };
         if table.read_non_empty_row()? {
-            table.take_header()?;
+            table.read_header_row()?;
         }
         Ok(table)
     }
 
-    fn take_header(&mut self) -> Result<()> {
+    fn read_header_row(&mut self) -> Result<()> {
         let cells = self.cells()?;
         let is_padded = cells.len() > 1 && cells[1..].iter().all(|cell| cell.starts_with(' '));
         let mut names = Vec::new();

@@ -141,7 +141,8 @@ impl Metrics {
         let time = self.clock.time().as_second();
         if let Work::Copy(all) = work {
             let standbys = all.iter().filter(|copy| copy.sync.is_some());
-            let labels = standbys.map(|copy| numbers::kind_labels(&kind, copy.name.as_str()));
+            let labels =
+                standbys.map(|copy| numbers::kind_and_collection_labels(&kind, copy.name.as_str()));
             let mut collections = self.collections.lock();
             collections.standbys = labels.collect();
             collections.sync_started = time;
@@ -150,7 +151,7 @@ impl Metrics {
             return Ok(());
         };
         for backup in all.iter().filter(|backup| covers_whole_collection(backup)) {
-            let labels = numbers::kind_labels(&kind, backup.collection.as_str());
+            let labels = numbers::kind_and_collection_labels(&kind, backup.collection.as_str());
             self.numbers.record_first_attempt(&labels, time);
         }
         // A run that is killed every night never reaches its end.
@@ -159,7 +160,7 @@ impl Metrics {
 
     /// Records the result of a drill. The file is written at the end of the run.
     pub(crate) fn record_drill(&self, mark: &DrillMark) {
-        let labels = numbers::kind_labels(DRILL_KIND_LABEL, &mark.collection);
+        let labels = numbers::kind_and_collection_labels(DRILL_KIND_LABEL, &mark.collection);
         self.numbers
             .record_drill_measurements(&labels, mark.restore_seconds, mark.recall);
         if mark.is_passed() {
@@ -171,7 +172,8 @@ impl Metrics {
     /// that it has saved.
     pub(crate) fn record_if_differential(&self, collection: &str, outline: &FeatureOutline) {
         if let Some((base, changes)) = outline.features.base.as_ref().zip(outline.changes) {
-            let labels = numbers::kind_labels(&JobKind::Backup.to_string(), collection);
+            let labels =
+                numbers::kind_and_collection_labels(&JobKind::Backup.to_string(), collection);
             self.numbers.record_differential(&labels, base, &changes);
         }
     }

@@ -71,7 +71,7 @@ pub(super) fn job_labels(job: &JobId, kind: &str, subject: &str) -> Labels {
 }
 
 /// The labels of a metric that outlives its jobs.
-pub(super) fn kind_labels(kind: &str, collection: &str) -> Labels {
+pub(super) fn kind_and_collection_labels(kind: &str, collection: &str) -> Labels {
     vec![
         ("kind", kind.to_owned()),
         ("collection", collection.to_owned()),
@@ -321,7 +321,7 @@ impl MetricsRegistry {
     /// timestamps of the backups of deleted collections.
     pub fn carry_over_from_file(&self, text: &str, is_deleted: impl Fn(&str) -> bool) {
         for line in text.lines().filter_map(MetricsFileLine::parse) {
-            let labels = kind_labels(line.kind, line.collection);
+            let labels = kind_and_collection_labels(line.kind, line.collection);
             if line.kind == JobKind::Backup.to_string() && is_deleted(line.collection) {
                 self.successes.remove(&labels);
                 self.unproven.remove(&labels);
@@ -401,7 +401,7 @@ mod tests {
 
     fn earlier_file() -> String {
         let numbers = MetricsRegistry::new(Some("a".to_owned()));
-        let labels = kind_labels("backup", "A");
+        let labels = kind_and_collection_labels("backup", "A");
         numbers.record_success(&labels, 5);
         numbers.record_standby_sync(&labels, 5);
         numbers.record_drill_measurements(&labels, Some(1.5), Some(0.5));
@@ -412,7 +412,7 @@ mod tests {
 
     fn keep(text: &str) -> bool {
         let numbers = MetricsRegistry::new(None);
-        let labels = kind_labels("backup", "A");
+        let labels = kind_and_collection_labels("backup", "A");
         numbers.carry_over_from_file(text, |collection| collection == "B");
         numbers.update_standby_lag(&labels, 7);
         numbers.successes.get(&labels).is_some()

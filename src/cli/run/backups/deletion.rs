@@ -28,7 +28,11 @@ pub(super) async fn prune(run: &CommandContext, args: &BackupsPruneArgs) -> Resu
     if !args.accept_loss.is_empty() {
         return accept_losses(run, args).await;
     }
-    let times = run.line.given_values("keep_within").into_iter().flatten();
+    let times = run
+        .line
+        .given_flag_values("keep_within")
+        .into_iter()
+        .flatten();
     for warning in
         times.filter_map(|it| retention_time::ambiguous_unit_warning(&it.to_string_lossy()))
     {
@@ -101,7 +105,7 @@ async fn confirm_and_delete(
 ) -> Result<PrunedArchives> {
     let count = plan.deleted().count();
     if count > 0 && !force {
-        let question = plan_to_confirm(&request, &plan);
+        let question = deletion_prompt_plan(&request, &plan);
         let wanted = format!("{} will be deleted.", counted(count as u64, "archive"));
         run.confirmation_prompter(session, false, &[])
             .confirm_yes_or_no(&question, wanted, "--force")
@@ -206,7 +210,7 @@ fn action_and_reasons(verdict: &Verdict) -> (&'static str, Vec<String>) {
     }
 }
 
-fn plan_to_confirm(request: &PruneRequest, plan: &PrunePlan) -> Plan {
+fn deletion_prompt_plan(request: &PruneRequest, plan: &PrunePlan) -> Plan {
     let mut question = Plan::new(format!("delete archives in `{}`", request.from.display()));
     for archived in plan.deleted().take(MAX_ARCHIVES_IN_PROMPT) {
         let entry = &archived.entry;

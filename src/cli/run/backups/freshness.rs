@@ -29,7 +29,13 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
     };
     let check = move || commands::check_freshness_of_collections(&session, &from, &scope, age, now);
     let found = run_on_blocking_thread(check).await?;
-    let row = |it| [freshness_values(it, now), drills.last_drill_json_values(it)].concat();
+    let row = |it| {
+        [
+            freshness_json_values(it, now),
+            drills.last_drill_json_values(it),
+        ]
+        .concat()
+    };
     let rows = found.iter().map(row).collect();
     let heading = [
         "collection",
@@ -103,7 +109,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
     ))
 }
 
-fn freshness_values(checked: &CheckedCollection, now: Timestamp) -> Vec<Value> {
+fn freshness_json_values(checked: &CheckedCollection, now: Timestamp) -> Vec<Value> {
     let it = &checked.freshness;
     let entry = it.last.as_ref().map(|last| &last.entry);
     let age = entry.map(|entry| now.duration_since(entry.timestamp).as_secs());

@@ -84,7 +84,7 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
             _ => archived.status().name(),
         };
         let mut cells = archive_row_cells(archived, status);
-        cells[3] = contents_with_features(archived, &listing.outline_of_archive(archived));
+        cells[3] = contents_label_with_features(archived, &listing.outline_of_archive(archived));
         cells[4] = match listing.objects_in_restore_point(archived) {
             Some(objects) => grouped(objects),
             None => format!("{} + unknown", cells[4]),
@@ -101,7 +101,7 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
 }
 
 /// Like [`contents_label`], but describes the whole restore point, and adds the features of the archive.
-fn contents_with_features(
+fn contents_label_with_features(
     archived: &Archived,
     FeatureOutline {
         features, changes, ..

@@ -82,12 +82,12 @@ fn add_completions_recursively(
     line: &Arc<PartialCommandLine>,
 ) -> Command {
     // Hidden flags are offered only if there is nothing else. Those of clap cannot be hidden.
-    let command = if line.is_at_flag() {
+    let command = if line.is_completing_flag() {
         command
     } else {
         command.disable_help_flag(true).disable_version_flag(true)
     };
-    let is_hidden = |arg: &Arg| arg.get_long().is_some() && !line.is_at_flag();
+    let is_hidden = |arg: &Arg| arg.get_long().is_some() && !line.is_completing_flag();
     let command = command.mut_args(|arg| {
         let is_hidden = is_hidden(&arg) || arg.is_hide_set();
         let arg = arg.hide(is_hidden);
@@ -156,7 +156,7 @@ impl PartialCommandLine {
     }
 
     /// True if the last word begins like a flag.
-    fn is_at_flag(&self) -> bool {
+    fn is_completing_flag(&self) -> bool {
         self.words.last().is_some_and(|word| word.starts_with('-'))
     }
 

@@ -12,7 +12,7 @@ use crate::cli::flags::compare::{DiffArgs, VerifyArgs};
 use crate::cli::flags::restore::{DEFAULT_ARCHIVE_FOLDER, is_path};
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
-use crate::cli::run::archives::hint_for_latest;
+use crate::cli::run::archives::hint_for_latest_without_from;
 use crate::cli::run::ends::{SecondSideSettings, SideArgument, SideConnector};
 use crate::cli::run::replicas::override_node_addresses;
 use crate::cli::run::{CommandContext, CommandOutcome};
@@ -38,7 +38,7 @@ pub(in crate::cli::run) async fn diff(
         let hint =
             "the id of an archive needs --from with the folder or the address of the archives";
         let for_latest = if word == "latest" {
-            hint_for_latest(word, args.from.as_deref())
+            hint_for_latest_without_from(word, args.from.as_deref())
         } else {
             None
         };

@@ -141,7 +141,7 @@ impl SideConnector<'_> {
         self.run
             .screen
             .names
-            .set_hints(&connected.connection, &connected.hints);
+            .set_hint_replacements(&connected.connection, &connected.hints);
         if let Some(SecondSideSettings {
             typed,
             first: Some((profile, first)),

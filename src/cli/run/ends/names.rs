@@ -91,7 +91,7 @@ pub(super) async fn collections_to_copy(
         .with_hint("run the command once for each collection"));
     }
     for typed in &args.changes.switch_alias {
-        add_alias(&mut all, typed)?;
+        assign_switch_alias(&mut all, typed)?;
     }
     Ok(all)
 }
@@ -163,7 +163,7 @@ async fn select_copy_group(
 
 /// Parses a value of `--switch-alias`, `ALIAS` or `ALIAS=SOURCE`, and sets the alias of that collection in `all`.
 /// Aliases follow the rules of collection names.
-fn add_alias(all: &mut [SourceAndTargetNames], typed: &str) -> Result<()> {
+fn assign_switch_alias(all: &mut [SourceAndTargetNames], typed: &str) -> Result<()> {
     let (alias, source) = match (typed.split_once('='), &*all) {
         (Some((alias, source)), _) => (alias, CollectionName::parse(source)?),
         (None, [only]) => (typed, only.source.clone()),

@@ -102,14 +102,14 @@ impl Hook {
         let mut child = signals::spawn_hook(&mut command)
             .map_err(|cause| format!("cannot be started: {cause}"))?;
         let ended = tokio::select! {
-            ended = run_to_end(&mut child, input) => ended,
+            ended = feed_input_and_wait(&mut child, input) => ended,
             () = tokio::time::sleep(self.time_limit) => {
                 let limit = numbers::duration(self.time_limit);
                 Err(format!("did not end within {limit} and was killed"))
             }
             () = signals::wait_for_interrupt() => Err("was killed, because a signal arrived".to_owned()),
         };
-        if let Some(group) = signals::forget_hook()
+        if let Some(group) = signals::untrack_running_hook()
             && ended.is_err()
         {
             // It may have just ended.
@@ -121,7 +121,7 @@ impl Hook {
 }
 
 /// Passes the input to a program, reads its output, and waits for its end. The end of the output completes the error.
-async fn run_to_end(child: &mut Child, input: String) -> std::result::Result<(), String> {
+async fn feed_input_and_wait(child: &mut Child, input: String) -> std::result::Result<(), String> {
     let stdin = child.stdin.take();
     let stdout = child.stdout.take();
     let stderr = child.stderr.take();

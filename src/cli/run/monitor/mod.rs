@@ -55,7 +55,7 @@ impl OutcomeNotifier {
         let Some(args) = &command.monitoring() else {
             return Ok(OutcomeNotifier::default());
         };
-        serve_metrics(args, screen);
+        attach_requested_metrics(args, screen);
         // Without a state directory the command fails.
         if let Some(path) = state_dir {
             let jobs = StateDir::look(&path);
@@ -147,7 +147,7 @@ impl OutcomeNotifier {
 }
 
 /// Attaches the metrics that the flags ask for. A job runs without those that cannot be written or served.
-fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) {
+fn attach_requested_metrics(args: &MonitoringArgs, screen: &mut Screen) {
     if args.metrics_listen.is_none() && args.metrics_file.is_none() {
         return;
     }

@@ -166,7 +166,7 @@ impl<'a> JobProgressView<'a> {
         let stage = progress.as_ref().and_then(|it| it.stage.clone());
         self.update(state, progress);
         match history.runs.last().filter(|it| it.ending.is_none()) {
-            Some(attempt) => self.follow_stage(attempt),
+            Some(attempt) => self.update_stage_from_attempt(attempt),
             None => self.state.doing = stage,
         }
         if self.run.line.output.json {
@@ -256,7 +256,7 @@ impl<'a> JobProgressView<'a> {
 
     /// Updates the shown stage, its counts and the outage from the `attempt`. The history is the source because it also
     /// has the stages before the job has started.
-    fn follow_stage(&mut self, attempt: &AttemptRecord) {
+    fn update_stage_from_attempt(&mut self, attempt: &AttemptRecord) {
         let now = self.began.elapsed();
         self.state
             .set_waiting_for_server(attempt.current_outage().is_some(), now);

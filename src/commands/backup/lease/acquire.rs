@@ -141,7 +141,7 @@ impl LeaseRequest<'_> {
         // A bucket that is undeleted brings back the leases of finished backups.
         if let Some(archive) = &note.archive
             && now_in_whole_seconds().duration_since(note.heartbeat) > silence
-            && Staging::of(&**self.storage, archive).was_finished()?
+            && Staging::of(&**self.storage, archive).has_report_file()?
         {
             self.storage.remove(key)?;
             return Ok(LeaseVerdict::Free);
@@ -276,7 +276,7 @@ impl LeaseRequest<'_> {
     fn is_archive_unfinished(&self, archive: &str, note: &LeaseContent) -> bool {
         let staging = Staging::of(&**self.storage, archive);
         let found = if note.is_append_only {
-            staging.lacks_manifest()
+            staging.has_folder_without_manifest()
         } else {
             staging.is_unfinished()
         };

@@ -237,7 +237,7 @@ impl Ends {
         if reaches.is_empty() {
             return Ok(Vec::new());
         }
-        let mut shape = Shape::as_stored_by_server(&end.definition, names.clone())?;
+        let mut shape = Shape::with_sole_vector_fallback(&end.definition, names.clone())?;
         for other in [&self.one, &self.two] {
             shape = shape.with_numeric_types_aligned(&*Shape::of(&other.definition)?);
         }

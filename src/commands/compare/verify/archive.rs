@@ -14,7 +14,7 @@ use crate::storage::hurried;
 ///
 /// The result is recorded beside the archive. The call blocks while it reads, so make it from a thread that may block.
 pub fn verify(path: &Path) -> Result<Verdict> {
-    let archive = Archive::open_to_check(path, &hurried()).inspect_err(|error| {
+    let archive = Archive::open_for_verification(path, &hurried()).inspect_err(|error| {
         if error.kind() == Kind::Difference {
             record::remove_from_catalogue(path);
         }

@@ -263,7 +263,7 @@ async fn catch_up_and_cut_over(
             }
             common.blocked_ms = whole_millis(limit.began.elapsed());
             if first.moves_applications()? {
-                common.promised_until = first.source.time_after_last_reply();
+                common.promised_until = first.source.server_time_after_last_reply();
             }
             let results = results_of_last_pass(&rounds, &common)?;
             let check = erased(check_and_prepare_targets(job, &rounds, &results, &limit));

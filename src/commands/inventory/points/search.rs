@@ -222,11 +222,7 @@ impl HolderSearch<'_> {
     fn is_holder_compatible(&self, holding: &CatalogArchive) -> bool {
         let outline = self.stock.listing.outlines.get(&holding.entry.file);
         let theirs = outline.and_then(|it| it.features.encryption.as_ref());
-        let ours = self
-            .newest
-            .summary_readable_without_key()
-            .features
-            .encryption;
+        let ours = self.newest.feature_summary().features.encryption;
         let shape = holding.summary.as_ref().map(|it| &it.backup.schema);
         theirs.map(|it| &it.recipients) == ours.as_ref().map(|it| &it.recipients)
             && shape.is_some_and(|it| it.fits(self.newest.last_definition()))

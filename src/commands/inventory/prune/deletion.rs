@@ -18,7 +18,7 @@ use crate::commands::inventory::runs::prune_run_records;
 use crate::commands::inventory::{open_existing_destination, protected};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::storage::{Storage, is_locked, open_revision_pruner};
+use crate::storage::{Storage, is_object_lock_error, open_revision_pruner};
 
 /// What a prune has done.
 #[derive(Debug, Default)]
@@ -70,7 +70,7 @@ pub fn prune(
         for (place, removal) in map_on_threads(&*storage, deleted, remove) {
             match removal {
                 Ok(removal) => pruned.record_removal(session, deleted[place], removal),
-                Err(error) if is_locked(&error) => session.warn(&format!(
+                Err(error) if is_object_lock_error(&error) => session.warn(&format!(
                     "`{}` is kept, because it is still locked: {error}",
                     deleted[place].entry.file
                 )),
@@ -100,7 +100,7 @@ pub fn prune(
         outcome = outcome.and_then(|()| {
             session.stop.check()?;
             match catalog::remove_rest(&*storage, name, now) {
-                Err(error) if is_locked(&error) => {
+                Err(error) if is_object_lock_error(&error) => {
                     session.warn(&format!("files of `{name}` are still locked: {error}"));
                     Ok(())
                 }

@@ -84,7 +84,10 @@ pub(crate) async fn compare_object_ages_with_job(
     let mut found = CollectionAge::Empty;
     for tenant in tenants {
         let tenant = Tenant::named(tenant);
-        match client.has_object_from_before(name, &tenant, start).await? {
+        match client
+            .has_object_created_before(name, &tenant, start)
+            .await?
+        {
             Some(true) => return Ok(CollectionAge::OlderThanJob),
             Some(false) => found = CollectionAge::Unknown,
             None => {}

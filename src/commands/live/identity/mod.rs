@@ -274,7 +274,7 @@ async fn identify_by_witnesses(
         }
     }
     if asked > 0 {
-        client.expect_index(name).await?;
+        client.require_collection_index(name).await?;
     }
     Ok(IsSameCollection::Unknown(match asked {
         0 => IdentityDoubt::Inactive(name.clone()),

@@ -148,7 +148,7 @@ impl IndexCheck<'_> {
             self.new_stored_object_reader(self.keys_unconfirmed_by_probes(page).await?);
         while let Some(objects) = stored.next().await? {
             let mut misses = BTreeSet::new();
-            for node in self.live.client.clients_to_search(&self.live.name) {
+            for node in self.live.client.replica_search_clients(&self.live.name) {
                 misses.extend(self.find_misses_on_node(node, &objects, expires).await?);
             }
             found.misses.extend(misses);
@@ -217,7 +217,7 @@ impl IndexCheck<'_> {
             probes.push((Index::Ids, Embedding::default()));
         }
         let mut open = BTreeSet::new();
-        for node in self.live.client.clients_to_search(&self.live.name) {
+        for node in self.live.client.replica_search_clients(&self.live.name) {
             for (index, probe) in &probes {
                 open.extend(
                     self.keys_missed_by_id_filter(node, index, probe, page.to_vec())
@@ -345,7 +345,7 @@ impl IndexCheck<'_> {
         let mut stored = self.new_stored_object_reader(keys);
         let mut misses = BTreeSet::new();
         while let Some(objects) = stored.next().await? {
-            for node in self.live.client.clients_to_search(&self.live.name) {
+            for node in self.live.client.replica_search_clients(&self.live.name) {
                 for index in graphs {
                     let keys = self
                         .keys_missed_by_own_vector(node, index, &objects, false)

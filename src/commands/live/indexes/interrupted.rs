@@ -62,7 +62,7 @@ fn targets_with_nudged_vectors(folder: &JobFolder) -> Result<Vec<(CollectionName
     }
     for name in identity.targets() {
         let doubts = read_recorded_doubts(folder, name)?;
-        if !doubts.keys_with_altered_values().is_empty() {
+        if !doubts.keys_with_flipped_bits().is_empty() {
             all.push((CollectionName::parse(name)?, doubts));
         }
     }
@@ -89,7 +89,7 @@ pub(crate) async fn undo_nudges(
         let Collection::Found(definition) = found.await? else {
             continue;
         };
-        let keys = doubts.keys_with_altered_values();
+        let keys = doubts.keys_with_flipped_bits();
         // The record of the doubts is not updated, because a request with a nudge may still arrive at the server.
         let reindexer = Reindexer::new(client.clone(), &definition, doubts, Box::new(|_| Ok(())))?;
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
@@ -123,9 +123,7 @@ async fn undo_nudges_in_tenant(
     let work = async {
         for some in keys.chunks(Reindexer::OBJECTS_PER_CALL) {
             policy
-                .run("put vectors back", || {
-                    reindexer.restore_original_values(some)
-                })
+                .run("put vectors back", || reindexer.undo_stored_bit_flips(some))
                 .await?;
             counter.add_done(some.len());
         }

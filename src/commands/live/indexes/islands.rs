@@ -124,7 +124,7 @@ impl IndexCheck<'_> {
                     row_length: vector.row_length,
                 });
                 vectors.extend(opposite);
-                for node in self.live.client.clients_to_search(&self.live.name) {
+                for node in self.live.client.replica_search_clients(&self.live.name) {
                     let mut reached = Vec::new();
                     for vector in &vectors {
                         reached.extend(self.ids_reached(node, &keys[0], &index, vector).await?);

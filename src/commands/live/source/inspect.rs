@@ -91,7 +91,7 @@ impl InspectedSource {
         let incarnation =
             lookup::wait_for_shard_names(session, client, name, &found.definition).await?;
         // The time is read before the tenants and the counts, so that these include every older object.
-        let server_time = match client.time_of_last_reply() {
+        let server_time = match client.server_time_of_last_reply() {
             // The shards were listed just now, so the time of that reply is recent enough.
             Some(time) if !incarnation.shards.is_empty() => Some(time),
             _ => session.server_handle(client).server_time().await?,

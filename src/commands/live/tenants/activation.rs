@@ -88,7 +88,7 @@ impl CollectionBackedSource for CollectionSource {
     }
 
     fn tenant_name_on_server<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
-        CollectionSource::stored_tenant(self, tenant)
+        CollectionSource::tenant_on_server(self, tenant)
     }
 
     fn fetch_page_using_known_counts(

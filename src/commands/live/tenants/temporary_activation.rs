@@ -87,7 +87,10 @@ async fn activate_recording_time_and_counts(
         // The gRPC address may lead to a copy of the server, so REST must confirm that the other tenants need no
         // activation.
         let others = Vec::from_iter(tenants.iter().filter(|it| !inactive.contains(it)));
-        let states = client.states_over_rest(name, &others).await?.into_iter();
+        let states = client
+            .tenant_states_over_rest(name, &others)
+            .await?
+            .into_iter();
         inactive.extend(
             states
                 .filter(|it| it.status == TenantStatus::Cold)

@@ -21,7 +21,7 @@ pub(in crate::commands) async fn locked_out_roles_warning(
     if old == new {
         return Ok(None);
     }
-    let text = match session.server_handle(client).role_rules().await {
+    let text = match session.server_handle(client).access_rules_of_roles().await {
         Ok(rules) => {
             let roles = rules.losing_access(old, new);
             if roles.is_empty() {

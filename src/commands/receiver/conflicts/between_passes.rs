@@ -16,7 +16,7 @@ use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::{Mask, Masked, Page};
-use crate::weaviate::{Lookout, ReferenceSink};
+use crate::weaviate::{ConcurrentWriteLookout, ReferenceSink};
 
 impl TargetObjectReader {
     /// Makes a reference sink skip the objects whose properties or references in the target have changed since the job
@@ -47,7 +47,7 @@ pub(super) struct ChangedObjectsLookout {
     pub ours: BTreeMap<Key, HashedContent>,
 }
 
-impl Lookout for ChangedObjectsLookout {
+impl ConcurrentWriteLookout for ChangedObjectsLookout {
     fn keys_to_skip(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             keys.sort();

@@ -30,7 +30,7 @@ use crate::job::ConflictPolicy;
 use crate::model::{Key, Tenant};
 use crate::pipe::Page;
 use crate::sync::Mutex;
-use crate::weaviate::Lookout;
+use crate::weaviate::ConcurrentWriteLookout;
 
 /// The maximum number of objects in one write request once the merge has noticed that another program writes to the
 /// target.
@@ -615,7 +615,7 @@ impl BatchDecisions {
     }
 }
 
-impl Lookout for BatchDecisions {
+impl ConcurrentWriteLookout for BatchDecisions {
     fn keys_to_skip(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             keys.sort();

@@ -205,7 +205,7 @@ impl TargetObjectReader {
             };
             for mut page in self.pages_or_note_deleted_tenant(of_tenant, read).await? {
                 if let Some(reindexer) = &self.reindexer {
-                    page.objects = reindexer.with_original_values(page.objects)?;
+                    page.objects = reindexer.with_bit_flips_undone(page.objects)?;
                 }
                 let readable = self.theirs.hash_objects(&*page.objects)?;
                 // An object that cannot be read cannot be compared, so it counts as different.

@@ -228,6 +228,6 @@ impl Target<'_> {
             || self.is_rate_limited()
             || stage::WANTED.is_in(&*self.folder.cached_state()?)
             || self.rules.merge
-            || self.client.clients_to_search(&self.name).len() > 1)
+            || self.client.replica_search_clients(&self.name).len() > 1)
     }
 }

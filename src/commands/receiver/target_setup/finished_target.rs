@@ -34,7 +34,7 @@ impl Target<'_> {
             marks.left = Some(FinishedContents {
                 tenants: Vec::new(),
                 counts: counts.clone(),
-                ended: self.client.time_after_last_reply(),
+                ended: self.client.server_time_after_last_reply(),
             });
         })?;
         Ok(counts)

@@ -126,7 +126,7 @@ async fn sample_archive_vectors(
     };
     let mut scan = ArchiveScan::resume(&member.session.context().policy, source, &progress, add)?;
     // The folder of a job is not encrypted, so it must not get the vectors of an archive that is.
-    let with_numbers = !keyring::has_secrets();
+    let with_numbers = !keyring::has_user_secrets();
     while let Some(page) = scan.next().await? {
         for_each_vector(&page, indexes, |index, key, it| {
             index.sample.consider_vector(key, it)

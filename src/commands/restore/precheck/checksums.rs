@@ -20,7 +20,8 @@ pub(super) async fn verify_unit_checksums(
     let mut walk = progress.resume_unit_walk(archive.unit_count(), |objects| passed = objects)?;
     for index in walk.remaining_units() {
         stop(passed)?;
-        let objects = walk.reset_progress_if_damaged(archive.check_unit(index, selection))?;
+        let objects =
+            walk.reset_progress_if_damaged(archive.verify_unit_if_selected(index, selection))?;
         passed = passed.saturating_add(objects);
         if walk.is_step_due(index + 1) {
             walk.record_units_done_before(index + 1, &passed)?;

@@ -63,7 +63,7 @@ impl ObjectChecker {
     /// Records that the current object has a property or a nested member, at `path`, that the target's schema lacks.
     fn record_undeclared_member(&mut self, path: String) {
         let all = match &self.accepted {
-            Some(accepted) if !accepted.has_path(&path) => &mut self.found.undeclared,
+            Some(accepted) if !accepted.has_property_path(&path) => &mut self.found.undeclared,
             _ => &mut self.found.strange_properties,
         };
         all.entry(path).or_default().add(&self.key);

@@ -351,7 +351,7 @@ impl ArchivePlan {
         }
         if self
             .archive
-            .replica_assurance()
+            .replica_read_guarantee()
             .is_some_and(|it| it != ReplicaReadGuarantee::Proven)
         {
             let text = "it is not proven that the backup read every replica; an object that it missed is deleted";

@@ -101,7 +101,7 @@ impl Client {
         &self,
         all: Vec<CollectionName>,
     ) -> Result<Vec<CollectionName>> {
-        let nodes = self.verbose_nodes("nodes").await?.unwrap_or_default();
+        let nodes = self.fetch_verbose_nodes("nodes").await?.unwrap_or_default();
         let mut seen: BTreeMap<&str, (BTreeSet<&str>, bool)> = BTreeMap::new();
         for node in &nodes {
             for replica in node.shards.iter().flatten() {
@@ -131,13 +131,13 @@ impl Client {
     }
 
     /// Fails if the collection is listed and the node has no index of it. The node then says that no object exists.
-    pub(crate) fn expect_index<'a>(
+    pub(crate) fn require_collection_index<'a>(
         &'a self,
         name: &'a CollectionName,
     ) -> BoxFuture<'a, Result<()>> {
         erased(async move {
             let asked = self.age();
-            if self.lacks_index(name).await? == Some(true) {
+            if self.node_lacks_collection_index(name).await? == Some(true) {
                 return self
                     .fail_as_unloaded_unless_deleted(name, Some(UnloadedEvidence::NoIndex))
                     .await;
@@ -179,10 +179,12 @@ impl Client {
             let last_seen = self.loading.last_seen.lock().get(&name).copied();
             let is_stale = self.age() > last_seen.unwrap_or_default() + MIN_SERVER_RESTART_TIME;
             // A list gives 404 only if the index is missing.
-            if path.starts_with("objects?") && self.lacks_index(&name).await? != Some(false) {
+            if path.starts_with("objects?")
+                && self.node_lacks_collection_index(&name).await? != Some(false)
+            {
                 evidence = Some(UnloadedEvidence::NoIndex);
             } else if path.starts_with("objects/") && is_stale {
-                self.expect_index(&name).await?;
+                self.require_collection_index(&name).await?;
             }
         }
         self.fail_as_unloaded_unless_deleted(&name, evidence)
@@ -221,7 +223,7 @@ impl Client {
     }
 
     /// Runs a count of these tenants, and ends it once it is known to wait for a shard that is not loaded.
-    pub(in crate::weaviate) async fn count_if_loaded<T>(
+    pub(in crate::weaviate) async fn count_or_fail_if_unloaded<T>(
         &self,
         name: &CollectionName,
         tenants: &[Tenant],
@@ -257,7 +259,7 @@ impl Client {
         name: &CollectionName,
         chosen: Option<&[Tenant]>,
     ) -> Result<Option<UnloadedEvidence>> {
-        if self.lacks_index(name).await? == Some(true) {
+        if self.node_lacks_collection_index(name).await? == Some(true) {
             return Ok(Some(UnloadedEvidence::NoIndex));
         }
         let Collection::Found(definition) = self.collection(name).await? else {
@@ -379,7 +381,7 @@ impl Client {
         if silent.is_empty() {
             return Ok(None);
         }
-        let nodes = self.verbose_nodes(&format!("nodes/{name}")).await?;
+        let nodes = self.fetch_verbose_nodes(&format!("nodes/{name}")).await?;
         let (_, mut lazy) = loaded_and_unloaded_shards(&nodes.unwrap_or_default(), name);
         lazy.retain(|shard| {
             silent
@@ -390,7 +392,7 @@ impl Client {
     }
 
     /// Whether the node has no index of the collection; `None` if the key may not ask.
-    async fn lacks_index(&self, name: &CollectionName) -> Result<Option<bool>> {
+    async fn node_lacks_collection_index(&self, name: &CollectionName) -> Result<Option<bool>> {
         // The name of a missing tenant keeps the server from loading any shard for this.
         let reply = self
             .get_unchecked(&format!("schema/{name}/shards?tenant=-"))
@@ -401,7 +403,7 @@ impl Client {
         Ok(is_told.then_some(is_missing))
     }
 
-    async fn verbose_nodes(&self, path: &str) -> Result<Option<Vec<Node>>> {
+    async fn fetch_verbose_nodes(&self, path: &str) -> Result<Option<Vec<Node>>> {
         Ok(parse_nodes(
             &self
                 .get_unchecked(&format!("{path}?output=verbose"))
@@ -437,7 +439,7 @@ impl Client {
             };
             let has_tenants = definition.has_tenants()?;
             let name = definition.name()?;
-            let nodes = self.verbose_nodes("nodes").await?;
+            let nodes = self.fetch_verbose_nodes("nodes").await?;
             let nodes = nodes.unwrap_or_default();
             let tenants = match &evidence {
                 UnloadedEvidence::Failed(shards, _) | UnloadedEvidence::Silent(shards)
@@ -468,12 +470,12 @@ impl Client {
             };
             let message = evidence.describe(&unloaded, &name, &nodes);
             let hint = match &evidence {
-                UnloadedEvidence::Failed(_, said) if signs::needs_restart(said) => format!(
+                UnloadedEvidence::Failed(_, said) if signs::says_restart_needed(said) => format!(
                     "restart the server, which still holds files from an earlier attempt to load `{name}`; if a restore has \
                      just created it, run `{}` before that, and afterwards the restore with --restart",
                     PrintedCommand::of(Verb::Remove, &name)
                 ),
-                _ => self.hint_for(&unloaded, has_tenants),
+                _ => self.unloaded_recovery_hint(&unloaded, has_tenants),
             };
             let mut error = Error::transient(message).with_hint(hint);
             if self.loading.is_final.load(Ordering::Relaxed) {
@@ -483,7 +485,7 @@ impl Client {
         })
     }
 
-    fn hint_for(&self, unloaded: &Unloaded, has_tenants: bool) -> String {
+    fn unloaded_recovery_hint(&self, unloaded: &Unloaded, has_tenants: bool) -> String {
         let way_back = format!(
             "`{}` and docs/howto/runbook.md show the way back",
             PrintedCommand::new(Verb::Status)

@@ -27,7 +27,7 @@ const TRANSIENT_LOAD_ERRORS: [&str; 4] = [
 
 /// True if these words say that the node still holds the files of a shard from an earlier attempt to load its collection. Only
 /// a restart releases them (1.34).
-pub(super) fn needs_restart(said: &str) -> bool {
+pub(super) fn says_restart_needed(said: &str) -> bool {
     said.contains("bucket already registered")
 }
 

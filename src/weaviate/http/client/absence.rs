@@ -20,7 +20,7 @@ pub(super) fn written_object_path(path: &str, patience: TimeoutKind) -> Option<S
 
 impl Client {
     /// Fails with a transient error if the object exists, so that the caller looks at it before it writes again.
-    pub(super) async fn expect_absent(&self, object: &str) -> Result<()> {
+    pub(super) async fn fail_if_object_exists(&self, object: &str) -> Result<()> {
         let reply = self
             .send_renewing_key(Method::HEAD, object, None, TimeoutKind::Read)
             .await?;
@@ -76,12 +76,12 @@ mod tests {
             [0, 1].map(|at| format!("objects/Article/{}", sample_id("Article", 1, at)));
         assert!(
             client
-                .delete_at(&existing)
+                .delete_object_if_present(&existing)
                 .await
                 .unwrap_err()
                 .is_transient()
         );
-        client.delete_at(&absent).await.unwrap();
+        client.delete_object_if_present(&absent).await.unwrap();
         assert_eq!(sandbox.count("DELETE", "/v1/objects/"), 2);
     }
 }

@@ -13,7 +13,7 @@ use crate::weaviate::http::throttle::RateLimitSignal;
 
 /// The maximum number of repetitions of one request. Some requests only save time, and must not hold up a job for as
 /// long as it would retry.
-const MAX_RETRIES: u32 = 10;
+const MAX_RATE_LIMIT_RETRIES: u32 = 10;
 /// How long a refused write is repeated. The time is short, because a write relies on checks that came before it.
 const WRITE_RETRY_TIME: Duration = Duration::from_secs(10);
 /// How long a read is retried if a rate limit is only suspected. No server restarts in this time.
@@ -55,7 +55,7 @@ impl RateLimitRetries<'_> {
             _ => return false,
         };
         self.count += 1;
-        let is_due = self.count <= MAX_RETRIES
+        let is_due = self.count <= MAX_RATE_LIMIT_RETRIES
             && self.began.elapsed() + asked < longest_retry_time(limit, self.patience);
         match self.tries.as_mut() {
             Some(tries) if is_due => tries.pause(refusal).await.is_ok(),

@@ -69,7 +69,7 @@ impl Client {
             let is_of_schema = path.starts_with("schema") || path.starts_with("aliases");
             // After a failure, the server may have been restarted.
             if is_of_schema && !self.is_known_ready.load(Ordering::Relaxed) {
-                self.expect_ready().await?;
+                self.check_and_cache_ready().await?;
             }
             if patience == TimeoutKind::Write {
                 self.run_pre_write_check(method == Method::PUT && path.starts_with("schema/"))?;
@@ -88,13 +88,14 @@ impl Client {
                     .any(|it| path.starts_with(it))
                     || path.contains("/shards");
                 if is_of_node {
-                    self.expect_all_ready(&reply.server_message()).await?;
+                    self.fail_if_any_node_loading(&reply.server_message())
+                        .await?;
                 } else {
-                    self.expect_ready().await?;
+                    self.check_and_cache_ready().await?;
                 }
                 if reply.is_unexplained_not_found() {
                     match absence::written_object_path(path, patience) {
-                        Some(object) => erased(self.expect_absent(&object)).await?,
+                        Some(object) => erased(self.fail_if_object_exists(&object)).await?,
                         None => answer = erased(send()).await,
                     }
                 }

@@ -36,7 +36,7 @@ impl Client {
     /// Does `work`, and meanwhile sends a server with a long round trip the `question` whose answer is needed later.
     /// The answer is `None` if the round trip is short, the question has failed, or the work has changed the schema.
     /// The caller then asks when it is due.
-    pub(crate) async fn prefetch_during<A, B>(
+    pub(crate) async fn prefetch_during_if_remote<A, B>(
         &self,
         work: impl Future<Output = Result<A>>,
         question: impl Future<Output = Result<B>>,

@@ -60,7 +60,7 @@ impl AnsweredRoutes {
 /// The server's replies that the next client need not request again, unless a request has failed: the server may have
 /// been restarted.
 #[derive(Default)]
-pub(in crate::weaviate) struct CachedAnswers {
+pub(in crate::weaviate) struct CachedServerInfo {
     /// The reply about the server's version and its limits.
     pub meta: OnceLock<Bytes>,
     pub has_no_roles: AtomicBool,
@@ -109,7 +109,7 @@ pub(in crate::weaviate) struct MissingReplicas {
 /// Decides when gRPC is tried again after it was unreachable, mainly by the bytes moved over REST since then. The cost
 /// of the attempts stays a small share of the job.
 #[derive(Clone, Copy)]
-pub(in crate::weaviate) struct NextGrpcAttempt {
+pub(in crate::weaviate) struct GrpcRetrySchedule {
     /// The maximum message size that the server reported.
     pub limit: Option<u64>,
     /// The bytes of objects over REST so far, and their number at the next attempt.
@@ -118,12 +118,12 @@ pub(in crate::weaviate) struct NextGrpcAttempt {
     not_before: Instant,
 }
 
-impl NextGrpcAttempt {
+impl GrpcRetrySchedule {
     const MIN_BYTES_BETWEEN_ATTEMPTS: usize = 512 << 10;
     const MAX_BYTES_BETWEEN_ATTEMPTS: usize = 64 << 20;
 
     pub fn new(limit: Option<u64>) -> Self {
-        NextGrpcAttempt {
+        GrpcRetrySchedule {
             limit,
             moved: 0,
             due: 0,
@@ -135,7 +135,7 @@ impl NextGrpcAttempt {
     /// after at least 512 KiB and at most 64 MiB more. If the failed attempt `took` more than 4 seconds, as at a silent
     /// port, the next one also waits 20 times the excess.
     pub fn rescheduled_after_failure(self, took: Duration) -> Self {
-        NextGrpcAttempt {
+        GrpcRetrySchedule {
             due: self.moved.saturating_add(self.moved.clamp(
                 Self::MIN_BYTES_BETWEEN_ATTEMPTS,
                 Self::MAX_BYTES_BETWEEN_ATTEMPTS,

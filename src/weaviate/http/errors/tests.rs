@@ -123,9 +123,9 @@ fn a_shortened_delay_is_reported() {
         server_time: None,
         retry_after: Some(Duration::from_secs(seconds)),
     };
-    assert_eq!(reply(300).unavailable_message(), "is not available");
+    assert_eq!(reply(300).unavailable_message_suffix(), "is not available");
     assert_eq!(
-        reply(3_600).unavailable_message(),
+        reply(3_600).unavailable_message_suffix(),
         "is not available (it asks to wait 1h; retrying after 5m)"
     );
 }

@@ -10,9 +10,9 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{GrpcClient, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::RestPage;
-use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
+use crate::weaviate::read::page::{ObjectDataLocation, ReadPage, ReadPlan};
 use crate::weaviate::read::search_page::{
-    RequestedParts, SearchPage, add_id_filter, with_id_filter,
+    GrpcSearchPage, RequestedParts, add_id_filter, with_id_filter,
 };
 
 /// The number of objects that are requested one by one at the same time.
@@ -80,7 +80,7 @@ impl Client {
             .try_collect()
             .await?;
         for (key, alone) in others {
-            let place = alone.map(|alone| ObjectOrigin::Alone(Box::new(alone)));
+            let place = alone.map(|alone| ObjectDataLocation::Alone(Box::new(alone)));
             page.objects.extend(place.map(|place| (key, place)));
         }
         page.objects.sort_by(|one, two| one.0.cmp(&two.0));
@@ -104,7 +104,10 @@ impl Client {
         let mut search = request.encode_grpc_search(RequestedParts::Keys).to_vec();
         add_id_filter(&mut search, keys.iter().flat_map(|key| key.id.spellings()));
         let reply = self.call(grpc, Method::Search, search.into()).await?;
-        Ok(SearchPage::parse(reply, tenant)?.keys().cloned().collect())
+        Ok(GrpcSearchPage::parse(reply, tenant)?
+            .keys()
+            .cloned()
+            .collect())
     }
 
     async fn search_by_keys(
@@ -113,9 +116,9 @@ impl Client {
         request: &PageRequest<'_>,
         keys: &[Key],
         parts: RequestedParts,
-    ) -> Result<SearchPage> {
+    ) -> Result<GrpcSearchPage> {
         let search = request.encode_grpc_search(parts);
         let reply = self.call(grpc, Method::Search, with_id_filter(&search, keys));
-        SearchPage::parse(reply.await?, request.tenant)
+        GrpcSearchPage::parse(reply.await?, request.tenant)
     }
 }

@@ -10,10 +10,10 @@ use crate::model::{Key, ObjectId};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::RestPage;
-use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
+use crate::weaviate::read::page::{ObjectDataLocation, ReadPage, ReadPlan};
 use crate::weaviate::read::read_ahead::ReadAhead;
 use crate::weaviate::replicas::stamps::UpdateTimesById;
-use crate::weaviate::replicas::state::{ReplicatedCollection, ids_within};
+use crate::weaviate::replicas::state::{ReplicatedCollection, tenant_ids_in_range};
 use crate::weaviate::replicas::unlisted::prefix_aligned_end;
 
 /// The number of objects that are requested one by one at the same time.
@@ -84,7 +84,8 @@ impl Client {
             }
         }
         let range = first..=last.unwrap_or(ObjectId::MAX).max(first);
-        let disputed = ids_within(&collection.block.lock().disputed, request.tenant, &range);
+        let disputed =
+            tenant_ids_in_range(&collection.block.lock().disputed, request.tenant, &range);
         ids.extend(&disputed);
         let has_more = ids.last().is_some_and(|id| id > range.end());
         ids.retain(|id| id <= range.end());
@@ -117,7 +118,7 @@ impl Client {
             .await?;
         let was_missed = |(id, updated): (&ObjectId, &Option<i64>)| {
             listed.get(id) != Some(updated)
-                && updated.is_some_and(|it| self.was_replicated_before_run(it))
+                && updated.is_some_and(|it| self.had_time_to_replicate(it))
         };
         {
             let mut evidence = collection.evidence.lock();
@@ -174,7 +175,7 @@ impl Client {
         if self.has_node_urls() {
             return self.update_times_per_node(request).await;
         }
-        self.look_for_maintenance(&collection.name, request.tenant)
+        self.detect_node_in_maintenance(&collection.name, request.tenant)
             .await?;
         let stamps = self
             .update_times_at_level(self.highest_consistency_level(), request, &[])
@@ -211,7 +212,7 @@ impl Client {
                 was_stale |= newest.is_some()
                     && newest
                         .max(updated)
-                        .is_some_and(|it| self.was_replicated_before_run(it));
+                        .is_some_and(|it| self.had_time_to_replicate(it));
             }
         }
         was_stale
@@ -235,7 +236,7 @@ impl Client {
                 ..ObjectRequest::including_vectors(request.collection, &key)
             };
             let body = self
-                .read_true_version(collection, wanted, self.highest_consistency_level())
+                .read_authoritative_version(collection, wanted, self.highest_consistency_level())
                 .await?;
             let alone = body.map(|body| RestPage::parse_single_object(body, request.tenant));
             Ok::<_, crate::error::Error>(alone.transpose()?.map(|alone| (key, alone)))
@@ -248,7 +249,7 @@ impl Client {
             if let Some((key, alone)) = object {
                 stamps.insert(key.id, Some(alone.times(0).updated));
                 page.objects
-                    .push((key, ObjectOrigin::Alone(Box::new(alone))));
+                    .push((key, ObjectDataLocation::Alone(Box::new(alone))));
             }
         }
         page.objects.sort_by(|one, two| one.0.cmp(&two.0));
@@ -258,14 +259,16 @@ impl Client {
 
 impl ReadPage {
     /// The update time of an object of this page.
-    fn update_time_at(&self, place: &ObjectOrigin) -> Option<i64> {
+    fn update_time_at(&self, place: &ObjectDataLocation) -> Option<i64> {
         let times = match place {
-            ObjectOrigin::Listed(at) | ObjectOrigin::Both { listed: at, .. } => {
+            ObjectDataLocation::Listed(at) | ObjectDataLocation::Both { listed: at, .. } => {
                 self.listed.as_ref()?.times(*at)
             }
-            ObjectOrigin::Searched(at) => self.searched.as_ref()?.times(*at),
-            ObjectOrigin::Alone(page) => page.times(0),
-            ObjectOrigin::Unknown | ObjectOrigin::Gone | ObjectOrigin::TooDeep => return None,
+            ObjectDataLocation::Searched(at) => self.searched.as_ref()?.times(*at),
+            ObjectDataLocation::Alone(page) => page.times(0),
+            ObjectDataLocation::Unknown
+            | ObjectDataLocation::Gone
+            | ObjectDataLocation::TooDeep => return None,
         };
         Some(times.updated)
     }

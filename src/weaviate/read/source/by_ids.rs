@@ -27,7 +27,7 @@ const DELETED_FROM_SOURCE_REASON: &str = "it was deleted from the source in the 
 impl CollectionSource {
     /// The selected objects with these keys, which must be sorted and of active tenants. Missing objects are left out.
     pub async fn these(&self, keys: &[Key]) -> Result<Page> {
-        let page = self.fetch_by_keys(&self.stored_keys(keys)).await?;
+        let page = self.fetch_by_keys(&self.keys_on_server(keys)).await?;
         Ok(self.to_output_page(self.selection.of(page)?))
     }
 

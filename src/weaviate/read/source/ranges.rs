@@ -54,7 +54,7 @@ impl SampledRange {
     }
 
     /// The id after which the next sample of this range is listed, in a tenant with `count` objects.
-    fn next_listing_point(&self, count: f64) -> u128 {
+    fn next_sample_start(&self, count: f64) -> u128 {
         let last = self.last_id_and_count().0;
         if self.estimated_unlisted_objects() <= f64::from(IDS_PER_SAMPLE) {
             return last;
@@ -170,14 +170,14 @@ impl CollectionSource {
             };
             let page = match policy.run("sample ids", list).await {
                 // The share that meets the unreadable object reports it.
-                Err(error) if super::is_unreadable(&error) => return Ok(None),
+                Err(error) if super::may_mean_unreadable_object(&error) => return Ok(None),
                 page => page?,
             };
             let after = after.map(|id| Key {
                 tenant: tenant.clone(),
                 id: ObjectId::from_u128(id),
             });
-            super::check_order(&page, after.as_ref())?;
+            super::check_page_follows_cursor(&page, after.as_ref())?;
             let ids: Vec<u128> = page.keys().map(|key| key.id.to_u128()).collect();
             let asked = IDS_PER_SAMPLE.min(self.cap.load(std::sync::atomic::Ordering::Relaxed));
             Ok::<_, crate::error::Error>(SampledRange::of(
@@ -192,7 +192,7 @@ impl CollectionSource {
             let Some(at) = next_range_to_halve(&pieces, count, share) else {
                 break;
             };
-            let middle = pieces[at].next_listing_point(count);
+            let middle = pieces[at].next_sample_start(count);
             let until = std::mem::replace(&mut pieces[at].until, middle);
             if let Some(next) = sample(Some(middle), until).await? {
                 pieces.insert(at + 1, next);

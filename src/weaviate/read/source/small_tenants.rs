@@ -13,7 +13,7 @@ use crate::weaviate::read::read_ahead::ReadAhead;
 use crate::weaviate::read::source::{CollectionSource, ListingPurpose};
 
 /// The outcome of one request for the objects of a tenant, with its parameters.
-pub(super) struct PrefetchedReply {
+pub(super) struct PrefetchedTenantReply {
     tenant: Tenant,
     after: Option<ObjectId>,
     pub limit: u32,
@@ -22,16 +22,20 @@ pub(super) struct PrefetchedReply {
 
 /// The replies for the next tenants of a page, in the order of their keys.
 #[derive(Default)]
-pub(super) struct PrefetchedReplies(VecDeque<PrefetchedReply>);
+pub(super) struct PrefetchedTenantReplies(VecDeque<PrefetchedTenantReply>);
 
-impl PrefetchedReplies {
+impl PrefetchedTenantReplies {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Takes the reply with the objects of `tenant` that follow the id `after`, if they were requested.
-    pub fn take(&mut self, tenant: &Tenant, after: Option<ObjectId>) -> Option<PrefetchedReply> {
-        let is_next = |it: &&PrefetchedReply| it.tenant == *tenant && it.after == after;
+    pub fn take(
+        &mut self,
+        tenant: &Tenant,
+        after: Option<ObjectId>,
+    ) -> Option<PrefetchedTenantReply> {
+        let is_next = |it: &&PrefetchedTenantReply| it.tenant == *tenant && it.after == after;
         self.0.front().filter(is_next)?;
         self.0.pop_front()
     }
@@ -40,17 +44,17 @@ impl PrefetchedReplies {
 impl CollectionSource {
     /// Requests the first of `tenants` together, as far as they have `counts`, end before `until` and fit into `room`
     /// objects. Requests nothing unless there are several.
-    pub(super) async fn read_small_tenants(
+    pub(super) async fn prefetch_small_tenants(
         &self,
         tenants: &[Tenant],
         counts: &BTreeMap<Tenant, u64>,
         until: Option<&Key>,
         mut room: u32,
-    ) -> PrefetchedReplies {
+    ) -> PrefetchedTenantReplies {
         let mut small = Vec::new();
         for tenant in tenants {
             // One more object is requested, so that a short page shows the end of the tenant.
-            let limit = (self.count_of(tenant, counts))
+            let limit = (self.recent_count_of(tenant, counts))
                 .and_then(|count| u32::try_from(count).ok()?.checked_add(1));
             let is_cut = until.is_some_and(|it| it.tenant == *tenant && it.id != ObjectId::MAX);
             let Some(limit) = limit.filter(|it| *it <= room && !is_cut) else {
@@ -60,26 +64,26 @@ impl CollectionSource {
             small.push((tenant, limit));
         }
         if small.len() < 2 {
-            return PrefetchedReplies::default();
+            return PrefetchedTenantReplies::default();
         }
         let reads =
-            (small.into_iter()).map(|(it, limit)| self.read_small_tenant(it, limit, counts));
+            (small.into_iter()).map(|(it, limit)| self.prefetch_small_tenant(it, limit, counts));
         let replies = run_tenant_requests_concurrently(reads).await;
-        PrefetchedReplies(replies.into_iter().flatten().collect())
+        PrefetchedTenantReplies(replies.into_iter().flatten().collect())
     }
 
     /// Requests the first `limit` objects of a tenant. If they are fewer and their count does not prove the end of the
     /// tenant, also requests the page that does.
-    async fn read_small_tenant(
+    async fn prefetch_small_tenant(
         &self,
         tenant: &Tenant,
         limit: u32,
         counts: &BTreeMap<Tenant, u64>,
-    ) -> Vec<PrefetchedReply> {
+    ) -> Vec<PrefetchedTenantReply> {
         let first = self.prefetch_tenant(tenant, None, limit).await;
         let is_open = |page: &&ReadPage| {
             page.returned_count() < limit as usize
-                && !self.is_whole_tenant(tenant, limit, page.returned_count(), counts)
+                && !self.page_holds_whole_tenant(tenant, limit, page.returned_count(), counts)
         };
         let open = first.page.as_ref().ok().filter(is_open);
         let Some(last) = open.and_then(ReadPage::last_returned).map(|it| it.id) else {
@@ -93,10 +97,10 @@ impl CollectionSource {
         tenant: &Tenant,
         after: Option<ObjectId>,
         limit: u32,
-    ) -> PrefetchedReply {
+    ) -> PrefetchedTenantReply {
         let read_ahead = &mut ReadAhead::default();
         let purpose = ListingPurpose::Page(read_ahead);
-        PrefetchedReply {
+        PrefetchedTenantReply {
             page: self
                 .list_with_fallbacks(tenant, after, limit, purpose)
                 .await,

@@ -142,25 +142,25 @@ proptest! {
         if let Ok(true) = write_value(&bytes, &mut text) {
             serde_json::from_str::<Value>(&text).expect("JSON");
         }
-        let _ = has_possibly_inexact_int(&bytes);
+        let _ = has_possibly_clamped_int(&bytes);
     }
 }
 
 #[test]
 fn every_encoding_of_a_doubtful_int_is_found_among_any_other_bytes() {
-    for int in POSSIBLY_INEXACT_INTS {
+    for int in POSSIBLY_CLAMPED_INTS {
         let mut alone = vec![7; 300];
         alone.add_number(field::INT as u32, int as u64);
         alone.extend([7; 300]);
         let in_a_list = [&[7; 300][..], &int.to_le_bytes(), &[7; 300]].concat();
-        assert!(may_hold_inexact_int(&alone), "{int}");
-        assert!(may_hold_inexact_int(&in_a_list), "{int}");
+        assert!(may_hold_clamped_int(&alone), "{int}");
+        assert!(may_hold_clamped_int(&in_a_list), "{int}");
     }
     for int in [0_i64, 1, -1, 1 << 53, -(1 << 53)] {
         let mut other = Vec::new();
         other.add_number(field::INT as u32, int as u64);
         other.extend(int.to_le_bytes());
-        assert!(!may_hold_inexact_int(&other), "{int}");
+        assert!(!may_hold_clamped_int(&other), "{int}");
     }
 }
 

@@ -18,7 +18,7 @@ use crate::weaviate::write::request::EncodeObject;
 
 /// The field numbers of BatchObject.Properties and of ObjectPropertiesValue, which have the same content.
 #[derive(Clone, Copy)]
-struct ContainerFieldNumbers {
+struct PropertyFieldNumbers {
     plain: u32,
     numbers: u32,
     texts: u32,
@@ -28,7 +28,7 @@ struct ContainerFieldNumbers {
     empty: u32,
 }
 
-const TOP_LEVEL_CONTAINERS: ContainerFieldNumbers = ContainerFieldNumbers {
+const TOP_LEVEL_FIELD_NUMBERS: PropertyFieldNumbers = PropertyFieldNumbers {
     plain: 1,
     numbers: 4,
     texts: 6,
@@ -38,7 +38,7 @@ const TOP_LEVEL_CONTAINERS: ContainerFieldNumbers = ContainerFieldNumbers {
     empty: 10,
 };
 
-const NESTED_CONTAINERS: ContainerFieldNumbers = ContainerFieldNumbers {
+const NESTED_FIELD_NUMBERS: PropertyFieldNumbers = PropertyFieldNumbers {
     plain: 1,
     numbers: 2,
     texts: 4,
@@ -61,7 +61,7 @@ impl Default for GrpcObjectEncoder {
     fn default() -> Self {
         GrpcObjectEncoder {
             head: Vec::new(),
-            properties: EncodedProperties::new(TOP_LEVEL_CONTAINERS),
+            properties: EncodedProperties::new(TOP_LEVEL_FIELD_NUMBERS),
             vectors: Vec::new(),
             floats: Vec::new(),
             decoded: Vec::new(),
@@ -145,7 +145,7 @@ fn add_multi_vector(floats: &mut Vec<u8>, dimensions: usize, rows: &[u8]) -> Res
 
 /// The properties of an object or a nested object, sorted into their containers.
 struct EncodedProperties {
-    containers: ContainerFieldNumbers,
+    containers: PropertyFieldNumbers,
     /// The fields of a Struct.
     plain: Vec<u8>,
     /// All other containers.
@@ -153,7 +153,7 @@ struct EncodedProperties {
 }
 
 impl EncodedProperties {
-    fn new(containers: ContainerFieldNumbers) -> Self {
+    fn new(containers: PropertyFieldNumbers) -> Self {
         EncodedProperties {
             containers,
             plain: Vec::new(),
@@ -252,7 +252,7 @@ impl ListKind {
         }
     }
 
-    fn field(self, containers: ContainerFieldNumbers) -> u32 {
+    fn field(self, containers: PropertyFieldNumbers) -> u32 {
         match self {
             ListKind::Numbers => containers.numbers,
             ListKind::Texts => containers.texts,
@@ -278,7 +278,7 @@ impl ListKind {
 
 /// Encodes a nested object.
 fn encode_nested_object(name: &str, json: &str) -> Result<EncodedProperties> {
-    let mut properties = EncodedProperties::new(NESTED_CONTAINERS);
+    let mut properties = EncodedProperties::new(NESTED_FIELD_NUMBERS);
     let add = |member: &str, value: &str| properties.add(member, value);
     for_each_json_member(json, add, |cause| unwritable_property_error(name, cause))?;
     Ok(properties)

@@ -40,7 +40,7 @@ impl Requirements {
         }
     }
 
-    pub(super) fn is_hidden(&self, property: &str) -> bool {
+    pub(super) fn is_left_out(&self, property: &str) -> bool {
         self.hidden.contains(property)
     }
 

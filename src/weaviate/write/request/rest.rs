@@ -33,7 +33,7 @@ impl EncodeObject for RestObjectEncoder {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        if has_surrogates(json) {
+        if may_have_surrogate_escapes(json) {
             // For an incomplete surrogate pair, the server would silently store U+FFFD.
             let read = serde_json::from_str::<serde_json::Value>(json);
             read.map_err(|cause| {
@@ -80,7 +80,7 @@ impl EncodeObject for RestObjectEncoder {
 }
 
 /// True if the text may have escapes of surrogates (`\ud800` to `\udfff`), in pairs or not. Any `\ud` counts.
-fn has_surrogates(json: &str) -> bool {
+fn may_have_surrogate_escapes(json: &str) -> bool {
     json.contains("\\ud") || json.contains("\\uD")
 }
 

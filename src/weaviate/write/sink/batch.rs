@@ -9,7 +9,7 @@ use crate::job::{Conflicts, LaneId, Receipt, TenantTally, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Mask, Reject, Suspicion, TimeOuts, Walk};
 use crate::sync::Mutex;
-use crate::weaviate::write::lookout::Lookout;
+use crate::weaviate::write::lookout::ConcurrentWriteLookout;
 use crate::weaviate::write::outcomes::ObjectWriteOutcome;
 use crate::weaviate::write::request::EncodedBatchRequest;
 
@@ -49,7 +49,7 @@ pub struct Batch {
     pub(super) outages: Option<u64>,
     /// The number of the batch's tenants whose replicas are flushed.
     pub(super) flushed: usize,
-    pub(super) lookout: Option<Arc<dyn Lookout>>,
+    pub(super) lookout: Option<Arc<dyn ConcurrentWriteLookout>>,
 }
 
 impl Batch {
@@ -78,13 +78,13 @@ impl Batch {
     }
 
     /// Makes the sink ask `lookout` before each request which objects it must skip.
-    pub(crate) fn set_overwrite_guard(&mut self, lookout: Arc<dyn Lookout>) {
+    pub(crate) fn set_overwrite_guard(&mut self, lookout: Arc<dyn ConcurrentWriteLookout>) {
         self.lookout = Some(lookout);
     }
 
-    /// Asks the [`Lookout`] which objects of a range must no longer be written, and marks them as skipped. True if
+    /// Asks the [`ConcurrentWriteLookout`] which objects of a range must no longer be written, and marks them as skipped. True if
     /// there are any.
-    pub(super) async fn skip_changed(&mut self, range: Range<usize>) -> Result<bool> {
+    pub(super) async fn skip_externally_changed(&mut self, range: Range<usize>) -> Result<bool> {
         let Some(lookout) = &self.lookout else {
             return Ok(false);
         };
@@ -127,7 +127,7 @@ impl Batch {
 
     /// The number of finished objects, including those sent over the other protocol and those read back or indexed
     /// again.
-    pub(super) fn finished_steps(&self) -> usize {
+    pub(super) fn progress_step_count(&self) -> usize {
         let settled = self.settled.iter().flatten().count();
         settled
             + self.read_back
@@ -135,7 +135,7 @@ impl Batch {
             + self
                 .second
                 .as_ref()
-                .map_or(0, |second| second.finished_steps())
+                .map_or(0, |second| second.progress_step_count())
     }
 
     pub(super) fn rejected_keys(&self) -> BTreeSet<Key> {

@@ -106,7 +106,7 @@ impl CollectionSink {
         let Some(range) = alone.unsettled_ranges().pop() else {
             return Ok(GrpcProbeResult::Unknown);
         };
-        if batch.skip_changed(index..index + 1).await? {
+        if batch.skip_externally_changed(index..index + 1).await? {
             return Ok(GrpcProbeResult::Unknown);
         }
         let sent = ignore_object_failure(self.send(&mut alone, range).await)?;

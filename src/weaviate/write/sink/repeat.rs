@@ -135,7 +135,7 @@ impl CollectionSink {
     /// Deletes these objects, so that the next write indexes them. False if the key may not delete, or if applications
     /// may use the collection.
     async fn delete_if_allowed(&self, keys: &BTreeSet<Key>) -> Result<bool> {
-        if self.client.is_behind_alias(&self.name).await? {
+        if self.client.may_have_alias(&self.name).await? {
             return Ok(false);
         }
         let keys = Vec::from_iter(keys.iter().cloned());
@@ -143,7 +143,7 @@ impl CollectionSink {
             loop {
                 match self
                     .client
-                    .delete_by_filter(&self.name, of_tenant, false)
+                    .batch_delete_by_ids(&self.name, of_tenant, false)
                     .await
                 {
                     Ok(true) => {}
@@ -181,13 +181,13 @@ impl CollectionSink {
 
     /// Makes the server index those stored objects of the batch again that may still be missing from an index. Call it
     /// after every object has its result.
-    pub(super) async fn reindex_remaining(&self, batch: &mut Batch) -> Result<()> {
+    pub(super) async fn reindex_possibly_unindexed(&self, batch: &mut Batch) -> Result<()> {
         let Some(ReindexOnRetry { reindexer, .. }) = &self.repeats else {
             return Ok(());
         };
         let rest = Vec::from_iter(&*batch.doubted.lock() - &batch.rejected_keys());
         for some in rest.chunks(Reindexer::OBJECTS_PER_CALL) {
-            reindexer.note_not_reindexed(reindexer.reindex_objects(some).await?.len())?;
+            reindexer.add_not_reindexed_count(reindexer.reindex_objects(some).await?.len())?;
             batch
                 .doubted
                 .lock()

@@ -24,7 +24,7 @@ impl CollectionSink {
 
     /// Marks the accepted objects to be sent again if a replica had an outage since the last attempt. Called before
     /// each attempt. After a failed one, it waits for a replica that is down.
-    pub(super) async fn check_replica_outages(&self, batch: &mut Batch) -> Result<()> {
+    pub(super) async fn mark_for_resend_after_outage(&self, batch: &mut Batch) -> Result<()> {
         let Some(reindexer) = self.reindexer_if_replicated(batch) else {
             return Ok(());
         };
@@ -48,7 +48,7 @@ impl CollectionSink {
 
     /// Flushes the indexes of all replicas, as far as the server allows it. Fails with a transient error if a node may
     /// have restarted during the batch. Called when every object has its result.
-    pub(super) async fn flush_replicas(&self, batch: &mut Batch) -> Result<()> {
+    pub(super) async fn flush_replica_indexes(&self, batch: &mut Batch) -> Result<()> {
         let Some(reindexer) = self.reindexer_if_replicated(batch) else {
             return Ok(());
         };

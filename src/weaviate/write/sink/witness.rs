@@ -27,7 +27,9 @@ impl CollectionSink {
                 continue;
             }
             let alone = index..index + 1;
-            if batch.settled[index].is_none() && !batch.skip_changed(alone.clone()).await? {
+            if batch.settled[index].is_none()
+                && !batch.skip_externally_changed(alone.clone()).await?
+            {
                 // An object that the server refuses is judged with the rest of the batch.
                 ignore_object_failure(self.send(batch, alone).await)?;
             }

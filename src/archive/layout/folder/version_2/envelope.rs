@@ -20,7 +20,7 @@ use crate::archive::layout::differential::{
 use crate::archive::layout::encrypted::EncryptedPartFormat;
 use crate::archive::layout::folder::FolderLayout;
 use crate::archive::layout::folder::manifest::{
-    FolderHeader, first_missing_or_resized, parts_bytes, read_manifest, split_off_seal,
+    FolderHeader, first_missing_or_resized, read_manifest, split_off_seal, total_part_bytes,
 };
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::list_file_lengths;
@@ -82,7 +82,7 @@ impl LockedArchive {
         }
         let files = &manifest.outline.integrity.frames;
         let mut found: BTreeMap<String, u64> = at.storage.list(&at.key)?.into_iter().collect();
-        let key_files = key_files(found.keys());
+        let key_files = filter_key_file_names(found.keys());
         let added = found
             .keys()
             .filter_map(|name| name.strip_suffix(CHECKSUM_EXTENSION));
@@ -106,7 +106,7 @@ impl LockedArchive {
                 changes: manifest.changes,
                 key_files,
             },
-            bytes: parts_bytes(&manifest.outline) + (head.metadata.len() + text.len()) as u64,
+            bytes: total_part_bytes(&manifest.outline) + (head.metadata.len() + text.len()) as u64,
             added,
             flaw,
             has_strays: found.keys().any(|path| path.contains('/')),
@@ -308,7 +308,7 @@ pub(crate) struct BaseIndex {
     pub entries: Index,
 }
 
-fn key_files<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
+fn filter_key_file_names<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
     let is_key = |name: &&String| name.starts_with("key") && name.ends_with(ENCRYPTED_EXTENSION);
     names.filter(is_key).cloned().collect()
 }
@@ -320,7 +320,7 @@ pub(in crate::archive) fn read_key_files(at: &Location) -> Result<Vec<(String, V
         let bytes = read_bytes(&*at.storage, &at.key_of_file(&name), MAX_KEY_FILE_BYTES)?;
         Ok((name, bytes.unwrap_or_default()))
     };
-    let files = key_files(names.iter().map(|(name, _)| name));
+    let files = filter_key_file_names(names.iter().map(|(name, _)| name));
     files.into_iter().map(read).collect()
 }
 

@@ -15,7 +15,9 @@ use crate::archive::layout::encrypted::EncryptedPartFormat;
 use crate::archive::layout::folder::FolderLayout;
 use crate::archive::layout::folder::manifest::{not_an_archive, read_folder_header};
 use crate::archive::layout::folder::part_format::PartFormat;
-use crate::archive::layout::folder::parts::{check_written, frames_from_receipts, remove_unlisted};
+use crate::archive::layout::folder::parts::{
+    check_part_lengths, frames_from_receipts, remove_unlisted,
+};
 use crate::archive::layout::{
     ArchiveContents, Encoder, Layout, Location, SealInputs, Sealed, UnitPlacement, UnitUploader,
     UnitWriter,
@@ -79,13 +81,13 @@ impl Version2Layout {
     /// The parts of the receipts. An archive without objects gets an empty one, so that other programs find a part.
     fn collect_parts_or_write_empty(
         &self,
-        files: &mut ArchiveFileWriter<'_>,
+        files: &mut FinalFileWriter<'_>,
         header: &Header,
         end: &SealInputs<'_>,
     ) -> Result<Vec<Frame>> {
         let format = &*self.parts.0;
         let mut parts = frames_from_receipts(files.at, end.receipts, format);
-        check_written(files.at, format.folder(), &parts)?;
+        check_part_lengths(files.at, format.folder(), &parts)?;
         files.all.extend(parts.iter().cloned());
         if parts.is_empty() && header.contents == Contents::Full {
             let mut encoder = self.plain.encoder(header, 0)?;
@@ -98,7 +100,7 @@ impl Version2Layout {
     /// Writes the index files of a base archive. Returns the path of the head file, which lists the others.
     fn put_index(
         &self,
-        files: &mut ArchiveFileWriter<'_>,
+        files: &mut FinalFileWriter<'_>,
         header: &Header,
         end: &SealInputs<'_>,
     ) -> Result<String> {
@@ -116,7 +118,7 @@ impl Version2Layout {
             .make_folder(&files.at.key_of_file(INDEX_FOLDER))?;
         let mut put = |stem: &str, extension: &str, bytes: &[u8]| {
             let path = files
-                .put_with(Encryption::encrypt_index, stem, extension, bytes)?
+                .put_with_encryption(Encryption::encrypt_index, stem, extension, bytes)?
                 .path;
             if let Some(copy) = &copy {
                 copy.put(file_name(&path), bytes)?;
@@ -165,7 +167,7 @@ impl Version2Layout {
     /// Writes the keys of the base that the differential neither keeps nor stores. There is at least one file.
     fn put_deleted_keys(
         &self,
-        files: &mut ArchiveFileWriter<'_>,
+        files: &mut FinalFileWriter<'_>,
         end: &SealInputs<'_>,
     ) -> Result<Vec<Frame>> {
         let workspace = self.workspace()?;
@@ -216,7 +218,7 @@ impl Version2Layout {
     ) -> Result<()> {
         let features = &self.opening.features;
         let opened = self.opening.files.iter();
-        let mut files = ArchiveFileWriter {
+        let mut files = FinalFileWriter {
             at,
             encryption: features.encryption.as_ref(),
             all: opened
@@ -276,7 +278,7 @@ impl Version2Layout {
             .put(&at.key_of_file(MANIFEST), &[body, end.as_bytes()].concat())
     }
 
-    fn indexing_writer(&self, parts: Box<dyn UnitWriter>) -> Box<dyn UnitWriter> {
+    fn add_indexing_if_needed(&self, parts: Box<dyn UnitWriter>) -> Box<dyn UnitWriter> {
         match self.workspace.clone() {
             None => parts,
             Some(workspace) => Box::new(IndexingWriter {
@@ -331,7 +333,7 @@ impl Layout for Version2Layout {
         header: &Header,
         receipts: &[&Receipt],
     ) -> Result<Box<dyn UnitWriter>> {
-        Ok(self.indexing_writer(self.parts.reopen(at, header, receipts)?))
+        Ok(self.add_indexing_if_needed(self.parts.reopen(at, header, receipts)?))
     }
 
     /// Writes the end of the archive, unless its manifest already exists, and returns the seal.
@@ -357,19 +359,19 @@ impl Layout for Version2Layout {
 
 /// Writes the last files of an archive that is being sealed, encrypted if the archive is, and collects their entries
 /// for the manifest.
-struct ArchiveFileWriter<'a> {
+struct FinalFileWriter<'a> {
     at: &'a Location,
     encryption: Option<&'a Encryption>,
     all: Vec<Frame>,
 }
 
-impl ArchiveFileWriter<'_> {
+impl FinalFileWriter<'_> {
     fn put(&mut self, stem: &str, extension: &str, plain: &[u8]) -> Result<Frame> {
-        self.put_with(Encryption::encrypt, stem, extension, plain)
+        self.put_with_encryption(Encryption::encrypt, stem, extension, plain)
     }
 
     /// Writes a file durably. Its checksum is a part of its name, between the stem and the extension.
-    fn put_with(
+    fn put_with_encryption(
         &mut self,
         encrypt: fn(&Encryption, &[u8]) -> Result<Vec<u8>>,
         stem: &str,

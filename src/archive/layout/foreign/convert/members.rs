@@ -114,8 +114,8 @@ impl<'a> MembersByMeaning<'a> {
                 ColumnTarget::Vectors if context.origin.is_table() => {
                     self.vector_cells.push((name, value))
                 }
-                ColumnTarget::Vectors => self.take_vectors(value)?,
-                ColumnTarget::Additional => self.take_additional(value)?,
+                ColumnTarget::Vectors => self.collect_named_vectors(value)?,
+                ColumnTarget::Additional => self.collect_graphql_additional(value)?,
                 ColumnTarget::Property(property) => {
                     self.flat.get_or_insert_with(|| name.to_string());
                     self.properties.push(((name, value), property));
@@ -159,7 +159,7 @@ impl<'a> MembersByMeaning<'a> {
     }
 
     /// Keeps the members of a JSON object with vectors by name, also those that are null.
-    fn take_vectors(&mut self, value: &'a str) -> Result<()> {
+    fn collect_named_vectors(&mut self, value: &'a str) -> Result<()> {
         if value != "null" {
             self.vectors.extend(members_of(value)?);
         }
@@ -199,7 +199,7 @@ impl<'a> MembersByMeaning<'a> {
 
     /// Takes the id, vectors and times from `_additional`, in which GraphQL replies keep everything that is not a
     /// property. Ignores search metadata, and records other members as unknown.
-    fn take_additional(&mut self, value: &'a str) -> Result<()> {
+    fn collect_graphql_additional(&mut self, value: &'a str) -> Result<()> {
         if !value.starts_with('{') {
             self.unknown.push(("_additional".into(), value));
             return Ok(());
@@ -210,7 +210,7 @@ impl<'a> MembersByMeaning<'a> {
                 "vector" => {
                     self.set_field_or_record_conflict(|parts| &mut parts.vector, &name, value)
                 }
-                "vectors" => self.take_vectors(value)?,
+                "vectors" => self.collect_named_vectors(value)?,
                 "creationTimeUnix" => {
                     self.set_field_or_record_conflict(|parts| &mut parts.created, &name, value)
                 }

@@ -145,7 +145,7 @@ impl InspectedEnd {
         name: &CollectionName,
     ) -> Result<Self> {
         // A majority of the replicas is enough for a comparison; the result says so.
-        inspect_collection(session, Arc::new(client.allowing_degraded()?), name).await
+        inspect_collection(session, Arc::new(client.new_allowing_degraded()?), name).await
     }
 
     /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.

@@ -148,7 +148,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         Ok(listed == Some(read)
             && !client
                 .replica_evidence(name)
-                .shows_omitted_node(read, count))
+                .count_reveals_omitted_node(read, count))
     }
 
     /// The number of objects in a tenant that this attempt has read and the job's filter has not selected, including

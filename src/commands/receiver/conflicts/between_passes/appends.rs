@@ -15,7 +15,7 @@ use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::error::Result;
 use crate::model::{Beacon, Key, ObjectId};
 use crate::sync::Mutex;
-use crate::weaviate::{Lookout, ReferenceSink};
+use crate::weaviate::{ConcurrentWriteLookout, ReferenceSink};
 
 /// The maximum number of objects in one append. It limits the time between the read of an object and its write.
 const MAX_OBJECTS_PER_APPEND: usize = 200;
@@ -63,7 +63,7 @@ impl AppendLookout {
     }
 }
 
-impl Lookout for AppendLookout {
+impl ConcurrentWriteLookout for AppendLookout {
     fn keys_to_skip(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             if self.ours.is_none() {

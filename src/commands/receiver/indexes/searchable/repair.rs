@@ -89,7 +89,7 @@ impl MakeSearchableStage<'_> {
         let server = self.check.live.server_handle();
         Ok(self.writer.is_only_writer_of_target()
             && target.is_created_but_unreleased()?
-            && !server.is_behind_alias(&target.name).await?)
+            && !server.may_have_alias(&target.name).await?)
     }
 
     /// Checks the objects that were indexed again, because that can leave an object unreachable in a graph index, and
@@ -242,7 +242,7 @@ impl MakeSearchableStage<'_> {
         }
         for key in &stuck {
             let server = self.check.live.server_handle();
-            match server.delete_everywhere(&target.name, key).await {
+            match server.delete_on_all_replicas(&target.name, key).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => break,
                 deleted => deleted?,
             }
