@@ -67,10 +67,16 @@ fn missing_archive_error(job: &State, path: &Path) -> Error {
     error.with_remedy(Remedy::PutArchiveBack, hint)
 }
 
+/// True if `error` says that something was not found, and knows no better cause than a mistyped name.
+fn is_unexplained_absence(error: &Error) -> bool {
+    error.kind() == Kind::NotFound
+        && matches!(error.remedy(), None | Some(Remedy::CorrectName { .. }))
+}
+
 /// If a restore or a drill has not found something, adds to its `error` the way on for a stopped job whose archive is
 /// gone.
 pub(crate) fn mention_job_without_archive(jobs: &StateDir, error: Error) -> Error {
-    if error.kind() != Kind::NotFound || error.remedy().is_some() {
+    if !is_unexplained_absence(&error) {
         return error;
     }
     let refusal = |job: State| {
@@ -93,7 +99,7 @@ pub(crate) fn mention_job_without_archive(jobs: &StateDir, error: Error) -> Erro
 /// If a drill has not found an archive, adds to its `error` how to end a stopped drill of another collection, which the
 /// same command can no longer continue.
 pub(crate) fn mention_stopped_drill(jobs: &StateDir, error: Error) -> Error {
-    if error.kind() != Kind::NotFound || error.remedy().is_some() {
+    if !is_unexplained_absence(&error) {
         return error;
     }
     match unfinished::stopped_drill(jobs) {

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use serde_json::json;
-use support::program::World;
+use support::program::{Moment, World};
 
 use crate::recovery::shop::{
     NIGHT, archives, contents, counts, damage, follow, lines, new_machine, newest, plain, shop,
@@ -148,6 +148,22 @@ fn a_job_with_a_damaged_archive_takes_an_id_from_the_list_of_archives() {
         .assert_has("there is no archive `gone.json`");
     resume(id).with(0);
     assert_eq!(counts(&new), "Note=10");
+}
+
+#[test]
+fn a_stopped_job_whose_archives_are_gone_is_named_with_its_way_out() {
+    for words in [
+        "backups drill Note --same-cluster --from out --resume",
+        "col restore --latest Note --name Copy --from out --resume",
+    ] {
+        let world = plain(&["Note", "Tag"]);
+        world.run(NIGHT).with(0);
+        world.run_killed(words, 1, ("POST", "/v1/batch/objects"), Moment::Before);
+        std::fs::remove_dir_all(newest(&world, "Note")).unwrap();
+        let job = world.unfinished().unwrap();
+        let ended = world.run(words).with(10);
+        ended.assert_has(&format!("jobs cancel {job}"));
+    }
 }
 
 #[test]
