@@ -1,6 +1,7 @@
 //! Jobs that are killed again and again. Each attempt may make a tenth of the requests of an undisturbed run, and the
 //! job must end with at most twice as many in all. The sample has half the data and attempts of the same length, so
-//! each of them may make a fifth of the requests.
+//! each of them may make a fifth of the requests. Only its first two attempts keep to a tenth: a job commits early from
+//! its third attempt on, so the work of those two may be lost, and must not weigh more than in the whole sweep.
 //!
 //! Copies are tried only with inactive tenants: the comparison of the active objects' ids needs one whole attempt.
 
@@ -133,7 +134,8 @@ fn run_in_attempts(
     for number in 1.. {
         before_attempt(&world, number);
         data.shorten_pages(&world);
-        let share = (undisturbed / scaled(10)) as u64;
+        let parts = if number <= 2 { 10 } else { scaled(10) };
+        let share = (undisturbed / parts) as u64;
         let last = world.run_killed(&words, share + 1, ANY_REQUEST, Moment::Before);
         said += &last.stderr;
         let made = requests(&world) - before;
