@@ -10,7 +10,7 @@ use super::{
     ExactKind, InactiveTenants, JobList, JobSettings, RecordedJob, named, past, unfinished,
 };
 use crate::job::{Identity, JobId, JobKind, Spec, Tuning};
-use crate::journal::{Reached, State, StateDir, StoreKind, VERIFY};
+use crate::journal::{Obligation, Reached, State, StateDir, StoreKind, VERIFY};
 use crate::model::address::Address;
 
 const HERE: &str = "http://here:8080";
@@ -591,4 +591,59 @@ fn a_path_is_in_use_by_an_unfinished_job_that_names_it_or_cannot_be_read() {
     assert!(!is_used(&jobs, "/other"));
     jobs.add_unreadable();
     assert!(is_used(&jobs, "/other"));
+}
+
+#[test]
+fn a_run_has_only_the_jobs_that_it_has_started() {
+    let mut jobs = Jobs::new();
+    let run = jobs.add(ExactKind::Backup).job;
+    let other_run = jobs.add(ExactKind::Backup).job;
+    let started = [&run, &other_run, &run]
+        .map(|run| jobs.add_with(ExactKind::Backup, |job| RUN.set(job, &run.to_string())));
+    let [first, _, second] = started;
+    assert_eq!(past::started_by_run(&jobs.dir, &run), [first, second]);
+}
+
+#[test]
+fn an_id_selects_one_job_and_no_id_all_that_can_be_read() {
+    let mut jobs = Jobs::new();
+    let all = [
+        jobs.add_with(ExactKind::Clear, finish),
+        jobs.add(ExactKind::Copy),
+    ];
+    let unreadable = jobs.add_unreadable();
+    let find = |id| named::one_or_all(&jobs.dir, id).unwrap();
+    assert_eq!(find(None), all);
+    assert_eq!(find(Some(&all[1].job)), all[1..]);
+    assert_eq!(find(Some(&unreadable)), []);
+}
+
+#[test]
+fn an_unfinished_job_with_the_same_ends_is_found_at_any_server() {
+    let mut jobs = Jobs::of_each_kind(finish);
+    jobs.add(ExactKind::Clear);
+    let elsewhere = jobs.add_with(ExactKind::Backup, move_away);
+    let wanted = identity_of(ExactKind::Backup);
+    assert_eq!(
+        unfinished::with_same_ends(&jobs.dir, &wanted).unwrap(),
+        [elsewhere]
+    );
+}
+
+#[test]
+fn a_finished_job_has_work_left_while_it_owes_a_change() {
+    let mut jobs = Jobs::of_each_kind(finish);
+    let owing = jobs.add_with(ExactKind::Backup, finish).job;
+    let unreadable = jobs.add_unreadable();
+    let woken = Obligation::WokenTenants {
+        url: HERE.to_owned(),
+        collection: "Doc".to_owned(),
+        tenants: vec!["north".to_owned()],
+    };
+    let folder = jobs.dir.open_job(&owing).unwrap();
+    folder.save_obligation(&woken).unwrap();
+    let listed = unfinished::not_run_elsewhere(&jobs.dir).unwrap();
+    let ids = Vec::from_iter(listed.into_iter().map(|job| job.id));
+    assert_eq!(ids, [owing.clone(), unreadable]);
+    assert_eq!(unfinished::with_obligations(&jobs.dir), [owing]);
 }
