@@ -13,6 +13,7 @@ use crate::cli::flags::restore::{
     ArchiveChoiceFlags, DEFAULT_ARCHIVE_FOLDER, RestoreArgs, is_latest, is_path,
 };
 use crate::cli::flags::values::expand_list;
+use crate::commands::request::LeftOut;
 use crate::commands::{
     self, ArchiveChoice, ChosenArchives, Scope, Session, WantedState, run_on_blocking_thread,
 };
@@ -30,14 +31,47 @@ pub(super) fn hint_for_latest_without_from(word: &str, from: Option<&str>) -> Op
         .then_some("`latest` needs --from with the folder or the address of the archives")
 }
 
-/// True if a word in the list of archives is no archive and may be meant for `--name`, even if it is no valid name.
+/// True if a word in the list of archives may, by its form, be meant for `--name`, even if it is no valid name.
 /// With `from`, invalid names and hexadecimal digits count as ids, which are looked up before any write.
 fn may_be_target_name(word: &str, from: Option<&str>) -> bool {
     let is_hexadecimal = word.chars().all(|it| matches!(it, '0'..='9' | 'a'..='f'));
     let is_id = from.is_some() && (is_hexadecimal || CollectionName::parse(word).is_err());
     // A shell passes on a pattern that matches no file.
     let is_file = word == "-" || is_path(word) || word.contains(['*', '?', '[']);
-    !(is_id || is_file || looks_like_archive(word) || Path::new(word).exists())
+    !(is_id || is_file || looks_like_archive(word))
+}
+
+/// The hint for a word in the list of archives that may be meant for `--name`.
+fn hint_for_target_name(word: &str) -> String {
+    if CollectionName::parse(word).is_ok() {
+        format!("to restore into that collection, write --name {word}")
+    } else {
+        "correct the name of the archive; to restore into another collection, pass --name <NEW>, \
+         with only letters, digits and `_`"
+            .to_owned()
+    }
+}
+
+/// Refuses a merge if one of its words may be meant as the target, and names a file or a folder that was `left_out`
+/// because it is no archive. The other archives would overwrite their own collections.
+pub(super) fn refuse_target_name_among_archives(
+    args: &RestoreArgs,
+    left_out: &[LeftOut],
+) -> Result<()> {
+    for part in left_out {
+        let word = &part.subject;
+        let error = part.to_error();
+        if args.write.merge
+            && error.kind() == Kind::Incompatible
+            && args.files.contains(word)
+            && may_be_target_name(word, args.choice.from.as_deref())
+        {
+            return Err(error
+                .with_nothing_written()
+                .with_hint(hint_for_target_name(word)));
+        }
+    }
+    Ok(())
 }
 
 /// True for a path, the name of an archive or of another file, `latest` and `latest:COLLECTION`.
@@ -115,17 +149,11 @@ impl CommandContext {
         let hint = match &self.line.command {
             Command::Col(ColCommand::Restore(args)) if args.files == words => {
                 // The word may be meant as the target, so the archives must not be written to their own collections.
-                let is_name = |word: &String| may_be_target_name(word, from);
+                let is_name =
+                    |word: &String| may_be_target_name(word, from) && !Path::new(word).exists();
                 if !words.iter().all(is_name) && args.names.is_empty() {
                     let name = words.iter().find(|it| is_name(it))?;
-                    let hint = if CollectionName::parse(name).is_ok() {
-                        format!("to restore into that collection, write --name {name}")
-                    } else {
-                        "correct the name of the archive; to restore into another collection, \
-                         pass --name <NEW>, with only letters, digits and `_`"
-                            .to_owned()
-                    };
-                    return Some((name, hint));
+                    return Some((name, hint_for_target_name(name)));
                 }
                 "for the last archive of a collection, add --latest".to_owned()
             }

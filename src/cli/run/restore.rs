@@ -16,6 +16,7 @@ use crate::cli::flags::restore::{RestoreArgs, is_latest, parse_renames};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
 use crate::cli::run::access::{refuse_access_flag_with_pipe, restore_if_access_only};
+use crate::cli::run::archives::refuse_target_name_among_archives;
 use crate::cli::run::clear::PreDeletionBackupSettings;
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::LeftOut;
@@ -101,6 +102,7 @@ async fn restore_chosen_archives(
         commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
     let mut opened = open_chosen_archives(run, &session, &ends, args, options, &chosen)?;
+    refuse_target_name_among_archives(args, &opened.left_out)?;
     Box::pin(opened.match_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;

@@ -34,6 +34,22 @@ fn a_target_after_an_archive_is_refused_in_any_spelling_before_a_write() {
 }
 
 #[test]
+fn a_merge_is_refused_if_a_folder_or_a_file_has_the_name_of_its_target() {
+    let world = filled(&["Article"]);
+    let archive = world.run("col backup Article").with(0).path();
+    let merge = format!("col restore --merge --force {}", archive.display());
+    std::fs::create_dir(world.at("staging")).unwrap();
+    std::fs::write(world.at("Notes"), "ask about the seeds").unwrap();
+    for name in ["staging", "Notes"] {
+        let hint = hint(&world, &format!("{merge} {name}"), 14);
+        assert!(hint.contains(&format!("--name {name}")), "{hint}");
+        assert_eq!(world.writes(), [""; 0]);
+    }
+    let others = world.run(&format!("{merge} ./staging")).with(14);
+    others.assert_says("done: restore of `Article`");
+}
+
+#[test]
 fn an_empty_list_is_not_answered_with_the_advice_to_select_everything() {
     let world = filled(&["Article"]);
     std::fs::write(world.at("none"), "").unwrap();
