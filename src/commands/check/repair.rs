@@ -299,6 +299,7 @@ impl Verb for Repair<'_> {
 
     async fn run(&self, _: Mend, _: &Job, _: RepairFacts) -> Result<RepairFacts> {
         let mut mended = 0;
+        let mut left_by_first_round = None;
         let mut rounds = RepairRounds::default();
         // Indexing an object again can make others unreachable in a graph, so only a scan that repairs nothing counts.
         let mut report = loop {
@@ -306,6 +307,7 @@ impl Verb for Repair<'_> {
             let scan: OperationFuture<'_, CheckReport> = Box::pin(scan.run());
             let report = scan.await?;
             mended += report.mended;
+            left_by_first_round.get_or_insert(report.unfindable);
             rounds.show(
                 self.session,
                 &self.plan.name,
@@ -323,7 +325,11 @@ impl Verb for Repair<'_> {
                 ..CheckGaps::default()
             });
         }
-        report.mended = mended;
+        // A round whose searches have failed takes its objects for repaired, and a later one misses them again.
+        let missed_again = report
+            .unfindable
+            .saturating_sub(left_by_first_round.unwrap_or(0));
+        report.mended = mended.saturating_sub(missed_again);
         let summary = Some(repair_summary(&report, &self.mending)?);
         // Changes may be left to undo, because a tenant may have been deactivated between the two writes of an object.
         undo_temporary_changes(self.session, &self.plan.client, &self.mending.folder).await?;

@@ -149,3 +149,32 @@ fn a_repair_reports_a_vector_of_another_length_and_ends() {
         assert!(store.dump("Article") == before);
     }
 }
+
+#[test]
+fn a_repair_does_not_count_an_object_whose_search_has_failed() {
+    let world = World::with(12).over_rest();
+    let store = world.store();
+    let [too_long, repairable] = [0, 1].map(|at| sample_id("Article", 1, at));
+    store.unindex("Article", "", &[too_long, repairable], None);
+    store.advance_clock(Duration::from_mins(2));
+    let answer = |status, body: serde_json::Value| Fault::Status {
+        status,
+        retry_after: None,
+        body: body.to_string(),
+    };
+    let words = "new node has a vector with length 6. Existing nodes have vectors with length 4";
+    let refusal = answer(500, json!({"error": [{"message": words}]}));
+    let words = "vector search: 6 vs 4: vector lengths don't match";
+    let failure = answer(200, json!({"errors": [{"message": words}]}));
+    let path = format!("/v1/objects/Article/{too_long}");
+    let faults = world.sandbox.faults().clone();
+    faults.add(Rule::new("PATCH", &path, When::Always, refusal));
+    world.at_request(1, ("PATCH", &path), move || {
+        faults.add(Rule::new("POST", "/v1/graphql", When::Nth(1..=1), failure));
+    });
+
+    let ended = world.run("col check Article --repair --force").with(13);
+    ended.assert_has_words("this attempt has repaired 1 object");
+    ended.assert_has_words("1 object could not be repaired");
+    assert_eq!(store.unfindable("Article"), [(String::new(), too_long)]);
+}
