@@ -22,6 +22,10 @@ pub(in crate::commands) const REPLACES_A_JOB: Flag = Flag::named("replaces a job
 pub(in crate::commands) const REPLACED_JOB: Note<String> = Note::named("replaced job");
 /// Set if an unfinished batch of the job may have stored objects in a collection that existed before the job.
 pub(in crate::commands) const MAY_HAVE_STORED_OBJECTS: Flag = Flag::named("stored objects");
+/// The note that lists the properties that a merge adds to its target, one name on each line. It is recorded before the
+/// first property is added.
+pub(in crate::commands) const PROPERTIES_BEING_ADDED: Note<String> =
+    Note::named("adding properties");
 /// Set once the collection that a clear deletes is gone. Any collection with its name that is found later is a new one.
 pub(in crate::commands) const DELETED: Flag = Flag::named("deleted");
 /// Set before a clear deletes what neither a batch nor an obligation records: its witnesses, or a collection for good.

@@ -25,7 +25,9 @@ pub(super) mod subset;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::commands::recorded::notes::{MAY_HAVE_STORED_OBJECTS, PUBLISHED, RESUME_COUNT};
+use crate::commands::recorded::notes::{
+    MAY_HAVE_STORED_OBJECTS, PROPERTIES_BEING_ADDED, PUBLISHED, RESUME_COUNT,
+};
 use crate::commands::recorded::{ExactKind, JobSettings, continued};
 use crate::engine::{self, Context, Stop, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
@@ -372,13 +374,15 @@ impl Session {
             return error;
         }
         let done = if kind.only_deletes() {
-            "deleted"
+            "nothing was deleted"
+        } else if matches!(PROPERTIES_BEING_ADDED.of(&state), Ok(Some(_))) {
+            "added properties stay, but no object was written"
         } else {
-            "written"
+            "nothing was written"
         };
         let gone = Arc::into_inner(folder).map(|folder| discard(folder, &state));
         match gone {
-            Some(Ok(())) => error.with_kept(format!("nothing was {done}, and the job is deleted")),
+            Some(Ok(())) => error.with_kept(format!("{done}, and the job is deleted")),
             // The job stays listed and can be cancelled.
             _ => error,
         }

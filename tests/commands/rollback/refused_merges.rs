@@ -33,6 +33,22 @@ fn a_resumed_merge_that_has_written_nothing_ends_with_its_refusal() {
 }
 
 #[test]
+fn a_refused_merge_names_the_properties_that_it_has_added() {
+    let world = World::with(6);
+    let id = sample_id("Article", 1, 0);
+    std::fs::write(world.at("a.csv"), format!("id,title,shelf\n{id},other,top")).unwrap();
+    let ended = world
+        .run(&format!(
+            "col restore a.csv --name Article --force-schema{FLAGS}"
+        ))
+        .with(7);
+    ended.assert_has_words("added properties stay, but no object was written");
+    let schema = world.store().definition("Article").unwrap();
+    assert!(schema.to_string().contains("shelf"), "{schema}");
+    assert_eq!(world.unfinished(), None);
+}
+
+#[test]
 #[ignore = "thorough"]
 fn a_refused_merge_ends_alike_after_a_kill_at_any_request() {
     for source in ["archive", "collection"] {

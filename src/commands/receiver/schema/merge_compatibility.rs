@@ -10,17 +10,13 @@ use super::unnamed_vector::VectorPatch;
 use crate::commands::receiver::{
     AbsentColumns, RestoreOrCopyWording, Target, TargetRules, incompatible_error,
 };
+use crate::commands::recorded::notes::PROPERTIES_BEING_ADDED;
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Error, Kind, Result};
-use crate::journal::Note;
 use crate::model::{CollectionName, Definition, PropertyType, set_member, stored_name};
 use crate::weaviate::{
     Collection, SettingDifference, creatable, definition_holds, without_references,
 };
-
-/// The note in the job's state that lists the properties that a merge adds to its target, one name on each line. It is
-/// recorded before the first property is added.
-const PROPERTIES_BEING_ADDED: Note<String> = Note::named("adding properties");
 
 /// The properties that a wanted schema has and an existing collection lacks, ready to be added to that collection.
 #[derive(Debug)]
