@@ -313,10 +313,50 @@ fn selected_properties_erase_no_vector_in_an_inactive_tenant() {
     let world = seeds_in_tenant(Activity::Cold);
     let before = world.store().dump("Seed");
     let table = "id,tenant,name,shelf\n@,north,poppy,low";
-    merge(&world, "a.csv", table, "--property name,shelf")
-        .with(3)
-        .assert_has_words("it is kept");
+    let ended = merge(&world, "a.csv", table, "--property name,shelf").with(3);
+    ended.assert_has_words("it is kept");
+    assert!(!ended.has("lose their vectors"), "{ended:#?}");
     assert_eq!(world.store().dump("Seed"), before);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_copy_of_selected_properties_erases_no_vector_in_an_inactive_tenant() {
+    let document = |class: &str, name: &str, vectors: &[&str]| {
+        let mut schema = schema(&["name", "shelf"]);
+        schema["class"] = json!(class);
+        schema["multiTenancyConfig"] = json!({"enabled": true});
+        schema.as_object_mut().unwrap().remove("vectorizer");
+        let mut poppy = json!({"id": POPPY, "tenant": "north", "properties": {"name": name}});
+        for vector in vectors {
+            schema["vectorConfig"][vector] =
+                json!({"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"});
+            poppy["vectors"][vector] = json!([1, 2]);
+        }
+        let mut flax = poppy.clone();
+        flax["id"] = json!(FLAX);
+        flax["vectors"] = json!({"colour": [1, 2]});
+        json!({"schema": schema, "objects": [poppy, flax]}).to_string()
+    };
+    let world = World::over(Settings::default(), Store::new());
+    fs::write(
+        world.at("a.json"),
+        document("Seed", "old", &["colour", "smell"]),
+    )
+    .unwrap();
+    fs::write(world.at("b.json"), document("Bag", "new", &["colour"])).unwrap();
+    world.run("col restore a.json b.json").with(0);
+    let before = world.store().dump("Seed");
+    let copy = "col copy Bag Seed --merge --force --property name";
+    world.run(copy).with(14);
+
+    world.store().set_activity("Seed", "north", Activity::Cold);
+    let ended = world.run(copy).with(3);
+    ended.assert_has_words("it is kept");
+    assert!(!ended.has("lose their vectors"), "{ended:#?}");
+    let after = world.store().dump("Seed");
+    assert_eq!(after[0], before[0]);
+    assert!(after[1].properties.contains("new"), "{after:#?}");
 }
 
 #[test]

@@ -319,6 +319,7 @@ impl CollectionCopy<'_> {
         made: &'s Definition,
     ) -> Result<SinkFactory<'s>> {
         let shape = object_shape_in_target(made, &self.target.renames)?;
+        let left_out = &self.selection.left_out;
         Ok(SinkFactory {
             known_equal: None,
             target: &self.target,
@@ -326,7 +327,11 @@ impl CollectionCopy<'_> {
             references: self.request.reshape.reference_names_after_patch(source)?,
             requirements: Requirements::of_live_source(made, !self.request.revectorize)?,
             hasher: ContentHasher {
-                hidden_vectors: self.selection.left_out.clone(),
+                hidden_vectors: left_out.clone(),
+                protected: self
+                    .target
+                    .rules
+                    .vectors_kept_by_selection(left_out, made)?,
                 ..ContentHasher::ignoring_properties(shape, BTreeSet::new())
             },
             is_stored_as_read: !has_user_schema_changes(&self.target.folder.state()?),

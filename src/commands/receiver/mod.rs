@@ -91,7 +91,7 @@ pub(super) use indexes::searchable::IndexStageJob;
 pub(super) use indexes::state::IndexingState;
 pub(super) use indexes::training::QuantizerLikenessToSource;
 pub(super) use last_check::earlier_checks_note;
-pub(super) use plan::absent_columns::AbsentColumns;
+pub(super) use plan::absent_columns::{AbsentColumns, erasable_vectors};
 pub(super) use plan::checks::{
     check_reference_properties, find_replication_node_shortage,
     find_unacceptable_reference_property, plan_all_tenant_activations,

@@ -27,7 +27,6 @@ impl ArchivePlan {
         self.target.cautions = self.find_cautions(session, &mut lacking).await?;
         let absent = self.find_absent_columns(session).await?;
         if !absent.is_empty() && self.target.collection_may_hold_objects(session).await? {
-            lacking.retain(|(vector, _)| !absent.vectors.contains(vector));
             let caution = self.absent_columns_caution(&absent);
             self.target.cautions.extend(caution);
             self.target.absent_columns = absent;
@@ -68,7 +67,7 @@ impl ArchivePlan {
     }
 
     /// The warnings that the plan shows about this restore. Also adds to `lacking` each vector of the target that some
-    /// archived objects lack, with the number of those objects.
+    /// archived objects lack and that the job may erase, with the number of those objects.
     async fn find_cautions(
         &self,
         session: &Session,
@@ -129,8 +128,11 @@ impl ArchivePlan {
         let Ok(contents) = precheck.summarise_objects(there).await else {
             return Ok(all);
         };
+        let protected = precheck.protected_columns(contents, there)?;
         for (vector, missing) in precheck.missing_vector_counts(contents, there)? {
-            lacking.push((vector, counted(missing, "object")));
+            if !protected.vectors.contains(&vector) {
+                lacking.push((vector, counted(missing, "object")));
+            }
         }
         if let Some(mut expired) = rules.expired_objects_warning(contents.expired) {
             let absent = precheck.absent_columns(contents, there)?;

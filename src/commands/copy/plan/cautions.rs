@@ -17,7 +17,8 @@ use crate::model::is_same_setting;
 impl CollectionPlan {
     /// Chooses the vectors that are not copied: those that only the target has, and with `--revectorize` those of an
     /// old model. A resumed job keeps its `recorded` choice, so that a collection never gets vectors of two models.
-    /// Returns the names of the vectors that only the target has, each with words for the objects that lack it.
+    /// Returns the names of the vectors that only the target has and that the job may erase, each with words for the
+    /// objects that lack it.
     pub fn choose_omitted_vectors(
         &mut self,
         recorded: Option<BTreeSet<String>>,
@@ -37,6 +38,7 @@ impl CollectionPlan {
             VectorModelChange::find_all(source, &self.target.fitted.definition, there, false)?;
         let lacking = there.map_or(Ok(Vec::new()), |it| vectors_missing_in_source(source, it))?;
         let mut left_out = BTreeSet::from_iter(lacking.clone());
+        let kept = rules.vectors_kept_by_selection(&left_out, target)?;
         self.target.cautions.extend(centroids);
         // A sync leaves out no single vectors, because all syncs of a standby must agree and its record holds only
         // `--skip-vectors`.
@@ -60,6 +62,7 @@ impl CollectionPlan {
         self.add_revectorize_cautions(&models)?;
         Ok(lacking
             .into_iter()
+            .filter(|it| !kept.vectors.contains(it))
             .map(|it| (it, "any object".to_owned()))
             .collect())
     }

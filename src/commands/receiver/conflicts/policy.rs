@@ -26,10 +26,10 @@ pub(in crate::commands) const STAYS_DELETED: &str =
 const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value of a property \
     that only the collection has; --force-schema overwrites it";
 
-/// The reason for rejecting an object whose existing version has a value or a vector for which the merged file has no
+/// The reason for rejecting an object whose existing version has a value or a vector for which the source has no
 /// column.
 const WOULD_LOSE_COLUMN: &str = "it is kept, because it would lose the value of a property or a \
-    vector that the file lacks; to change it, merge a file with all columns, such as the edited \
+    vector that the source lacks; to change it, merge a file with all columns, such as the edited \
     table of a Parquet archive";
 
 /// True if a sentence about rejects says that they were kept whole, because overwriting them would erase a value.

@@ -8,10 +8,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::receiver::schema::computed_vectors::vectors_label_for_message;
-use crate::error::Error;
+use crate::error::{Error, Result};
 use crate::format::values::json::list_first_names_for_message;
-use crate::model::CollectionName;
+use crate::model::{CollectionName, Definition};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::weaviate::dropped_vectors;
 
 /// Properties and vectors of a target that a file has no column for, by their names in the target.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +20,17 @@ pub(in crate::commands) struct AbsentColumns {
     pub properties: BTreeSet<String>,
     /// The unnamed vector has an empty name.
     pub vectors: BTreeSet<String>,
+}
+
+/// Those of the vectors that a source is `lacking` which an overwritten object of the collection `found` would lose. A
+/// vector that the server computes or has dropped is no loss.
+pub(in crate::commands) fn erasable_vectors(
+    lacking: &BTreeSet<String>,
+    found: &Definition,
+) -> Result<BTreeSet<String>> {
+    let mut spared = found.computed_vectors()?;
+    spared.extend(dropped_vectors(found)?);
+    Ok(lacking - &spared)
 }
 
 impl AbsentColumns {

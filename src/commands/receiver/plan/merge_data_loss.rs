@@ -14,6 +14,7 @@ use crate::commands::live::lookup::check_grpc_server_via_tenants;
 use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
 use crate::commands::receiver::conflicts::id_listing::IdListing;
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
+use crate::commands::receiver::plan::absent_columns::{AbsentColumns, erasable_vectors};
 use crate::commands::receiver::schema::computed_vectors;
 use crate::commands::receiver::schema::computed_vectors::vector_names;
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
@@ -79,6 +80,20 @@ impl TargetRules {
         Ok(all
             .filter(|it| !(self.skip_references && references.contains(it)))
             .collect())
+    }
+
+    /// The vectors that a merge of selected properties must not erase: those that its source is `lacking`, unless the
+    /// existing collection (`found`) computes them or has dropped them. Empty for any other job.
+    pub fn vectors_kept_by_selection(
+        &self,
+        lacking: &BTreeSet<String>,
+        found: &Definition,
+    ) -> Result<AbsentColumns> {
+        let mut kept = AbsentColumns::default();
+        if self.is_narrowed && self.may_overwrite_existing() {
+            kept.vectors = erasable_vectors(lacking, found)?;
+        }
+        Ok(kept)
     }
 
     /// The properties of the existing collection (`found`) that the job does not write, and that a comparison therefore

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::receiver::AbsentColumns;
+use crate::commands::receiver::{AbsentColumns, erasable_vectors};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
@@ -15,7 +15,6 @@ use crate::commands::restore::precheck::schema_mismatches::check_objects_match_s
 use crate::error::Result;
 use crate::format::PropertyChange;
 use crate::model::{Definition, Tenant, stored_name};
-use crate::weaviate::dropped_vectors;
 
 impl RestoreOptions {
     /// True if this restore may overwrite objects with the rows of another program's file, and has no consent to the
@@ -78,17 +77,6 @@ fn named_vectors(file: &Archive) -> BTreeSet<String> {
 }
 
 impl Precheck<'_> {
-    /// The vectors of the target that no restored object has, and that the server would not compute again.
-    fn erasable_vectors(
-        &self,
-        contents: &Contents,
-        there: &Definition,
-    ) -> Result<BTreeSet<String>> {
-        let mut spared = there.computed_vectors()?;
-        spared.extend(dropped_vectors(there)?);
-        Ok(&self.recomputed_and_absent_vectors(contents, Some(there))? - &spared)
-    }
-
     /// The columns that another program's file lacks, and that only `--force-schema` would let this merge erase.
     pub fn absent_columns(
         &self,
@@ -102,26 +90,24 @@ impl Precheck<'_> {
             absent.properties = self.request.protected_properties(self.archive, there)?;
             // An empty column counts only under the vector's own name: each table of a Parquet archive has a column for
             // the unnamed vector, which says nothing about a named one.
-            absent.vectors =
-                &self.erasable_vectors(contents, there)? - &named_vectors(self.archive);
+            let lacking = self.recomputed_and_absent_vectors(contents, Some(there))?;
+            absent.vectors = &erasable_vectors(&lacking, there)? - &named_vectors(self.archive);
         }
         Ok(absent)
     }
 
     /// The columns whose values make the job keep an existing object. For a merge of selected properties these are
     /// only vectors, because its schema already tells which properties it lacks.
-    pub(super) fn protected_columns(
+    pub fn protected_columns(
         &self,
         contents: &Contents,
         there: Option<&Definition>,
     ) -> Result<AbsentColumns> {
         let rules = self.request.rules_for_writing_target(self.archive);
         match there {
-            Some(there) if rules.is_narrowed && rules.may_overwrite_existing() => {
-                Ok(AbsentColumns {
-                    properties: BTreeSet::new(),
-                    vectors: self.erasable_vectors(contents, there)?,
-                })
+            Some(there) if rules.is_narrowed => {
+                let lacking = self.recomputed_and_absent_vectors(contents, Some(there))?;
+                rules.vectors_kept_by_selection(&lacking, there)
             }
             _ => self.absent_columns(contents, there),
         }
