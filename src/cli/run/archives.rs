@@ -13,9 +13,9 @@ use crate::cli::flags::restore::{
     ArchiveChoiceFlags, DEFAULT_ARCHIVE_FOLDER, RestoreArgs, is_latest, is_path,
 };
 use crate::cli::flags::values::expand_list;
-use crate::commands::request::LeftOut;
 use crate::commands::{
-    self, ArchiveChoice, ChosenArchives, Scope, Session, WantedState, run_on_blocking_thread,
+    self, ArchiveChoice, ChosenArchives, OpenedArchives, Scope, Session, WantedState,
+    run_on_blocking_thread,
 };
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::{Event, Reporter as _};
@@ -52,23 +52,27 @@ fn hint_for_target_name(word: &str) -> String {
     }
 }
 
-/// Refuses a merge if one of its words may be meant as the target, and names a file or a folder that was `left_out`
-/// because it is no archive. The other archives would overwrite their own collections.
+/// Refuses a merge if one of its words may be meant as the target, and names a file or a folder that is left out because
+/// it is no usable archive. The other archives would overwrite their own collections.
 pub(super) fn refuse_target_name_among_archives(
     args: &RestoreArgs,
-    left_out: &[LeftOut],
+    opened: &OpenedArchives,
 ) -> Result<()> {
-    for part in left_out {
+    if !args.write.merge || opened.requests.is_empty() {
+        return Ok(());
+    }
+    for part in &opened.left_out {
         let word = &part.subject;
         let error = part.to_error();
-        if args.write.merge
-            && error.kind() == Kind::Incompatible
+        if error.kind() == Kind::Incompatible
             && args.files.contains(word)
             && may_be_target_name(word, args.choice.from.as_deref())
         {
-            return Err(error
-                .with_nothing_written()
-                .with_hint(hint_for_target_name(word)));
+            let target = CollectionName::parse(word).map_or("<NEW>", |_| word);
+            return Err(error.with_nothing_written().with_further_hint(&format!(
+                "if `{word}` is meant as the target, write --name {target}; to merge the other \
+                 archives into their own collections, leave it out"
+            )));
         }
     }
     Ok(())

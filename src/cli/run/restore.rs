@@ -102,7 +102,7 @@ async fn restore_chosen_archives(
         commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
     let mut opened = open_chosen_archives(run, &session, &ends, args, options, &chosen)?;
-    refuse_target_name_among_archives(args, &opened.left_out)?;
+    refuse_target_name_among_archives(args, &opened)?;
     Box::pin(opened.match_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;

@@ -45,6 +45,15 @@ fn a_merge_is_refused_if_a_folder_or_a_file_has_the_name_of_its_target() {
         assert!(hint.contains(&format!("--name {name}")), "{hint}");
         assert_eq!(world.writes(), [""; 0]);
     }
+    let with_own_hint = hint(&world, &format!("{merge} staging"), 14);
+    assert!(
+        with_own_hint.starts_with("if it holds archives"),
+        "{with_own_hint}"
+    );
+    assert!(with_own_hint.contains("leave it out"), "{with_own_hint}");
+    assert!(
+        !hint(&world, "col restore --merge --force staging Notes", 14).contains("as the target")
+    );
     let others = world.run(&format!("{merge} ./staging")).with(14);
     others.assert_says("done: restore of `Article`");
 }
