@@ -376,7 +376,7 @@ impl Session {
         let done = if kind.only_deletes() {
             "nothing was deleted"
         } else if matches!(PROPERTIES_BEING_ADDED.of(&state), Ok(Some(_))) {
-            "added properties stay, but no object was written"
+            "no object was written, any added property stays"
         } else {
             "nothing was written"
         };

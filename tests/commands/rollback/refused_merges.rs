@@ -42,7 +42,7 @@ fn a_refused_merge_names_the_properties_that_it_has_added() {
             "col restore a.csv --name Article --force-schema{FLAGS}"
         ))
         .with(7);
-    ended.assert_has_words("added properties stay, but no object was written");
+    ended.assert_has_words("no object was written, any added property stays");
     let schema = world.store().definition("Article").unwrap();
     assert!(schema.to_string().contains("shelf"), "{schema}");
     assert_eq!(world.unfinished(), None);
