@@ -29,8 +29,8 @@ const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value o
 /// The reason for rejecting an object whose existing version has a value or a vector for which the source has no
 /// column.
 const WOULD_LOSE_COLUMN: &str = "it is kept, because it would lose the value of a property or a \
-    vector that the source lacks; to change it, merge a file with all columns, such as the edited \
-    table of a Parquet archive";
+    vector that the source lacks; to change it, merge a source that has them all, such as the \
+    edited table of a Parquet archive";
 
 /// True if a sentence about rejects says that they were kept whole, because overwriting them would erase a value.
 pub(in crate::commands) fn reports_prevented_loss(sentence: &str) -> bool {
