@@ -237,7 +237,8 @@ struct UnitLocation {
     objects: u64,
 }
 
-/// The units of a restore point.
+/// The units (frames or part files) of the newest archive and of the older ones that supply its missing tenants,
+/// presented as those of one archive.
 struct RestorePointUnits {
     newest: Archive,
     /// The tenants that each archive supplies. The first entry is that of the newest archive.

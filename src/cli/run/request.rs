@@ -140,7 +140,7 @@ impl CommandContext {
         request: &mut Request,
     ) -> Result<Runner> {
         let surroundings = RecordedInvocation::of(&self.line, &self.environment, &self.resumed)
-            .retain_recordable_settings(&self.place);
+            .retain_settings_trusted_at(&self.place);
         request.caller = serde_json::to_value(surroundings).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the command line").with_cause(cause)
         })?;

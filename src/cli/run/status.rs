@@ -169,7 +169,8 @@ fn same_as_above_text(finding: &Finding, above: &[Finding]) -> Option<String> {
     })
 }
 
-/// The text of a finding. `terminal_width` is `None` for a pipe or a file.
+/// Formats a finding, with its remedy below it. It is not wrapped here. For a narrow terminal, and for a pipe or a file
+/// (`terminal_width` is `None`), each command of the remedy gets its own line.
 fn format_finding(finding: &Finding, terminal_width: Option<usize>) -> String {
     let mark = match (finding.is_problem, finding.is_note) {
         (true, _) => "PROBLEM",

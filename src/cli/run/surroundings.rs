@@ -127,7 +127,7 @@ impl RecordedInvocation {
 
     /// Keeps only the settings that may be recorded at `place` and trusted when read back. Nothing in a checkpoint
     /// starts a program or chooses a file to write.
-    pub fn retain_recordable_settings(mut self, place: &JobStateLocation) -> Self {
+    pub fn retain_settings_trusted_at(mut self, place: &JobStateLocation) -> Self {
         if place.0.is_none() {
             return self;
         }
@@ -165,7 +165,7 @@ pub(super) fn apply_recorded_flags_and_environment(
         return Ok((line, resumed));
     };
     let id = &recorded.main.id;
-    let found = found.retain_recordable_settings(place);
+    let found = found.retain_settings_trusted_at(place);
     resumed.selection.clone_from(&found.selection);
     if !recorded.is_trusted {
         resumed.warnings.push(format!(

@@ -46,7 +46,8 @@ struct ListedHolder {
 }
 
 impl Client {
-    /// All roles, users and assignments. Refuses a server without RBAC, and a key that may not read all of them.
+    /// The custom roles, the database users, and the assignments that the API can make. Refuses a server without RBAC,
+    /// and a key that may not read all of them.
     pub(crate) async fn access_rules(&self) -> Result<AccessRules> {
         let roles = self.roles().await?;
         self.probe_permission_status(&format!("users/db/{PERMISSION_PROBE_NAME}"), "read_users")

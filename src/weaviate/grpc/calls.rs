@@ -183,8 +183,9 @@ impl Client {
         Ok(replies)
     }
 
-    /// Repeats a call that has failed with `status`, if the cause is a rate limit, a refused `key` that can be renewed,
-    /// or a route that a gateway has lost for a moment. Any other failure is returned to the caller.
+    /// Repeats a call that has failed with `status`, if the cause is a rate limit or a refused `key` that can be renewed.
+    /// A gateway's 404 becomes an outage if the route has worked before, or if that of health is missing too; otherwise
+    /// the call is tried once more. Any other failure is returned to the caller.
     async fn repeat_refused_call(
         &self,
         grpc: &GrpcClient,

@@ -54,7 +54,7 @@ pub struct CollectionSource {
     read_aheads: Mutex<HashMap<LaneId, ReadAhead>>,
 }
 
-/// Why objects are listed.
+/// Whether a listing only looks for a place among the ids, or reads a page for the job.
 enum ListingPurpose<'a> {
     /// To find a place among the ids, for which any replica will do.
     Probe(ReadPlan),

@@ -103,7 +103,7 @@ impl Options {
         Options {
             tenants: Vec::new(),
             tenants_hash: String::new(),
-            skipped_tenants: names_replaced_by_hash(&self.skipped_tenants),
+            skipped_tenants: mask_names_with_one_hash(&self.skipped_tenants),
             filter: (!is_whole).then_some(selection),
             ids: String::new(),
             properties: Vec::new(),
@@ -151,7 +151,7 @@ pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Feat
         for (tenant, name) in outline
             .tenants
             .iter_mut()
-            .zip(names_replaced_by_hash(&names))
+            .zip(mask_names_with_one_hash(&names))
         {
             tenant.name = name;
         }
@@ -162,7 +162,7 @@ pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Feat
 }
 
 /// Replaces each name by the same short hash of all names.
-fn names_replaced_by_hash(names: &[String]) -> Vec<String> {
+fn mask_names_with_one_hash(names: &[String]) -> Vec<String> {
     let hash = tenants_hash(names.iter().map(String::as_str));
     vec![hash[..8].to_owned(); names.len()]
 }

@@ -370,7 +370,8 @@ impl FinalFileWriter<'_> {
         self.put_with_encryption(Encryption::encrypt, stem, extension, plain)
     }
 
-    /// Writes a file durably. Its checksum is a part of its name, between the stem and the extension.
+    /// Writes a file durably, through `encrypt` if the archive is encrypted. Its checksum is a part of its name, between
+    /// the stem and the extension.
     fn put_with_encryption(
         &mut self,
         encrypt: fn(&Encryption, &[u8]) -> Result<Vec<u8>>,
