@@ -10,6 +10,7 @@ use crate::copies::empty;
 const SHARDS: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
 const ALIAS: (&str, &str) = ("PUT", "/v1/aliases/");
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
+const PATCH: (&str, &str) = ("PATCH", "/v1/objects/Copy/");
 const COPY: &str = "col copy Article Copy --batch-size 10 --workers 1 --resume";
 
 #[test]
@@ -107,14 +108,48 @@ fn a_nudge_that_is_undone_after_a_long_pause_is_no_write_of_others() {
             world.store().advance_clock(Duration::from_hours(1));
             if has_other_writer {
                 world.store().fill("Copy", 1, 4, 9);
+                let before = world.store().dump("Copy");
                 for _ in 0..2 {
                     world.run(&words).with(8).assert_says("others have written");
                 }
+                assert!(world.store().dump("Copy") == before);
+                let job = world.unfinished().unwrap();
+                world.run(&format!("jobs cancel {job} --force")).with(0);
+                let mut left = world.store().dump("Copy");
+                left.retain(|object| !source.contains(object));
+                assert_eq!(left.len(), 1, "only the other writer's object differs");
             } else {
                 world.run(&words).with(0);
                 world.assert_equal("Article", "Copy");
             }
         }
+    }
+}
+
+#[test]
+fn a_killed_or_refused_attempt_after_a_nudge_causes_no_false_alarm() {
+    for (flag, is_killed) in [
+        ("--sync", true),
+        ("--catch-up", true),
+        ("--catch-up", false),
+    ] {
+        let world = World::with(30);
+        let words = format!("{COPY} {flag}");
+        for number in [3, 1] {
+            world.run_killed(&words, number, BATCH, Moment::After);
+        }
+        world.store().advance_clock(Duration::from_hours(1));
+        if is_killed {
+            let ended = world.run_killed(&words, 1, PATCH, Moment::After);
+            assert!(ended.signal.is_some(), "{ended:#?}");
+        } else {
+            world
+                .run(&format!("{words} --switch-alias Article"))
+                .with(7);
+        }
+        world.store().advance_clock(Duration::from_hours(1));
+        world.run(&words).with(0);
+        world.assert_equal("Article", "Copy");
     }
 }
 

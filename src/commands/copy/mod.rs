@@ -32,7 +32,6 @@ mod unfinished_job;
 mod unloaded;
 mod verb;
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::access::{Transfer, WithAccess};
@@ -41,6 +40,7 @@ use super::earlier::{Earlier, Fate};
 use super::live::identity::{
     check_server_address_unchanged, record_source_address, state_with_source_as_target,
 };
+use super::live::indexes::undo_nudges;
 use super::live::source::ReadScope;
 use super::receiver::{self, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules};
 use super::recorded::notes::SERVER_START_TIME;
@@ -58,6 +58,7 @@ pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
 pub(super) use job_settings::apply_recorded_options;
 use job_settings::first_entry_or_error;
+use migration::target_in_use;
 use plan::build_displayed_plan;
 pub(super) use sync::index_repair::RepairedStandby;
 pub(super) use sync::lag::StandbyLag;
@@ -166,8 +167,6 @@ pub(super) struct CopyOperation<'a> {
     access: Option<&'a Transfer<'a>>,
     /// True once a job exists that may have filled its targets in part. Only that job can finish them.
     holds_targets: AtomicBool,
-    /// The target's time at which this attempt has found no writes of others, if it has looked before undoing nudges.
-    unused_at: OnceLock<i64>,
 }
 
 impl<'a> CopyOperation<'a> {
@@ -197,7 +196,6 @@ impl<'a> CopyOperation<'a> {
             requests: requests.to_vec(),
             access: None,
             holds_targets: AtomicBool::new(false),
-            unused_at: OnceLock::new(),
             session,
             source,
         })
@@ -214,6 +212,22 @@ impl<'a> CopyOperation<'a> {
     /// Returns the clients of the source's and the target's server, which all collections share.
     fn source_and_target_clients(&self) -> Result<&Ends> {
         first_entry_or_error(&self.ends)
+    }
+
+    /// Refuses to continue a sync or a live migration whose targets others have written to, and then undoes its nudges.
+    /// A job that is replaced needs no check.
+    async fn check_targets_and_undo_nudges(
+        &self,
+        group: &[CollectionPlan],
+        earlier: &Earlier,
+        fate: &Fate,
+    ) -> Result<()> {
+        let target = &self.source_and_target_clients()?.target;
+        if *fate != Fate::Continues {
+            return undo_nudges(self.session, target, &earlier.folder).await;
+        }
+        target_in_use::check_targets_unused(self.session, group, &earlier.state).await?;
+        target_in_use::undo_nudges_after_check(self.session, target, &earlier.folder).await
     }
 
     /// Fails if a target refers to a collection that will not exist, or if applications already use a target.
@@ -292,10 +306,8 @@ impl Operation for CopyOperation<'_> {
                 .await?;
         }
         let target = &self.source_and_target_clients()?.target;
-        let look =
-            migration::target_in_use::time_if_unused_before_undo(self.session, target, earlier);
-        if let Some(time) = Box::pin(look).await? {
-            self.unused_at.get_or_init(|| time);
+        if target_in_use::awaits_check(earlier)? {
+            return receiver::undo_earlier_activations(self.session, target, earlier).await;
         }
         receiver::undo_earlier_nudges_and_activations(self.session, target, earlier).await
     }
@@ -411,15 +423,10 @@ impl Operation for CopyOperation<'_> {
         earlier: &Earlier,
     ) -> Result<Fate> {
         let fate = unfinished_job::decide_earlier_job_fate(self.session, group, earlier).await?;
+        if target_in_use::awaits_check(earlier)? {
+            Box::pin(self.check_targets_and_undo_nudges(group, earlier, &fate)).await?;
+        }
         if fate == Fate::Continues {
-            let unused_at = self.unused_at.get().copied();
-            migration::target_in_use::check_targets_unused(
-                self.session,
-                group,
-                &earlier.state,
-                unused_at,
-            )
-            .await?;
             if RecordedJob::of(&earlier.state).kind() == ExactKind::Sync {
                 Box::pin(sync::refuse_foreign_written_targets(
                     self.session,
@@ -519,7 +526,7 @@ impl Operation for CopyOperation<'_> {
         };
         let run = Box::pin(self.session.run_job(&job, claimed, &subject));
         let run = verb.run_while_watching_tenants(run);
-        let outcome = migration::target_in_use::run_while_recording_heartbeat(
+        let outcome = target_in_use::run_while_recording_heartbeat(
             first_entry_or_error(&verb.receiver.members)?,
             run,
         )

@@ -124,7 +124,7 @@ pub(super) use target_setup::finished_target::{
 pub(super) use target_setup::life_cycle::{
     are_all_written_targets_gone, cancel_restore_or_copy, check_cancellable_and_create_client,
     check_targets_new_or_mergeable, delete_created_targets_on_restart, job_state_initializer,
-    refuse_targets_used_through_alias, restart_confirmation_questions,
+    refuse_targets_used_through_alias, restart_confirmation_questions, undo_earlier_activations,
     undo_earlier_nudges_and_activations,
 };
 pub(super) use writing::dangling_references::{DanglingReferenceFinder, dangling_references_note};

@@ -16,16 +16,14 @@ use crate::commands::copy::job_settings::first_entry_or_error;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::indexes::has_nudges_to_undo;
-use crate::commands::live::server::ServerHandle;
+use crate::commands::live::handle::Fields;
+use crate::commands::live::indexes::{has_nudges_to_undo, undo_nudges};
 use crate::commands::receiver::Target;
 use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::journal::{Note, State};
-use crate::model::{CollectionName, Tenant};
+use crate::journal::{JobFolder, Note, State};
 use crate::printed;
 use crate::weaviate::{Client, Collection};
 
@@ -53,6 +51,16 @@ pub(in crate::commands::copy) async fn run_while_recording_heartbeat<T>(
     if !follows || request.merge && request.tenant_for_all.is_none() {
         return run.await;
     }
+    record_heartbeat_during(session, client, folder, run).await
+}
+
+/// Awaits `run`, and records the target's time before it starts and every [`INTERVAL`] until it ends.
+async fn record_heartbeat_during<T>(
+    session: &Session,
+    client: &Client,
+    folder: &JobFolder,
+    run: impl Future<Output = Result<T>>,
+) -> Result<T> {
     let Some(time) = server_time(session, client).await? else {
         return run.await;
     };
@@ -88,48 +96,32 @@ async fn server_time(session: &Session, client: &Client) -> Result<Option<i64>> 
     session.server_handle(client).server_time().await
 }
 
-/// Looks for writes of others before a resumed job undoes its nudges, and returns the target's time if there are none.
-/// With that time, [`check_targets_unused`] does not take the undoing for an application's write.
-///
-/// The time must not be stored: this attempt may still be refused, and would then hide the writes of the next [`MARGIN`].
-pub(in crate::commands::copy) async fn time_if_unused_before_undo(
+/// True if the job is resumed, and [`check_targets_unused`] will judge its targets by their update times. Such a job
+/// must not write before that check, so it undoes its nudges afterwards, with [`undo_nudges_after_check`].
+pub(in crate::commands::copy) fn awaits_check(earlier: &Earlier) -> Result<bool> {
+    Ok(earlier.will_be_resumed() && RUNNING_AT.of(&earlier.state)?.is_some())
+}
+
+/// Undoes the nudges of a job that has passed [`check_targets_unused`]. It records that the job is running, so that a
+/// later attempt does not take these writes for an application's.
+pub(in crate::commands::copy) async fn undo_nudges_after_check(
     session: &Session,
     client: &Arc<Client>,
-    earlier: &Earlier,
-) -> Result<Option<i64>> {
-    let Some(last) = RUNNING_AT.of(&earlier.state)? else {
-        return Ok(None);
-    };
-    if !earlier.will_be_resumed() || !has_nudges_to_undo(&earlier.folder)? {
-        return Ok(None);
+    folder: &JobFolder,
+) -> Result<()> {
+    if !has_nudges_to_undo(folder)? {
+        return Ok(());
     }
-    let policy = session.first_contact_retry_policy();
-    ServerHandle::new(&policy, client).meta().await?;
-    let Some(now) = server_time(session, client).await? else {
-        return Ok(None);
-    };
-    for name in earlier.state.spec.identity.targets() {
-        let name = CollectionName::parse(name)?;
-        let Collection::Found(definition) = session.server_handle(client).collection(&name).await?
-        else {
-            return Ok(None);
-        };
-        let live = CollectionHandle::new(session, client, &name, &definition);
-        let tenants = live.fetch_active_tenants().await?;
-        if count_writes_since(session, &live, tenants, last.saturating_add(MARGIN)).await? > 0 {
-            return Ok(None);
-        }
-    }
-    Ok(Some(now))
+    let undo = undo_nudges(session, client, folder);
+    record_heartbeat_during(session, client, folder, undo).await
 }
 
 /// Refuses to continue a live migration if others have written to a target since its last attempt, unless the user
-/// passes `--moved`. `unused_at` is the result of [`time_if_unused_before_undo`] in this attempt.
+/// passes `--moved`.
 pub(in crate::commands::copy) async fn check_targets_unused(
     session: &Session,
     group: &[CollectionPlan],
     state: &State,
-    unused_at: Option<i64>,
 ) -> Result<()> {
     // After the switch of an alias, the job expects such writes and keeps them.
     let is_switched = group.iter().any(|it| it.target.is_alias_already_switched());
@@ -141,7 +133,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     }
     // Standbys are not checked here, because their records show exactly what others have written.
     let watched = || group.iter().filter(|it| !it.is_standby);
-    let since = unused_at.unwrap_or(last).saturating_add(MARGIN);
+    let since = last.saturating_add(MARGIN);
     let now = server_time(session, &first_entry_or_error(group)?.ends.target).await?;
     if now.is_some_and(|now| now < since) {
         return Ok(());
@@ -166,18 +158,9 @@ async fn count_target_writes_since(
     let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(0);
     };
+    let policy = session.context().policy;
     let tenants = planned.active_target_tenants(session, found).await?;
     let live = planned.target.existing_collection_handle(session, found);
-    count_writes_since(session, &live, tenants, since).await
-}
-
-async fn count_writes_since(
-    session: &Session,
-    live: &CollectionHandle,
-    tenants: Vec<Tenant>,
-    since: i64,
-) -> Result<u64> {
-    let policy = session.context().policy;
     let source = live.new_object_source(Fields::Keys, tenants);
     let mut keys = Keys::of(&policy, &source);
     let mut count = 0;

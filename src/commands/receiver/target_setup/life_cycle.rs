@@ -61,6 +61,17 @@ pub(in crate::commands) async fn undo_earlier_nudges_and_activations(
     .await
 }
 
+/// Deactivates the borrowed tenants of a job that is resumed, and that undoes its nudges later.
+pub(in crate::commands) async fn undo_earlier_activations(
+    session: &Session,
+    client: &Client,
+    earlier: &Earlier,
+) -> Result<()> {
+    Box::pin(record_tenants_found_active(session, client, earlier)).await?;
+    let deactivation = undo::deactivate_borrowed_tenants(session, client, &earlier.folder);
+    Box::pin(deactivation).await
+}
+
 /// Refuses to resume or restart an earlier job if applications have begun to use its targets through an alias.
 pub(in crate::commands) async fn refuse_targets_used_through_alias(
     session: &Session,
