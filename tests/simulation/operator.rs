@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use elysiactl::sandbox::{Activity, Dumped};
 use fastrand::Rng;
 use serde_json::Value;
+use support::object_store::BUCKET;
 use support::program::Ended;
 
 use crate::campaign::Figures;
@@ -47,7 +48,26 @@ impl Operator<'_> {
         if needs_cancel || self.outcome.runs > 1 || self.outcome.has(Fault::SecondRun) {
             self.cancel_the_rest()?;
         }
+        if self.outcome.has(Fault::Recreation) || self.outcome.has(Fault::RecreationDuringRun) {
+            self.remove_kept_archives();
+        }
         Ok(self.outcome)
+    }
+
+    /// Removes the unfinished archives that a warning has named as the only copy of a deleted collection.
+    fn remove_kept_archives(&self) {
+        let kept = self.outcome.printed.lines().filter_map(|line| {
+            let (_, rest) = line.split_once("the unfinished archive `")?;
+            let (path, _) = rest.split_once("` is kept, because it may be the only copy")?;
+            Some(path)
+        });
+        for path in BTreeSet::from_iter(kept) {
+            let folder = match path.strip_prefix(&format!("s3://{BUCKET}/")) {
+                Some(key) => self.sites.bucket.file(key),
+                None => self.sites.path(path),
+            };
+            std::fs::remove_dir_all(folder).expect("a kept archive exists");
+        }
     }
 
     /// True if the last run may have left its job unfinished.
