@@ -154,6 +154,23 @@ fn a_killed_or_refused_attempt_after_a_nudge_causes_no_false_alarm() {
 }
 
 #[test]
+fn an_attempt_that_dies_while_it_undoes_nudges_hides_no_new_object_of_others() {
+    let world = World::with(30);
+    let words = format!("{COPY} --catch-up");
+    for number in [3, 1] {
+        world.run_killed(&words, number, BATCH, Moment::After);
+    }
+    world.store().advance_clock(Duration::from_hours(1));
+    let ended = world.run_killed(&words, 1, PATCH, Moment::After);
+    assert!(ended.signal.is_some(), "{ended:#?}");
+    world.store().fill("Copy", 1, 4, 9);
+    let before = world.store().dump("Copy");
+    let ended = world.run(&words).with(8);
+    ended.assert_says("others have written 1 object");
+    assert!(world.store().dump("Copy") == before);
+}
+
+#[test]
 fn a_refused_attempt_hides_no_later_write_of_others() {
     let world = World::with(30);
     let words = format!("{COPY} --catch-up");

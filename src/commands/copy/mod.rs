@@ -226,7 +226,7 @@ impl<'a> CopyOperation<'a> {
         if *fate != Fate::Continues {
             return undo_nudges(self.session, target, &earlier.folder).await;
         }
-        target_in_use::check_targets_unused(self.session, group, &earlier.state).await?;
+        target_in_use::check_targets_unused(self.session, group, earlier).await?;
         target_in_use::undo_nudges_after_check(self.session, target, &earlier.folder).await
     }
 

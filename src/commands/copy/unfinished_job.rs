@@ -177,7 +177,7 @@ pub(super) async fn check_dry_run_resumable(
         }
     }
     if is_continued {
-        target_in_use::check_targets_unused(session, group, state).await?;
+        target_in_use::check_targets_unused(session, group, earlier).await?;
     }
     Ok(())
 }

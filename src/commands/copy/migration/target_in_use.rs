@@ -4,6 +4,7 @@
 //! keeps recording the time, and a later attempt looks for objects that are clearly younger. Only the target's clock is
 //! compared.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::indexes::{has_nudges_to_undo, undo_nudges};
+use crate::commands::live::indexes::{has_nudges_to_undo, read_recorded_doubts, undo_nudges};
 use crate::commands::receiver::Target;
 use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::Session;
@@ -29,6 +30,8 @@ use crate::weaviate::{Client, Collection};
 
 /// When the job was last running, by the target's clock, in Unix milliseconds.
 const RUNNING_AT: Note<i64> = Note::named("running at");
+/// When the job was last undoing its nudges, by the same clock. It explains writes to the nudged objects alone.
+const UNDOING_AT: Note<i64> = Note::named("undoing at");
 const INTERVAL: Duration = Duration::from_secs(30);
 /// How long after the last recorded time the target may still store a write of the job itself, in milliseconds. It
 /// allows one [`INTERVAL`], 90 s for a batch in flight, and 60 s between the clocks of two nodes.
@@ -51,14 +54,15 @@ pub(in crate::commands::copy) async fn run_while_recording_heartbeat<T>(
     if !follows || request.merge && request.tenant_for_all.is_none() {
         return run.await;
     }
-    record_heartbeat_during(session, client, folder, run).await
+    record_heartbeat_during(session, client, folder, RUNNING_AT, run).await
 }
 
-/// Awaits `run`, and records the target's time before it starts and every [`INTERVAL`] until it ends.
+/// Awaits `run`, and records the target's time in `note`, first at once and then every [`INTERVAL`].
 async fn record_heartbeat_during<T>(
     session: &Session,
     client: &Client,
     folder: &JobFolder,
+    note: Note<i64>,
     run: impl Future<Output = Result<T>>,
 ) -> Result<T> {
     let Some(time) = server_time(session, client).await? else {
@@ -67,9 +71,7 @@ async fn record_heartbeat_during<T>(
     let offset = time - Timestamp::now().as_millisecond();
     let record = || {
         let now = Timestamp::now().as_millisecond() + offset;
-        folder
-            .update_state(|state| RUNNING_AT.set(state, &now))
-            .map(drop)
+        folder.update_state(|state| note.set(state, &now)).map(drop)
     };
     record()?;
     tokio::select! {
@@ -102,8 +104,8 @@ pub(in crate::commands::copy) fn awaits_check(earlier: &Earlier) -> Result<bool>
     Ok(earlier.will_be_resumed() && RUNNING_AT.of(&earlier.state)?.is_some())
 }
 
-/// Undoes the nudges of a job that has passed [`check_targets_unused`]. It records that the job is running, so that a
-/// later attempt does not take these writes for an application's.
+/// Undoes the nudges of a job that has passed [`check_targets_unused`]. It records the time, so that a later attempt
+/// does not take these writes for an application's.
 pub(in crate::commands::copy) async fn undo_nudges_after_check(
     session: &Session,
     client: &Arc<Client>,
@@ -113,7 +115,7 @@ pub(in crate::commands::copy) async fn undo_nudges_after_check(
         return Ok(());
     }
     let undo = undo_nudges(session, client, folder);
-    record_heartbeat_during(session, client, folder, undo).await
+    record_heartbeat_during(session, client, folder, UNDOING_AT, undo).await
 }
 
 /// Refuses to continue a live migration if others have written to a target since its last attempt, unless the user
@@ -121,8 +123,9 @@ pub(in crate::commands::copy) async fn undo_nudges_after_check(
 pub(in crate::commands::copy) async fn check_targets_unused(
     session: &Session,
     group: &[CollectionPlan],
-    state: &State,
+    earlier: &Earlier,
 ) -> Result<()> {
+    let state = &earlier.state;
     // After the switch of an alias, the job expects such writes and keeps them.
     let is_switched = group.iter().any(|it| it.target.is_alias_already_switched());
     let Some(last) = RUNNING_AT.of(state)? else {
@@ -139,7 +142,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
         return Ok(());
     }
     for planned in watched() {
-        let count = count_target_writes_since(session, planned, since).await?;
+        let count = count_writes_of_others(session, planned, earlier, since).await?;
         if count > 0 {
             let what = format!("others have written {}", counted(count, "object"));
             return Err(target_in_use_error(planned, state, &what));
@@ -149,23 +152,32 @@ pub(in crate::commands::copy) async fn check_targets_unused(
 }
 
 /// Counts the objects in active tenants of the target that were created or changed after `since`, in Unix milliseconds
-/// by the target's clock.
-async fn count_target_writes_since(
+/// by the target's clock. It leaves out the job's own undoing of nudges.
+async fn count_writes_of_others(
     session: &Session,
     planned: &CollectionPlan,
+    earlier: &Earlier,
     since: i64,
 ) -> Result<u64> {
     let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(0);
     };
+    let mut nudged = BTreeSet::new();
+    let mut undone_until = since;
+    if let Some(time) = UNDOING_AT.of(&earlier.state)? {
+        let doubts = read_recorded_doubts(&earlier.folder, planned.request.name.as_str())?;
+        nudged.extend(doubts.keys_with_flipped_bits());
+        undone_until = time.saturating_add(MARGIN);
+    }
     let policy = session.context().policy;
     let tenants = planned.active_target_tenants(session, found).await?;
     let live = planned.target.existing_collection_handle(session, found);
     let source = live.new_object_source(Fields::Keys, tenants);
     let mut keys = Keys::of(&policy, &source);
     let mut count = 0;
-    while let Some((_, times)) = keys.next().await? {
-        count += u64::from(times.updated > since);
+    while let Some((key, times)) = keys.next().await? {
+        let is_undoing = times.updated <= undone_until && nudged.contains(&key);
+        count += u64::from(times.updated > since && !is_undoing);
     }
     Ok(count)
 }
