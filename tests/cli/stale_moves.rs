@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use elysiactl::sandbox::Activity;
+use elysiactl::sandbox::{Activity, Object};
 use support::program::{Moment, World};
 
 use crate::copies::empty;
@@ -168,6 +168,30 @@ fn an_attempt_that_dies_while_it_undoes_nudges_hides_no_new_object_of_others() {
     let ended = world.run(&words).with(8);
     ended.assert_says("others have written 1 object");
     assert!(world.store().dump("Copy") == before);
+}
+
+#[test]
+fn a_later_change_of_a_nudged_object_is_a_write_of_others() {
+    let world = World::with(30);
+    let store = world.store();
+    let words = format!("{COPY} --catch-up");
+    for number in [3, 1] {
+        world.run_killed(&words, number, BATCH, Moment::After);
+    }
+    let source = store.dump("Article");
+    let mut nudged = store.dump("Copy");
+    nudged.retain(|object| !source.contains(object));
+    let id = nudged[0].id;
+    store.advance_clock(Duration::from_hours(1));
+    let ended = world.run_killed(&words, 1, PATCH, Moment::After);
+    assert!(ended.signal.is_some(), "{ended:#?}");
+
+    store.advance_clock(Duration::from_hours(1));
+    let mut object = Object::clone(&store.object("Copy", "", id).unwrap());
+    object.updated += 3_600_000;
+    store.put("Copy", "", id, Some(object));
+    let ended = world.run(&words).with(8);
+    ended.assert_says("others have written 1 object");
 }
 
 #[test]
