@@ -4,6 +4,7 @@ mod conformance;
 mod docs;
 mod job_records;
 mod layers;
+mod paths;
 mod printed_commands;
 mod released;
 mod tiers;

@@ -10,7 +10,7 @@ mod deploy;
 mod figures;
 mod image;
 mod link;
-mod pages;
+pub mod pages;
 mod recipes;
 mod scene;
 mod warnings;
