@@ -146,14 +146,19 @@ fn compression_makes_the_archive_smaller_and_other_tools_read_it() {
     };
     let (plain, document) = size("");
     for (flags, ending, tool) in [
-        ("-z", ".json.gz", Some("zcat")),
-        ("--compression zstd", ".json.zst", Some("zstdcat")),
+        ("-z", ".json.gz", Some("gzip")),
+        ("--compression zstd", ".json.zst", Some("zstd")),
         ("--compression  lz4", ".json.lz4", None),
     ] {
         let (length, path) = size(flags);
         assert!(path.to_str().unwrap().ends_with(ending), "{path:?}");
         assert!(length < plain, "{flags}: {length} of {plain}");
-        let unpacked = tool.map(|tool| std::process::Command::new(tool).arg(&path).output());
+        let unpacked = tool.map(|tool| {
+            std::process::Command::new(tool)
+                .arg("-dc")
+                .arg(&path)
+                .output()
+        });
         if let Some(Ok(unpacked)) = unpacked {
             let inside: serde_json::Value = serde_json::from_slice(&unpacked.stdout).unwrap();
             let plain: serde_json::Value =

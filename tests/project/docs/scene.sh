@@ -180,6 +180,6 @@ damaged_archive() {
   elysiactl col rm Article --force
   rm -rf ~/.local/state
   local archives=("$BUCKET_FOLDER"/weaviate/Article_*)
-  local parts=("${archives[-1]}"/objects/*)
+  local parts=("${archives[${#archives[@]} - 1]}"/objects/*)
   printf damage | dd of="${parts[0]}" bs=1 seek=100 conv=notrunc
 }

@@ -69,12 +69,16 @@ pub fn session_for_real_server(state: &Path) -> Session {
 
 /// A folder in memory if 2 GB are free there: thousands of syncs take minutes on a disk. Such a folder cannot reveal a
 /// missing sync; `tests/faults/crash/order.rs` records the system calls for that.
+///
+/// The path contains no symbolic link, so it equals the working folder that a program sees. On a Mac, the temporary
+/// folder lies behind a link.
 pub fn memory_folder() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     let room = rustix::fs::statvfs(memory).map_or(0, |about| about.f_bavail * about.f_frsize);
-    if room > 2 << 30 {
-        tempfile::tempdir_in(memory).unwrap()
+    let parent = if room > 2 << 30 {
+        memory.to_owned()
     } else {
-        tempfile::tempdir().unwrap()
-    }
+        std::env::temp_dir()
+    };
+    tempfile::tempdir_in(parent.canonicalize().unwrap()).unwrap()
 }
