@@ -27,7 +27,7 @@ jobs:
           cargo install --locked cargo-cyclonedx@0.5.10
       - run: deploy/release
       - run: deploy/check-packages wheel deb
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: linux
           path: target/release-files
@@ -55,7 +55,7 @@ jobs:
           tar -czf "target/release-files/$name.tar.gz" "$name"
           cd target/release-files
           shasum -a 256 elysiactl-* > SHA256SUMS
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: macos
           path: target/release-files

@@ -23,7 +23,7 @@ jobs:
           cargo test --no-run --test formats --test simulation --message-format json > built.json
           jq -r 'select(.executable) | "\(.target.name) \(.executable)"' built.json |
             while read -r name path; do cp "$path" "programs/$name"; done
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: programs
           path: programs
@@ -58,7 +58,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: programs
           path: programs
