@@ -1,5 +1,5 @@
 //! Works out how objects must be converted when `--schema-patch` or a replaced schema renames, retypes or drops
-//! properties and vectors, and describes that conversion for the plan. `format::Conversion` applies it to the objects.
+//! properties and vectors, and describes that conversion for the plan. `ObjectConversion` applies it to the objects.
 //!
 //! The conversion is derived from the source's schema, the target's schema and the patch. Types of properties never
 //! change in a source, and a job records its patch and its target, so every attempt of a job derives the same
