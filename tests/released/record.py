@@ -46,7 +46,8 @@ class Job:
     only: str = ""  # the one commit that it is recorded for
     spoil: Callable | None = None  # changes the server after the backups of `before`
     keeps: str = ""  # a collection that it needs without naming it
-    again: str = ""  # a request at which its resume is killed, too
+    again: tuple[str, ...] = ()  # the requests at which its resumes are killed, too
+    pause: int = 0  # the seconds before the last of these resumes
     prepare: Callable | None = None  # This changes the server before the backups.
     stages: str = ""  # These are all stages of the job in order. A stage in brackets is not recorded.
     stage: str = ""  # If this is set, only the requests of this stage or pass count.
@@ -134,7 +135,7 @@ SINCE_F60DDD8B = {
     "repair": Job("col check Note --repair --activate-tenants --force", "PATCH /v1/objects", 1, spoil=hide_a_note),
     "copy-tenants": Job(f"col copy Note Copy --activate-tenants {SMALL}", BATCH, 3),
     "copy-identifying": Job(
-        f"col copy Note Copy --tenant cold --activate-tenants {SMALL}", COPY_TENANTS, 1, again=COPY_TENANTS
+        f"col copy Note Copy --tenant cold --activate-tenants {SMALL}", COPY_TENANTS, 1, again=(COPY_TENANTS,)
     ),
     # These two have files that 91d56b5f did not write.
     "backup-tenants": JOBS["backup-tenants"],
@@ -331,6 +332,15 @@ JOBS_BY_COMMIT["cb1ed369"] = {
     ),
 }
 
+# This merge appends its references. The second attempt of the sync nudges vectors, and the third undoes that. The pause is so
+# long that only the note `undoing at` tells these writes from an application's.
+JOBS_BY_COMMIT["3e9ad42e"] = {
+    "merge-appending": replace(
+        staged(f"{RESTORE} --merge --on-conflict skip --verify", "", change_notes), request="POST /v1/batch/references", count=2
+    ),
+    "standby-undoing": Job(f"{COPY} --sync {SMALL}", BATCH, 1, again=(BATCH, "PATCH /v1/objects"), pause=190),
+}
+
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
 STATES = {
     "backup-run": Job(f"col backup Article Author -o out --cluster-label example {SMALL}", PAGE, 2),
@@ -420,10 +430,11 @@ LATER_PRINTING = [
     "status",
 ]
 
-# What the tests replace with their own time, so that a job is not too old to be continued.
+# What the tests replace with their own time, so that a job is not too old to be continued. Two notes stay, because they are
+# compared with the recorded times of objects.
 MOMENTS = {
     r'"\d{4}-\d\d-\d\dT[\d:.]+Z"': '"{now}"',
-    r'"\d{10}(000|999)"': r'"{seconds}\1"',
+    r'(?<!running at": )(?<!undoing at": )"\d{10}(000|999)"': r'"{seconds}\1"',
     r'"among":"[^"]*"': '"among":"another boot"',
 }
 
@@ -478,6 +489,12 @@ def remove(path):
 class Proxy(http.server.BaseHTTPRequestHandler):
     """Forwards requests to the sandbox, and kills the program at the chosen one."""
 
+    def forward_unless_killed(self):
+        """One request at a time, so that none reaches the sandbox after the chosen one."""
+        with self.server.world.lock:
+            if not self.server.world.is_killed:
+                self.forward()
+
     def forward(self):
         world = self.server.world
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
@@ -496,6 +513,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
                 world.child.terminate()
             elif world.seen == world.job.count:
                 world.child.kill()
+                world.is_killed = True
                 return
         with contextlib.suppress(ConnectionError):
             self.send_response(status)
@@ -504,7 +522,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
             self.end_headers()
             self.wfile.write(reply)
 
-    do_GET = do_HEAD = do_POST = do_PUT = do_PATCH = do_DELETE = forward
+    do_GET = do_HEAD = do_POST = do_PUT = do_PATCH = do_DELETE = forward_unless_killed
 
     def log_message(self, *_):
         pass
@@ -516,6 +534,7 @@ class World:
     def __init__(self, options):
         self.options, self.job, self.seen, self.child = options, None, 0, None
         self.unfindable = None  # the id of an object that searches miss until it is written
+        self.lock, self.is_killed = threading.Lock(), False
         self.requests = {}  # Each stage has the list of its requests.
 
     def __enter__(self):
@@ -633,6 +652,7 @@ class World:
         environment = {"HOME": self.root, "XDG_STATE_HOME": self.root / "state", "WEAVIATE_URL": self.url}
         environment |= {"WEAVIATE_GRPC_URL": self.grpc, "ELYSIACTL_TRANSPORT": "rest"} | variables
         environment |= {"ELYSIACTL_VERBOSE": "1"} if self.job and self.job.stages else {}
+        self.is_killed = False
         with self.messages.open("w") as messages:
             pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": messages}
             self.child = subprocess.Popen([self.options.program, *words.split()], cwd=self.root, env=environment, **pipes)
@@ -715,8 +735,9 @@ def record_job(options, job, target):
         if code == 2:
             print(f"left out: {words}: {ended.stderr.decode().splitlines()[0]}")
             return
-        if job.again:
-            world.job, world.seen = Job(words, job.again, 1), 0
+        for number, request in enumerate(job.again, 1):
+            time.sleep(job.pause if number == len(job.again) else 0)
+            world.job, world.seen = Job(words, request, 1), 0
             ended, code = world.run(words + " --resume")
         assert code == -9 and world.stage() == job.stage, (code, ended)
         world.job = None

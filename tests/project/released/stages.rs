@@ -2,7 +2,8 @@
 //! in some. `1d5e8d88` has also left a backup in its verification. The jobs of `5044785b` have the progress of a stage, or
 //! a safety archive, and those of `23556f45` also its seal. `fc21ec75` has left copies after their catch-up, a repair, and
 //! a clear of inactive tenants. `0f863d32` has left merges with the times of their writes, one of an unsorted file.
-//! `cb1ed369` has left merges of a shuffled file and with references.
+//! `cb1ed369` has left merges of a shuffled file and with references. `3e9ad42e` has left a merge that appended
+//! references, and a sync that undid its nudges.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -23,7 +24,7 @@ const STEP: usize = 4;
 fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
     let mut folders = [
         "089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45", "fc21ec75", "0f863d32",
-        "cb1ed369",
+        "cb1ed369", "3e9ad42e",
     ]
     .map(|it| entries(&released(it).join("jobs")))
     .concat();
@@ -144,7 +145,20 @@ fn every_job_is_cancelled_in_each_stage_without_a_loss() {
                     .map(|name| (store.dump(&name), name)),
             )
         };
-        let before = (contents(), store.aliases());
+        let mut before = (contents(), store.aliases());
+        if job.folder.ends_with("standby-undoing") {
+            // Cancelling gives the nudged objects the vectors of the source.
+            let source = store.dump("Note");
+            let (copied, _) = before
+                .0
+                .iter_mut()
+                .find(|(_, name)| name == "Copy")
+                .unwrap();
+            assert!(copied.iter().any(|it| !source.contains(it)));
+            for object in copied {
+                object.clone_from(source.iter().find(|it| it.id == object.id).unwrap());
+            }
+        }
         job.world
             .run(&format!("jobs cancel {} --force", job.id))
             .with(0);
