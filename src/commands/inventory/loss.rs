@@ -85,6 +85,11 @@ impl fmt::Display for Shrinkage {
     }
 }
 
+/// True if the restore point of the archive at index `later` has at least as many objects as that at index `before`.
+pub(super) fn has_size_again(holdings: &Holdings, before: usize, later: usize) -> bool {
+    holdings.point_size(later).at_least >= holdings.point_size(before).at_most
+}
+
 /// Warns of each loss that nobody has accepted and that comes before the archive at index `taken`.
 pub(super) fn warn_of_unaccepted_losses(
     session: &Session,
@@ -100,7 +105,7 @@ pub(super) fn warn_of_unaccepted_losses(
         let size = holdings.point_size(taken);
         let warning = if *chosen == shrinkage.later.file {
             format!("{shrinkage}; {advice}")
-        } else if size.at_least < holdings.point_size(loss.before).at_most {
+        } else if !has_size_again(holdings, loss.before, taken) {
             format!("{shrinkage}; {advice}; the chosen `{chosen}` holds {size}")
         } else {
             format!(

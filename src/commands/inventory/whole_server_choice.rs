@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle, noun_for_clusters};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected_error};
 use crate::commands::inventory::listing::no_archives_error;
-use crate::commands::inventory::loss::Shrinkage;
+use crate::commands::inventory::loss::{Shrinkage, has_size_again};
 use crate::commands::inventory::{accept_loss_command, describe_run_briefly, format_to_minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
@@ -227,38 +227,7 @@ impl<'a> Chooser<'a> {
         }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
-                let linked = self.pairs_around_linked_losses(choice, [intact, chosen]);
-                let take = |side: usize| {
-                    let flags = linked
-                        .iter()
-                        .map(|it| Flag::use_archive(&self.archive_path(it[side])));
-                    format!("`{}`", PrintedCommand::same().with(flags))
-                };
-                let losses = holdings.losses.main_losses_until(chosen);
-                let loss = losses
-                    .iter()
-                    .find(|it| it.before == intact)
-                    .or(losses.last());
-                let shrinkage = loss.map(|it| {
-                    Shrinkage::from_loss_up_to_archive(holdings, *it, chosen).to_string()
-                });
-                let [before, after] = [intact, chosen].map(|at| {
-                    let entry = holdings.entry_of_archive(at);
-                    format!(
-                        "the {} of {}",
-                        holdings.point_size(at),
-                        format_to_minute(entry.timestamp)
-                    )
-                });
-                let message = format!(
-                    "{}; nobody has accepted this loss",
-                    shrinkage.unwrap_or_default()
-                );
-                Error::new(Kind::Declined, message).with_hint(format!(
-                    "to restore {before}, run {}; to restore {after}, run {}{otherwise}",
-                    take(0),
-                    take(1)
-                ))
+                self.shrunk_collection_error(choice, intact, chosen, &otherwise)
             }
             Obstacle::Deleted(last) => self.deleted_collections_error(choice, last),
             Obstacle::Refused(_) | Obstacle::NoArchive => {
@@ -289,6 +258,61 @@ impl<'a> Chooser<'a> {
             }
         };
         error.with_kept("the archives are unchanged")
+    }
+
+    /// The error for a loss of objects between the archives at the indexes `intact` and `chosen`, which nobody has
+    /// accepted. Its hint offers both archives and ends with `otherwise`. The earlier archive comes first, unless the
+    /// collections have their size again, because it lacks the later writes.
+    fn shrunk_collection_error(
+        &self,
+        choice: &Choice<'_>,
+        intact: usize,
+        chosen: usize,
+        otherwise: &str,
+    ) -> Error {
+        let holdings = self.holdings;
+        let losses = holdings.losses.main_losses_until(chosen);
+        let loss = losses
+            .iter()
+            .find(|it| it.before == intact)
+            .or(losses.last());
+        let shrinkage =
+            loss.map(|it| Shrinkage::from_loss_up_to_archive(holdings, *it, chosen).to_string());
+        let mut message = shrinkage.unwrap_or_default();
+        if has_size_again(holdings, intact, chosen) {
+            let entry = holdings.entry_of_archive(chosen);
+            message = format!(
+                "`{}` has its size again: `{}` holds {}; before that, {message}",
+                entry.alias_used_for_backup().unwrap_or(&entry.collection),
+                entry.file,
+                holdings.point_size(chosen)
+            );
+        }
+
+        let linked = self.pairs_around_linked_losses(choice, [intact, chosen]);
+        let mut offers = [(0, intact), (1, chosen)].map(|(side, place)| {
+            let flags = linked
+                .iter()
+                .map(|it| Flag::use_archive(&self.archive_path(it[side])));
+            format!(
+                "to restore the {} of {}, run `{}`",
+                holdings.point_size(place),
+                format_to_minute(holdings.entry_of_archive(place).timestamp),
+                PrintedCommand::same().with(flags)
+            )
+        });
+        if linked
+            .iter()
+            .all(|&[before, later]| has_size_again(holdings, before, later))
+        {
+            offers.reverse();
+        }
+
+        Error::new(
+            Kind::Declined,
+            format!("{message}; nobody has accepted this loss"),
+        )
+        .with_hint(offers.join("; ") + otherwise)
     }
 
     /// The error for a deletion of collections that has lost half of the server's objects, and that nobody has accepted.

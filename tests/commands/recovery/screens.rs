@@ -107,6 +107,20 @@ fn an_archive_that_has_its_size_again_is_not_advised_against() {
 }
 
 #[test]
+fn a_recovery_offers_the_newest_archive_first_if_it_has_its_size_again() {
+    let old = emptied_and_filled_again();
+    old.store().fill("Note", 1, 4, 2);
+    old.run(NIGHT).with(0);
+    let new = new_machine(&old);
+    let ended = new.run("col restore --all --from out --resume").with(15);
+    ended.assert_has("`Note` has its size again");
+    let (_, hint) = ended.stderr.split_once("hint: ").unwrap();
+    assert!(hint.contains(&archives(&old, "Note")[0]), "{hint}");
+    follow(&new, hint, 0, "").with(0);
+    assert_eq!(counts(&new), "Note=11 Tag=10");
+}
+
+#[test]
 #[ignore = "thorough"]
 fn the_hint_for_damage_says_that_the_older_archive_is_much_smaller() {
     for can_be_opened in [true, false] {
