@@ -112,6 +112,7 @@ pub(super) use schema::merge_compatibility::MissingProperties;
 pub(super) use schema::object_conversion::implicitly_dropped_properties;
 pub use schema::reshape::Reshape;
 pub(super) use schema::reshape::WantedSchema;
+pub(super) use schema::schema_changes::SchemaChanges;
 pub(super) use schema::unnamed_vector::VectorPatch;
 pub(super) use schema::validation::{check_all_distance_metrics, check_handwritten_schema};
 pub(super) use schema::vectorizer::{inherit_vectorizer_settings, is_ref2vec_module};

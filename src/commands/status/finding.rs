@@ -108,6 +108,14 @@ impl Finding {
         self
     }
 
+    /// Ends the remedy with the `explanation` of one of its commands, if there is one.
+    pub(super) fn with_explanation(mut self, explanation: Option<String>) -> Self {
+        if let (Some(remedy), Some(explanation)) = (&mut self.remedy, explanation) {
+            *remedy += &format!("; {explanation}");
+        }
+        self
+    }
+
     /// Makes a note appear however many other findings its topic has.
     pub(super) fn always_shown(mut self) -> Self {
         self.is_always_shown = true;

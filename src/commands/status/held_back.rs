@@ -106,9 +106,12 @@ impl StatusContext<'_> {
             let merge = self.merge_command_for_archive(place);
             let accept = accept_loss_command(storage, [entry]);
             let remedy = format!(
-                "{merge} adds the archived objects; or, to do without them, run `{accept}`"
+                "{} adds the archived objects; or, to do without them, run `{accept}`",
+                merge.commands
             );
-            Finding::problem("shrunk", message, remedy).with_collections(&[name])
+            Finding::problem("shrunk", message, remedy)
+                .with_explanation(merge.explanation)
+                .with_collections(&[name])
         })
     }
 }

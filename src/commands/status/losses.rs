@@ -110,6 +110,7 @@ impl StatusContext<'_> {
                 .collection_by_name_or_alias(name)
                 .map(|it| it.collection)
         });
+        let mut explanation = None;
         let remedy = if loss.unexplained == 0 {
             format!("a restore with --replace has removed these objects; run {accept}")
         } else if let Some(other) = behind.filter(|it| *it != before.collection) {
@@ -124,9 +125,12 @@ impl StatusContext<'_> {
                 entry.has_left_out_tenants() || self.server.is_some_and(is_listed)
             });
             let merge = self.merge_command_for_archive(loss.before);
-            loss.merge_or_accept_remedy(&merge, accept, has_tenants)
+            explanation = merge.explanation;
+            loss.merge_or_accept_remedy(&merge.commands, accept, has_tenants)
         };
-        Finding::problem("shrunk", message, remedy).with_collections(&[name])
+        Finding::problem("shrunk", message, remedy)
+            .with_explanation(explanation)
+            .with_collections(&[name])
     }
 }
 

@@ -11,10 +11,18 @@ use crate::model::{ReferenceGraph, reachable_from};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
 
+/// Commands that bring lost objects back.
+pub(super) struct SuggestedRestore {
+    /// The commands, each between backticks.
+    pub commands: String,
+    /// Why a command has `--force-schema`, if one has. The remedy must end with this text.
+    pub explanation: Option<String>,
+}
+
 impl StatusContext<'_> {
-    /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
+    /// The `col restore --merge` command that adds the objects of the archive at index `place` and
     /// of its restore point to the existing collection.
-    pub fn merge_command_for_archive(&self, place: usize) -> String {
+    pub fn merge_command_for_archive(&self, place: usize) -> SuggestedRestore {
         let places = self.archives_of_merge(place);
         let mut entries = Vec::from_iter(places.iter().map(|at| self.catalog_entry_at(*at)));
         entries.sort_by_key(|it| &it.collection);
@@ -43,10 +51,14 @@ impl StatusContext<'_> {
             .with((!has_same_schemas).then_some(Flag::ForceSchema))
             .with(self.recovery.revectorize_flag_if_needed(names))
             .with(self.request.remedy_flags.from.clone());
-        let merge = format_with_decryption_hint(&merge, self.choice, places);
-        match patch {
-            Some(patch) => format!("{} and {merge}", patch.write_command()),
-            None => merge,
+
+        let merge = format_with_decryption_hint(&merge, self.choice, places.iter().copied());
+        SuggestedRestore {
+            commands: match patch {
+                Some(patch) => format!("{} and {merge}", patch.write_command()),
+                None => merge,
+            },
+            explanation: (!has_same_schemas).then(|| self.explain_forced_schema(places)),
         }
     }
 
@@ -68,11 +80,12 @@ impl StatusContext<'_> {
         ReferenceGraph::from_iter(references)
     }
 
-    /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. A
+    /// The commands that bring back the collections with these `names`, which the server lacks. A
     /// missing collection that is tied by references to a shrunk one is restored by the merge command of the shrunk
     /// one.
-    pub fn commands_to_restore_missing(&self, names: &[&str]) -> String {
+    pub fn commands_to_restore_missing(&self, names: &[&str]) -> SuggestedRestore {
         let mut alone = names.to_vec();
+        let mut forced = Vec::new();
         let mut commands = Vec::new();
         let present = self.server.iter().flat_map(|it| &it.collections);
         for place in present.filter_map(|it| self.last_archive_before_loss(it)) {
@@ -82,13 +95,20 @@ impl StatusContext<'_> {
                 entries.any(|it| it.collection == *name)
             };
             if alone.extract_if(.., is_merged).count() > 0 {
-                commands.push(self.merge_command_for_archive(place));
+                let merge = self.merge_command_for_archive(place);
+                if merge.explanation.is_some() {
+                    forced.extend(self.archives_of_merge(place));
+                }
+                commands.push(merge.commands);
             }
         }
         if !alone.is_empty() {
             commands.push(self.recovery.suggested_restore_command_for(&alone));
         }
-        commands.join(" and ")
+        SuggestedRestore {
+            commands: commands.join(" and "),
+            explanation: (!forced.is_empty()).then(|| self.explain_forced_schema(forced)),
+        }
     }
 
     /// The indexes of the archives that one merge must restore together: `place`, followed by an archive for each

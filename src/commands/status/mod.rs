@@ -16,6 +16,7 @@ mod context;
 mod counts;
 mod due_tenants;
 mod finding;
+mod forced_schema;
 mod forecast;
 mod held_back;
 mod job_history;

@@ -162,6 +162,8 @@ impl StatusContext<'_> {
             "a restore has left tenants of `{}` in other archives",
             names.join("`, `")
         );
+        let explanation =
+            (!restore.is_empty()).then(|| self.explain_forced_schema_of_tenants(&restores));
         if restore.is_empty() {
             restore = self.recovery.dry_run_command() + " prints the command that adds them";
         } else {
@@ -172,6 +174,11 @@ impl StatusContext<'_> {
         }
         let accept = accept_loss_command(&*stock.storage, entries.into_values());
         let remedy = format!("{restore}; or, to do without them, `{accept}`");
-        vec![Finding::problem("shrunk", message, remedy).with_collections(&names)]
+        let problem = Finding::problem("shrunk", message, remedy);
+        vec![
+            problem
+                .with_explanation(explanation)
+                .with_collections(&names),
+        ]
     }
 }

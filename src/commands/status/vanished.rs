@@ -178,7 +178,17 @@ impl StatusContext<'_> {
             message += &format!(": {}", join_first_few_names(&names));
             format!("only if that was not intended, bring {which} back with {commands}")
         };
+        let explanation = (!is_plain).then(|| {
+            if names.is_empty() {
+                self.explain_forced_schema(vanished.iter().map(|it| it.place))
+            } else {
+                self.explain_forced_schema_of_tenants(&restores)
+            }
+        });
         let note = Finding::neutral_note("tenants", message).with_remedy(remedy);
-        Some(note.with_collections(&collections))
+        Some(
+            note.with_explanation(explanation)
+                .with_collections(&collections),
+        )
     }
 }

@@ -6,6 +6,7 @@ mod clocks;
 mod copies;
 mod correction;
 mod damage;
+mod deleted;
 mod due_tenants;
 mod everything;
 mod last_copies;

@@ -1,10 +1,11 @@
-//! The four disasters of `docs/howto/runbook.md`, with the commands of that page.
+//! The disasters of `docs/howto/runbook.md`, with the commands of that page.
 
-use elysiactl::sandbox::Settings;
+use elysiactl::sandbox::{Settings, sample_id};
 use jiff::Timestamp;
 use serde_json::json;
 use support::program::{Ended, World, start};
 
+use crate::recovery::deleted::{catalogue, delete_product, write_product};
 use crate::recovery::shop::{contents, flip, follow_hint_with, shop};
 use support::object_store::{BUCKET, ObjectStore};
 
@@ -136,6 +137,62 @@ fn one_collection_was_emptied_last_tuesday() {
     assert_eq!(site.run(server, list).with(0).stdout.lines().count(), 3);
     site.run(server, &format!("{restore} --force")).with(0);
     assert_eq!(contents(server), expected);
+}
+
+/// The commands of the section on a deleted collection, for `Product` and the archives in `out`.
+fn commands_for_product() -> [String; 4] {
+    let adapted = |line: &String| {
+        line.replace("Article", "Product")
+            .replace(&format!("s3://{BUCKET}/weaviate"), "out")
+    };
+    let all = Vec::from_iter(commands("was deleted").iter().map(adapted));
+    all.try_into().unwrap()
+}
+
+#[test]
+fn one_collection_was_deleted_and_is_gone() {
+    let world = catalogue(None);
+    let expected = contents(&world);
+    delete_product(&world);
+    let [restore, ..] = commands_for_product();
+    world.run(&restore).with(0);
+    assert_eq!(contents(&world), expected);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn one_collection_was_deleted_and_created_again() {
+    let page = include_str!("../../../docs/howto/runbook.md");
+    let (_, echo) = page.split_once("echo '").unwrap();
+    let (patch, _) = echo.split_once("' > default-vector.json").unwrap();
+    let (_, other) = page.split_once("`unnamed`, write `").unwrap();
+    let (other_patch, _) = other.split_once('`').unwrap();
+    let [_, clear, restore, merge] = commands_for_product();
+    for (vector, patch) in [(Some("default"), patch), (None, other_patch)] {
+        let world = catalogue(vector);
+        let store = world.store();
+        let schema = store.definition("Product");
+        let reviews = store.dump("Review");
+        delete_product(&world);
+        write_product(&world, 0, "edited");
+        write_product(&world, 99, "added");
+
+        std::fs::write(world.at("default-vector.json"), patch).unwrap();
+        for line in [&clear, &restore, &merge] {
+            world.run(&format!("{line} --force")).with(0);
+        }
+
+        assert_eq!(store.definition("Product"), schema);
+        assert_eq!(store.count("Product"), 5);
+        for (nth, sku) in [(0, "edited"), (1, "saved"), (99, "added")] {
+            let object = store.object("Product", "", sample_id("Product", 1, nth));
+            assert!(object.unwrap().properties.contains(sku), "{sku}");
+        }
+        assert_eq!(store.dump("Review"), reviews);
+        assert_eq!(store.aliases()["Live"], "Product");
+        world.run("col backup").with(0);
+        world.run("status").with(0);
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::commands::receiver::conflicts::{
 };
 use crate::commands::receiver::plan::server_compatibility::describe_unsupported_settings;
 use crate::commands::receiver::schema::merge_compatibility::{
-    MissingProperties, describe_tolerated_schema_differences,
+    MissingProperties, describe_differences_needing_force, describe_tolerated_schema_differences,
 };
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
@@ -66,6 +66,12 @@ impl TargetPlan {
                 "missing properties"
             };
             plan.field(field, missing.describe_names_and_types());
+        }
+        if let Some(found) = self.schema_to_merge_into()
+            && let Ok(Some(differences)) =
+                describe_differences_needing_force(rules, &fitted.definition, found)
+        {
+            plan.words("schema differs", differences);
         }
         if let Some(found) = self.schema_to_merge_into()
             && let Ok(Some(settings)) =

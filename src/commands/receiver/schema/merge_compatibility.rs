@@ -6,6 +6,7 @@
 
 use serde_json::Value;
 
+use super::schema_changes::take_renamed_vectors;
 use super::unnamed_vector::VectorPatch;
 use crate::commands::receiver::{
     AbsentColumns, RestoreOrCopyWording, Target, TargetRules, incompatible_error,
@@ -109,13 +110,8 @@ pub(in crate::commands) fn check_schemas_can_merge(
     absent: &AbsentColumns,
 ) -> Result<MissingProperties> {
     check_same_multi_tenancy(rules.words, name, wanted, found)?;
-    let without = rules.skip_references.then(|| without_references(found));
-    let without = without.transpose()?;
-    let found = without.as_ref().unwrap_or(found);
-    // A file without a schema has taken that of the collection, with its references.
-    let unlinked = rules.skip_references.then(|| without_references(wanted));
-    let unlinked = unlinked.transpose()?;
-    let wanted = unlinked.as_ref().unwrap_or(wanted);
+    let wanted = &compared_schema(rules, wanted)?;
+    let found = &compared_schema(rules, found)?;
 
     refuse_renamed_vector_unless_forced(session, rules, name, wanted, found)?;
     let additions = MissingProperties::between_schemas(wanted, found)?;
@@ -131,13 +127,56 @@ pub(in crate::commands) fn check_schemas_can_merge(
             absent.qualify_offer(name, &offer),
         ));
     }
-    let mut differences = definition_holds(wanted, &additions.add_to_schema(found)?)?;
-    differences.retain(|it| !it.keeps_meaning_of_objects());
-    differences
-        .retain(|it| !rules.preserves_target_only_properties() || it.added_property().is_none());
+    let differences = differences_needing_force(rules, wanted, &additions.add_to_schema(found)?)?;
     refuse_schema_differences_unless_forced(session, rules, name, &differences)
         .map_err(|error| absent.qualify_hint(name, error))?;
     Ok(additions)
+}
+
+/// The part of a schema that a merge compares. `--skip-references` takes the references out of the wanted schema too,
+/// because a file without a schema has taken that of the collection.
+fn compared_schema(rules: TargetRules, schema: &Definition) -> Result<Definition> {
+    if rules.skip_references {
+        without_references(schema)
+    } else {
+        Ok(schema.clone())
+    }
+}
+
+/// The differences that a merge accepts only with `--force-schema`. `completed` is the schema of the existing
+/// collection with its missing properties.
+fn differences_needing_force(
+    rules: TargetRules,
+    wanted: &Definition,
+    completed: &Definition,
+) -> Result<Vec<SettingDifference>> {
+    let mut differences = definition_holds(wanted, completed)?;
+    differences.retain(|it| !it.keeps_meaning_of_objects());
+    differences
+        .retain(|it| !rules.preserves_target_only_properties() || it.added_property().is_none());
+    Ok(differences)
+}
+
+/// Describes for a plan the differences between the `wanted` schema and the schema `found` that a merge accepts only
+/// with `--force-schema`. `None` if there are none. Missing properties have a line of their own.
+pub(in crate::commands::receiver) fn describe_differences_needing_force(
+    rules: TargetRules,
+    wanted: &Definition,
+    found: &Definition,
+) -> Result<Option<String>> {
+    let wanted = &compared_schema(rules, wanted)?;
+    let found = &compared_schema(rules, found)?;
+    let completed = MissingProperties::between_schemas(wanted, found)?.add_to_schema(found)?;
+    let mut differences = differences_needing_force(rules, wanted, &completed)?;
+    if differences.is_empty() {
+        return Ok(None);
+    }
+
+    let mut parts = take_renamed_vectors(wanted, found, &mut differences)?;
+    if !differences.is_empty() {
+        parts.push(describe_first_five_differences(&differences));
+    }
+    Ok(Some(parts.join("; ")))
 }
 
 /// Names the patch that a merge needs if the collection has a named vector in the place of the unnamed one. With

@@ -10,6 +10,7 @@ pub(super) mod object_conversion;
 mod patch;
 pub(super) mod reshape;
 mod respelling;
+pub(super) mod schema_changes;
 mod shared_patch;
 pub(super) mod unnamed_vector;
 pub(super) mod validation;

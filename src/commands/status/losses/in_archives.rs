@@ -123,15 +123,20 @@ impl StatusContext<'_> {
         let accept = accept_loss_command(storage, [&shrinkage.earlier].into_iter().chain(newest));
         let mut remedy = self.recovery.suggested_restore_command_for(&[name])
             + " brings it back as it was last saved";
+        let mut explanation = None;
         if loss.objects.deleted == 0 && shrinkage.earlier.collection == shrinkage.later.collection {
+            let merge = self.merge_command_for_archive(loss.objects.before);
             remedy += &format!(
                 "; then {} adds the objects that it had lost",
-                self.merge_command_for_archive(loss.objects.before)
+                merge.commands
             );
+            explanation = merge.explanation;
         }
         remedy += &format!("; or, to do without it, run `{accept}`");
         let message = format!("{shrinkage}; now it is not on the server");
-        Finding::problem("shrunk", message, remedy).with_collections(&[name])
+        Finding::problem("shrunk", message, remedy)
+            .with_explanation(explanation)
+            .with_collections(&[name])
     }
 
     /// Builds the problem for one `loss` between two archives of a collection that is still on the server. `all` are
@@ -210,12 +215,15 @@ impl StatusContext<'_> {
             && loss.unexplained > 0;
         is_back.then(|| {
             let message = format!("`{name}` has its size again: {}", counted(now, "object"));
+            let merge = self.merge_command_for_archive(loss.before);
             let remedy = format!(
                 "to end this alarm, run {accept}; if the lost objects are not among these, \
                  first run {}",
-                self.merge_command_for_archive(loss.before)
+                merge.commands
             );
-            Finding::problem("shrunk", message, remedy).with_collections(&[name])
+            Finding::problem("shrunk", message, remedy)
+                .with_explanation(merge.explanation)
+                .with_collections(&[name])
         })
     }
 
@@ -256,8 +264,16 @@ impl StatusContext<'_> {
                 "half of the server's objects or more were lost with {}",
                 join_first_few_names(&names)
             );
-            let remedy = format!("{restore}; or, if the deletion is intended, `{accept}`");
-            findings.push(Finding::problem("shrunk", message, remedy).with_collections(&names));
+            let remedy = format!(
+                "{}; or, if the deletion is intended, `{accept}`",
+                restore.commands
+            );
+            let problem = Finding::problem("shrunk", message, remedy);
+            findings.push(
+                problem
+                    .with_explanation(restore.explanation)
+                    .with_collections(&names),
+            );
         }
         findings
     }

@@ -40,7 +40,7 @@ impl StatusContext<'_> {
         let repaired = self.points_after_repair(&places, &references);
         let mut shrunk = TenantsByArchive::new();
         let mut grown = TenantsByArchive::new();
-        let mut hidden = BTreeSet::new();
+        let mut hidden = BTreeMap::new();
         let mut length = Duration::ZERO;
         let mut unread = BTreeSet::new();
         for place in &places | &repaired.values().copied().collect() {
@@ -68,7 +68,7 @@ impl StatusContext<'_> {
                     }
                 }
                 // Counts that cannot be read now are reported as unknown, too.
-                Ok(None) | Err(_) => drop(hidden.insert(entry.collection.as_str())),
+                Ok(None) | Err(_) => drop(hidden.insert(entry.collection.as_str(), place)),
             }
         }
         let time = format_rough_duration(length);
@@ -83,7 +83,7 @@ impl StatusContext<'_> {
         let notes = [
             note(&shrunk, had_shrunk.as_str(), "that was not intended"),
             note(&grown, have_grown, "they have lost objects too"),
-            self.hidden_counts_note(&Vec::from_iter(hidden), &time),
+            self.hidden_counts_note(&hidden, &time),
         ];
         let unread = unread.into_iter().map(|at| self.unread_tenants_note(at));
         notes
@@ -100,12 +100,14 @@ impl StatusContext<'_> {
         let message = format!(
             "the lost objects are linked with `{name}`, whose inactive tenants the last backup has not read"
         );
+        let merge = self.merge_command_for_archive(place);
         let remedy = format!(
             "only if they have lost objects too, first run {}; this also undoes deliberate deletions in `{name}`",
-            self.merge_command_for_archive(place)
+            merge.commands
         );
         let note = Finding::neutral_note("shrunk", message).with_remedy(remedy);
-        note.with_collections(&[name])
+        note.with_explanation(merge.explanation)
+            .with_collections(&[name])
     }
 
     /// For each collection that is linked with a loss after one of the archives at `places`, the restore point whose
@@ -206,11 +208,17 @@ impl StatusContext<'_> {
             "only if {condition}, first run {commands}; this also undoes deliberate deletions in these tenants"
         );
         let note = Finding::neutral_note("shrunk", message).with_remedy(remedy);
-        Some(note.with_collections(&collections))
+        let explanation = self.explain_forced_schema_of_tenants(restores.iter().flatten());
+        Some(
+            note.with_explanation(Some(explanation))
+                .with_collections(&collections),
+        )
     }
 
-    /// The note that the archives of these `collections` do not show which tenants have shrunk.
-    fn hidden_counts_note(&self, collections: &[&str], time: &str) -> Option<Finding> {
+    /// The note that the archives of some collections do not show which tenants have shrunk. `hidden` has the index of
+    /// such an archive for each collection.
+    fn hidden_counts_note(&self, hidden: &BTreeMap<&str, usize>, time: &str) -> Option<Finding> {
+        let collections = &Vec::from_iter(hidden.keys().copied());
         collections.first()?;
         let message = format!(
             "it is unknown whether tenants of {} had already shrunk in the {time} before the loss, because the archives hide their counts",
@@ -226,7 +234,11 @@ impl StatusContext<'_> {
              and the key of the archives, before you accept the loss"
         );
         let note = Finding::neutral_note("shrunk", message).with_remedy(remedy);
-        Some(note.with_collections(collections))
+        let explanation = self.explain_forced_schema(hidden.values().copied());
+        Some(
+            note.with_explanation(Some(explanation))
+                .with_collections(collections),
+        )
     }
 
     /// The flags of a merge into these `collections` whose result does not depend on the order of such merges.

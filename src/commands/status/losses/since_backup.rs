@@ -22,6 +22,14 @@ pub(super) struct ArchivedCollection<'a> {
     size: PointSize,
 }
 
+/// The message about the archived collections with these `names`, which the server lacks.
+fn missing_collections_message(names: &[&str]) -> String {
+    format!(
+        "archived, but not on the server: {}",
+        join_first_few_names(names)
+    )
+}
+
 impl<'a> StatusContext<'a> {
     /// The selected collections that have a usable archive, except those that an unfinished job writes to.
     pub(super) fn selected_collections_with_usable_archive(&self) -> Vec<ArchivedCollection<'a>> {
@@ -79,14 +87,7 @@ impl<'a> StatusContext<'a> {
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
             .into_iter()
             .partition(|it| named.contains(it.name) || is_large && it.chosen.absence.is_none());
-        let [wanted, routine] =
-            [wanted, routine].map(|all| Vec::from_iter(all.iter().map(|it| it.name)));
-        let message = |names: &[&str]| {
-            format!(
-                "archived, but not on the server: {}",
-                join_first_few_names(names)
-            )
-        };
+        let wanted = Vec::from_iter(wanted.iter().map(|it| it.name));
         let mut findings = Vec::new();
         if !wanted.is_empty() {
             let restore = self.commands_to_restore_missing(&wanted);
@@ -97,14 +98,17 @@ impl<'a> StatusContext<'a> {
                 } else {
                     backup
                 };
-                let remedy = format!("{restore}; or, if the deletion is intended, {otherwise}");
-                Finding::problem("shrunk", message(&wanted), remedy).with_collections(&wanted)
+                let remedy = format!(
+                    "{}; or, if the deletion is intended, {otherwise}",
+                    restore.commands
+                );
+                Finding::problem("shrunk", missing_collections_message(&wanted), remedy)
+                    .with_explanation(restore.explanation.clone())
+                    .with_collections(&wanted)
             }));
         }
         if !routine.is_empty() {
-            findings.push(
-                Finding::neutral_note("backups", message(&routine)).with_collections(&routine),
-            );
+            findings.push(self.missing_collections_note(&routine));
         }
         let mut to_restore = BTreeSet::from_iter(wanted.into_iter().map(str::to_owned));
         for it in there {
@@ -132,6 +136,31 @@ impl<'a> StatusContext<'a> {
             }
         }
         (findings, to_restore)
+    }
+
+    /// The note about `missing` collections whose deletion is no problem. It offers a restore of those that no backup has
+    /// found deleted yet, and names them first.
+    fn missing_collections_note(&self, missing: &[&ArchivedCollection<'_>]) -> Finding {
+        let (recent, earlier): (Vec<&ArchivedCollection<'_>>, Vec<_>) = missing
+            .iter()
+            .copied()
+            .partition(|it| it.chosen.absence.is_none());
+        let names = Vec::from_iter(recent.iter().chain(&earlier).map(|it| it.name));
+        let note = Finding::neutral_note("backups", missing_collections_message(&names))
+            .with_collections(&names);
+        if recent.is_empty() {
+            return note;
+        }
+
+        let recent = &names[..recent.len()];
+        let restore = self.commands_to_restore_missing(recent);
+        let remedy = format!(
+            "only if that was not intended, bring {} back with {}",
+            join_first_few_names(recent),
+            restore.commands
+        );
+        note.with_remedy(remedy)
+            .with_explanation(restore.explanation)
     }
 
     /// True if the server looks new or wiped, so that one restore of everything is the remedy. `there` are the archived

@@ -1,0 +1,203 @@
+//! Somebody has deleted a collection, and perhaps it was created again: what `status`, a plan and `jobs cancel` say.
+
+use elysiactl::sandbox::{Activity, sample_definition, sample_id};
+use serde_json::{Value, json};
+use support::program::World;
+
+use super::shop::{column, follow, lines, plain, problems, saved, tenanted, write_profiles};
+
+const RUNBOOK: &str = "docs/howto/runbook.md#one-collection-was-deleted";
+
+#[track_caller]
+fn send(world: &World, method: &str, path: &str, body: &Value) {
+    let path = format!("/v1/{path}");
+    let reply = support::send(world.sandbox.addr(), method, &path, &body.to_string());
+    assert!(reply.starts_with("HTTP/1.1 20"), "{reply}");
+}
+
+fn product(nth: usize, sku: &str) -> Value {
+    let id = sample_id("Product", 1, nth);
+    json!({"class": "Product", "id": id, "properties": {"sku": sku, "stock": nth}, "vector": [1, nth]})
+}
+
+/// Writes a product as an application does, so that the server creates a missing collection.
+pub fn write_product(world: &World, nth: usize, sku: &str) {
+    send(world, "POST", "objects", &product(nth, sku));
+}
+
+pub fn delete_product(world: &World) {
+    send(world, "DELETE", "schema/Product", &Value::Null);
+}
+
+/// A backed-up server whose `Product` has four objects, the alias `Live`, references from `Review`, and a schema that
+/// the server would not guess. Its `vector` has this name, or none.
+pub fn catalogue(vector: Option<&str>) -> World {
+    let world = plain(&["Other"]);
+    let mut schema = json!({"class": "Product", "properties": [
+        {"name": "sku", "dataType": ["text"], "tokenization": "field"},
+        {"name": "stock", "dataType": ["int"]},
+    ]});
+    let index = json!({"distance": "dot"});
+    match vector {
+        Some(name) => {
+            schema["vectorConfig"][name] = json!({"vectorizer": {"none": {}}, "vectorIndexType": "hnsw", "vectorIndexConfig": index});
+        }
+        None => schema["vectorIndexConfig"] = index,
+    }
+    send(&world, "POST", "schema", &schema);
+    for nth in 0..4 {
+        let mut object = product(nth, "saved");
+        if let Some(name) = vector {
+            object["vectors"][name] = object["vector"].take();
+        }
+        send(&world, "POST", "objects", &object);
+    }
+    world.store().add_alias("Live", "Product");
+
+    let about = json!({"name": "about", "dataType": ["Product"]});
+    let schema = json!({"class": "Review", "properties": [about]});
+    send(&world, "POST", "schema", &schema);
+    let beacon = format!(
+        "weaviate://localhost/Product/{}",
+        sample_id("Product", 1, 1)
+    );
+    let review = json!({"class": "Review", "properties": {"about": [{"beacon": beacon}]}});
+    send(&world, "POST", "objects", &review);
+    saved(world, "")
+}
+
+fn guessed_catalogue(vector: Option<&str>) -> World {
+    let world = catalogue(vector);
+    delete_product(&world);
+    write_product(&world, 99, "added");
+    world
+}
+
+/// The remedy of the only note with this topic.
+#[track_caller]
+fn remedy_of_note(world: &World, topic: &str) -> String {
+    let mut all = lines(world, "status", "finding", 0);
+    all.retain(|it| it["topic"] == topic && !it["remedy"].is_null());
+    assert_eq!(all.len(), 1, "{all:#?}");
+    column(&all, "remedy")
+}
+
+#[test]
+fn status_names_what_a_merge_would_keep_of_a_guessed_schema() {
+    for (vector, distance) in [
+        (
+            None,
+            "the vector is `default` instead of unnamed, the distance is `cosine` instead of `dot`",
+        ),
+        (
+            Some("default"),
+            "the distance of `default` is `cosine` instead of `dot`",
+        ),
+    ] {
+        let world = guessed_catalogue(vector);
+        let check = || {
+            let remedy = column(&problems(&world), "remedy");
+            for words in [
+                distance,
+                "the type of `stock` is `number` instead of `int`",
+                "the tokenization of `sku` is `word` instead of `field`",
+                "the merge keeps the new schema",
+                RUNBOOK,
+            ] {
+                assert!(remedy.contains(words), "{words}: {remedy}");
+            }
+            assert!(!remedy.contains("col clear") && !remedy.contains("col rm"));
+        };
+        check();
+        world.run("col backup").with(0);
+        check();
+    }
+}
+
+#[test]
+fn a_further_property_is_a_reason_for_the_flag_but_not_for_the_runbook() {
+    let world = saved(plain(&["Note"]), "");
+    world.run("col clear Note --force").with(0);
+    let remedy = column(&problems(&world), "remedy");
+    assert!(!remedy.contains("schema"), "{remedy}");
+
+    let colour = json!({"name": "colour", "dataType": ["text"]});
+    send(&world, "POST", "schema/Note/properties", &colour);
+    let remedy = column(&problems(&world), "remedy");
+    assert!(remedy.ends_with("further properties `colour`"), "{remedy}");
+    assert!(!remedy.contains(RUNBOOK), "{remedy}");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn status_claims_no_difference_from_a_schema_that_it_cannot_decrypt() {
+    let world = plain(&["Note"]);
+    let key = world.run("key new key").with(0).stdout;
+    write_profiles(&world, &[("default", &world, "")]);
+    world.run(&format!("col backup --encrypt-to {key}")).with(0);
+    world.run("col clear Note --force").with(0);
+    let remedy = column(&problems(&world), "remedy");
+    assert!(remedy.contains("may differ: only the key"), "{remedy}");
+}
+
+#[test]
+fn the_command_for_a_tenant_says_why_it_forces_the_schema() {
+    let world = saved(tenanted(&["a", "b", "c"]), "");
+    world.store().remove_tenant("Doc", "a");
+    assert!(!remedy_of_note(&world, "tenants").contains("schema"));
+    world.run("col backup").with(0);
+    let remedy = remedy_of_note(&world, "tenants");
+    assert!(
+        remedy.contains("--force-schema is a precaution"),
+        "{remedy}"
+    );
+
+    let mut schema = sample_definition("Doc");
+    schema["multiTenancyConfig"] = json!({"enabled": true});
+    schema["vectorIndexConfig"] = json!({"distance": "dot"});
+    send(&world, "DELETE", "schema/Doc", &Value::Null);
+    world.store().create(&schema).unwrap();
+    for tenant in ["b", "c"] {
+        world.store().add_tenant("Doc", tenant, Activity::Hot);
+    }
+    world.store().fill("Doc", 20, 4, 1);
+    let remedy = remedy_of_note(&world, "tenants");
+    assert!(
+        remedy.contains("the distance is `dot` instead of `cosine`") && remedy.contains(RUNBOOK),
+        "{remedy}"
+    );
+}
+
+#[test]
+fn a_plan_shows_the_differences_of_the_schemas_above_its_question() {
+    let world = guessed_catalogue(Some("default"));
+    let restore = "col restore --latest Product --merge --force-schema";
+    let dry_run = world.run(&format!("{restore} --dry-run")).with(0).stderr;
+    let (_, warned) = dry_run.split_once("differs from the archive: ").unwrap();
+    let differences = warned.lines().next().unwrap();
+    assert!(differences.contains(r#"expected "dot", found "cosine""#));
+    let line = format!("schema differs {differences}");
+    world.run(restore).with(15).assert_has_words(&line);
+
+    world.run("col restore --latest Product --name Old").with(0);
+    let copy = world.run("col copy Old Product --merge --force-schema");
+    copy.with(15).assert_has_words(&line);
+    let equal = world.run("col restore --latest Product --name Old --merge");
+    assert!(!equal.with(15).has("schema differs"));
+}
+
+#[test]
+fn a_collection_that_has_vanished_since_the_last_backup_is_a_note_with_its_restore() {
+    let world = catalogue(None);
+    world.store().fill("Scratch", 1, 4, 1);
+    world.run("col backup").with(0);
+    world.run("col rm Scratch --force").with(0);
+    world.run("col backup").with(0);
+    assert!(!world.run("status").with(0).has("only if"));
+
+    delete_product(&world);
+    let remedy = remedy_of_note(&world, "backups");
+    assert!(!remedy.contains("Scratch"), "{remedy}");
+    follow(&world, &remedy, 0, "").with(0);
+    assert_eq!(world.store().count("Product"), 4);
+}
