@@ -8,16 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::StatusRequest;
 use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
+use super::lost_target::LostTarget;
 use super::server::ServerState;
 use crate::commands::copy::StandbyLag;
-use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::tenants::borrowed;
 use crate::commands::recorded::{ExactKind, JobList, RecordedJob, RunState, RunStatus};
 use crate::commands::run::missing_archives::find_missing_archive;
 use crate::error::{Kind, Result};
 use crate::job::JobId;
 use crate::journal::{Obligation, State, StateDir};
-use crate::model::CollectionName;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::weaviate::Client;
 
@@ -77,9 +76,11 @@ impl StateDirFindings {
             if fills && !job.is_done && RecordedJob::of(job).is_at(address) {
                 self.unfinished_targets
                     .extend(identity.targets().map(str::to_owned));
-                if !it.is_running && kind != ExactKind::Drill {
-                    lost = server
-                        .and_then(|server| find_deleted_target_collection(state, job, server));
+                if !it.is_running
+                    && kind != ExactKind::Drill
+                    && let Some(server) = server
+                {
+                    lost = Box::pin(LostTarget::find(state, job, client, server)).await;
                 }
             }
             let run = RecordedJob::of(job)
@@ -94,13 +95,8 @@ impl StateDirFindings {
                 Some(run) => printed::jobs_resume(&run),
                 None => printed::jobs_resume(&it.id),
             };
-            if let Some(name) = lost {
-                let id = &it.id;
-                let noun = kind.noun();
-                let message =
-                    format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
-                let finding = Finding::problem_of_job("jobs", message, &command);
-                self.findings.push(finding.with_collections(&[name]));
+            if let Some(lost) = lost {
+                self.findings.push(lost.problem(job, &command));
             } else if let Some(path) = archive {
                 let mut message = format!(
                     "{} {} is unfinished, and needs the archive `{}`, which is gone; put it back, or cancel the job",
@@ -280,23 +276,6 @@ impl StateDirFindings {
         }
         Ok(())
     }
-}
-
-/// Finds a target collection of the unfinished `job` that has been deleted: the job has recorded its identity, but the
-/// server no longer has it. The objects that the job wrote to that collection are gone.
-fn find_deleted_target_collection<'a>(
-    state: &StateDir,
-    job: &'a State,
-    server: &ServerState,
-) -> Option<&'a str> {
-    let identity = &job.spec.identity;
-    let was_seen = |name: &str| {
-        let key = IdentityMarks::storage_key(identity, &CollectionName::parse(name).ok()?);
-        let marks = state.identity_of(&job.job, key.as_deref()).ok()??;
-        Some(IdentityMarks::parse(&marks).ok()?.has_any_mark())
-    };
-    let mut targets = identity.targets();
-    targets.find(|name| !server.has_collection_or_alias(name) && was_seen(name) == Some(true))
 }
 
 /// The remedy for a standby that is too far behind: the `col copy --sync` command that updates it, and the record to

@@ -22,6 +22,7 @@ mod held_back;
 mod job_history;
 mod jobs;
 mod losses;
+mod lost_target;
 mod merge_command;
 mod mismatched_copies;
 mod patterns;

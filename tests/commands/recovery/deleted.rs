@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Moment, World};
 
 use super::shop::{column, follow, lines, plain, problems, saved, tenanted, write_profiles};
 
@@ -200,4 +200,58 @@ fn a_collection_that_has_vanished_since_the_last_backup_is_a_note_with_its_resto
     assert!(!remedy.contains("Scratch"), "{remedy}");
     follow(&world, &remedy, 0, "").with(0);
     assert_eq!(world.store().count("Product"), 4);
+}
+
+/// Kills a restore of the first backup of `name` into `Copy`, deletes `Copy`, and restores a later backup into it.
+fn restore_over_a_stopped_job(world: &World, name: &str, flags: &str) {
+    let restore = format!("col restore --latest {name} --name Copy");
+    let slowly = format!("{restore} --batch-size 1 --workers 1 {flags}");
+    world.run_killed(&slowly, 3, ("POST", "/v1/batch/objects"), Moment::After);
+    assert!(column(&problems(world), "remedy").starts_with("`elysiactl jobs resume"));
+    world.run(&format!("col backup {name}")).with(0);
+    send(world, "DELETE", "schema/Copy", &Value::Null);
+    world.run(&restore).with(0);
+}
+
+/// Runs the fix for the stopped job, which must be a cancellation, and returns what that prints.
+#[track_caller]
+fn cancel_by_status(world: &World) -> String {
+    let problem = problems(world).remove(0);
+    let remedy = problem["remedy"].as_str().unwrap();
+    assert!(remedy.starts_with("`elysiactl jobs cancel"), "{problem}");
+    assert!(problem["message"].as_str().unwrap().contains("re-created"));
+    let ended = follow(world, remedy, 0, "--force").with(0);
+    assert_eq!(world.unfinished(), None);
+    ended.stderr
+}
+
+#[test]
+fn a_job_whose_collection_was_created_again_is_cancelled_without_a_word_about_that() {
+    let world = saved(plain(&["Note"]), "");
+    restore_over_a_stopped_job(&world, "Note", "");
+    let said = cancel_by_status(&world);
+    assert!(
+        !said.contains("kept") && !said.contains("col check"),
+        "{said}"
+    );
+    world.assert_equal("Note", "Copy");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_merge_whose_collection_was_created_again_is_cancelled_too() {
+    let world = saved(plain(&["Note"]), "");
+    world.store().create(&sample_definition("Copy")).unwrap();
+    restore_over_a_stopped_job(&world, "Note", "--merge --force");
+    let said = cancel_by_status(&world);
+    assert!(!said.contains("col check"), "{said}");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_job_whose_tenants_were_created_again_is_cancelled_too() {
+    let world = saved(tenanted(&["a"]), "");
+    restore_over_a_stopped_job(&world, "Doc", "");
+    cancel_by_status(&world);
+    assert_eq!(world.store().count("Copy"), 10);
 }

@@ -123,6 +123,11 @@ impl IdentityMarks {
         self.shards.is_empty()
     }
 
+    /// True if the present `shards` of a collection prove that it is not the recorded one.
+    pub fn has_other_shards(&self, shards: &[String]) -> bool {
+        !self.shards.is_empty() && !shards.is_empty() && self.shards != shards
+    }
+
     /// Adds witnesses to the marks, and replaces the creation time of those that are already known. If there are too
     /// many, the earliest and the latest witnesses stay.
     pub fn add_witnesses(&mut self, witnesses: impl IntoIterator<Item = Witness>) {

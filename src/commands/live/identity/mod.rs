@@ -183,7 +183,7 @@ pub(crate) async fn identify_existing_collection(
 ) -> Result<IsSameCollection> {
     let now = Incarnation::of(client, name, found).await?;
     let can_compare_shards = !now.shards.is_empty() && !marks.shards.is_empty();
-    if can_compare_shards && now.shards != marks.shards {
+    if marks.has_other_shards(&now.shards) {
         return Ok(IsSameCollection::No(format!(
             "collection `{name}` was deleted and re-created"
         )));
@@ -211,6 +211,24 @@ pub(crate) async fn identify_existing_collection(
         }
         (same, _) => Ok(same),
     }
+}
+
+/// True if a collection `name` exists, and its shard names prove that it is not the one that a job has recorded in
+/// `marks`. Unlike the answer *No*, this rules out that the job's objects are still there. Failed requests are not
+/// retried.
+pub(crate) async fn was_recreated(
+    client: &Client,
+    name: &CollectionName,
+    marks: &IdentityMarks,
+) -> Result<bool> {
+    if marks.relies_on_witnesses() {
+        return Ok(false);
+    }
+    let Collection::Found(found) = client.collection(name).await? else {
+        return Ok(false);
+    };
+    let now = Incarnation::of(client, name, &found).await?;
+    Ok(marks.has_other_shards(&now.shards))
 }
 
 /// True if the collection has the same schema and tenant names as when the job was about to delete its last witnesses.

@@ -81,18 +81,19 @@ impl PendingReferences {
 }
 
 /// Adds the references that a cancelled job has recorded as pending to the objects that nobody has changed since. Warns
-/// of the objects that may still lack references, and empties the record.
+/// of the objects that may still lack references, and empties the record. Skips the `recreated` targets.
 pub(in crate::commands) async fn write_pending_references(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,
+    recreated: &[CollectionName],
 ) -> Result<()> {
     let state = folder.state()?;
     for name in state.spec.identity.targets() {
         let name = CollectionName::parse(name)?;
         let owed = PendingReferences::open(folder, &name)?;
         let ours = owed.objects.lock().clone();
-        if ours.is_empty() {
+        if ours.is_empty() || recreated.contains(&name) {
             continue;
         }
         let client = server.new_client(Role::Target)?;

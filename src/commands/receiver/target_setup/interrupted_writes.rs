@@ -29,19 +29,24 @@ const SERVER_CLOCK_STEP_MS: i64 = 1_000;
 
 /// Completes the interrupted writes of a cancelled job whose targets are kept: adds the recorded references, and has
 /// the objects of unfinished batches indexed again. Errors of that indexing are ignored, except an interruption. It may
-/// leave nudges, which the caller must undo.
+/// leave nudges, which the caller must undo. The `recreated` targets hold nothing of the job, and are skipped.
 pub(in crate::commands) async fn complete_interrupted_writes(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,
+    recreated: &[CollectionName],
 ) -> Result<()> {
     if folder.state()?.is_done {
         return Ok(());
     }
-    Box::pin(write_pending_references(session, server, folder)).await?;
+    Box::pin(write_pending_references(session, server, folder, recreated)).await?;
     // A job can be cancelled although its journal is damaged or its server is gone. The caller's final warning about
     // objects that searches may miss then applies.
-    match Box::pin(reindex_interrupted_batches(session, server, folder)).await {
+    match Box::pin(reindex_interrupted_batches(
+        session, server, folder, recreated,
+    ))
+    .await
+    {
         Err(error) if error.kind() == Kind::Interrupted => Err(error),
         _ => Ok(()),
     }
@@ -53,6 +58,7 @@ async fn reindex_interrupted_batches(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,
+    recreated: &[CollectionName],
 ) -> Result<()> {
     let state = folder.state()?;
     let client = server.new_client(Role::Target)?;
@@ -71,6 +77,9 @@ async fn reindex_interrupted_batches(
             continue;
         }
         let name = CollectionName::parse(name)?;
+        if recreated.contains(&name) {
+            continue;
+        }
         ServerHandle::new(&policy, &client).meta().await?;
         let found = ServerHandle::new(&policy, &client).collection(&name);
         let Collection::Found(definition) = found.await? else {

@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicBool;
 
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    IdentityGuard, IdentityMarks, check_server_address_unchanged,
+    IdentityGuard, IdentityMarks, check_server_address_unchanged, was_recreated,
 };
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::undo;
@@ -356,8 +356,10 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
     let state = &folder.state()?;
     let folder = Arc::new(folder);
     let mut missing = Vec::new();
+    let mut recreated = Vec::new();
     if !remove_target {
-        complete_interrupted_writes(session, server, &folder).await?;
+        recreated = Box::pin(find_recreated_targets(server, &folder, state)).await;
+        complete_interrupted_writes(session, server, &folder, &recreated).await?;
     }
     if indexes::has_nudges_to_undo(&folder)?
         || !folder.obligations()?.is_empty()
@@ -366,7 +368,8 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         let client =
             &check_cancellable_and_create_client(session, server, &folder, remove_target).await?;
         indexes::undo_nudges(session, client, &folder).await?;
-        let all = CreatedCollection::all_of_job(&folder, state)?;
+        let mut all = CreatedCollection::all_of_job(&folder, state)?;
+        all.retain(|it| !recreated.contains(&it.name));
         if remove_target {
             delete_created_collections(session, client, &all, &folder, state, false).await?;
         } else {
@@ -390,11 +393,46 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         undo::restore_tenant_states(session, client, &folder, state).await?;
     }
     if !remove_target {
-        indexes::warn_of_unindexed_objects(session, &folder, &missing)?;
+        indexes::warn_of_unindexed_objects(session, &folder, &[missing, recreated].concat())?;
     }
     drop_obligations_and_delete_job(folder, state, |folder| {
         delete_job_and_notify(session, folder, state)
     })
+}
+
+/// The targets of an unfinished job that were deleted and re-created, so that they hold nothing that the job has
+/// written. Errors are ignored, because a job can be cancelled while its server is unreachable.
+async fn find_recreated_targets(
+    server: &Server,
+    folder: &JobFolder,
+    state: &State,
+) -> Vec<CollectionName> {
+    let mut recreated = Vec::new();
+    let Ok(client) = server.new_client(Role::Target) else {
+        return recreated;
+    };
+    if state.is_done || !RecordedJob::of(state).is_at(client.address()) {
+        return recreated;
+    }
+
+    let names = Vec::from_iter(
+        state
+            .spec
+            .identity
+            .targets()
+            .flat_map(CollectionName::parse),
+    );
+    for name in names {
+        let Ok(marks) = IdentityMarks::read(folder, state, &name) else {
+            continue;
+        };
+        match was_recreated(&client, &name, &marks).await {
+            Ok(true) => recreated.push(name),
+            Ok(false) => {}
+            Err(_) => break,
+        }
+    }
+    recreated
 }
 
 /// The notes on `all` collections that a cancelled job was to create, of which some are `missing`. One note says how to
