@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The four disasters of docs/howto/runbook.md, with the commands of that page, on servers with RBAC and on MinIO.
+"""Four disasters of docs/howto/runbook.md, with the commands of that page, on servers with RBAC and on MinIO.
 
 Starts the given `weaviate` and `minio` on loopback. Seven collections with references, tenants, an alias, two roles and two
 users must end equal after at most two commands.
