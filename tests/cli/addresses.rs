@@ -330,3 +330,37 @@ fn a_file_that_names_another_server_keeps_a_command_from_the_default_one() {
         [5, 0]
     );
 }
+
+#[test]
+fn a_bare_resume_at_a_new_address_names_the_flags_that_continue_the_job_there() {
+    let world = World::with(30);
+    world.run("col backup Article").with(0);
+    world.run_killed(
+        "col restore latest --name B --batch-size 10",
+        2,
+        BATCH,
+        Moment::Before,
+    );
+    let job = world.unfinished().unwrap();
+    let moved = World::like(&world.store().snapshot());
+    let address = format!(
+        "--url {} --grpc-url {}",
+        moved.sandbox.url(),
+        moved.sandbox.grpc_url()
+    );
+
+    let refused = world
+        .run(&format!("col restore --resume {address}"))
+        .with(2);
+    refused.assert_says(&format!("jobs resume {job}"));
+    refused.assert_says(
+        "if that server now has this address, also pass --url, --grpc-url and --moved",
+    );
+    let at_home = world.run("col restore --resume --merge").with(2);
+    assert!(!at_home.has("--moved"), "{at_home:#?}");
+
+    world
+        .run(&format!("jobs resume {job} {address} --moved"))
+        .with(0);
+    moved.assert_equal("Article", "B");
+}

@@ -242,6 +242,7 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
     };
     let all = JobList::with_work_left(&jobs)?.with_latest_counts(&jobs);
     let mut lines = Vec::new();
+    let mut resumable = Vec::new();
     for listed in continued::candidates(&jobs, &all, kind, read_first_command) {
         let verb = if listed.is_running && verb == Verb::ResumeJob {
             Verb::WatchJob
@@ -258,12 +259,16 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
             Err(error) => format!("job {} cannot be read: {error}", listed.id),
         });
         offered.extend(listed.state.iter().map(|it| (verb, it.job.clone())));
+        if verb == Verb::ResumeJob {
+            resumable.extend(listed.state.iter().map(RecordedJob::of));
+        }
         if run.line.output.json {
             run.screen
                 .data_of("job", String::new, jobs::job_as_json(listed))?;
         }
     }
-    for it in RunState::between_jobs(&jobs, &all, kind)? {
+    let runs = RunState::between_jobs(&jobs, &all, kind)?;
+    for it in &runs {
         let id = &it.id;
         let collections = counted(it.collections.len() as u64, "collection");
         lines.push(format!(
@@ -273,15 +278,18 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
         ));
         offered.push((verb, id.clone()));
     }
+
+    let is_resume = kind.is_some() || verb == Verb::ResumeJob && may_guess_job(&run.line);
     let error = if kind.is_none() && lines.is_empty() {
         "missing argument: <ID>; there is no unfinished job".to_owned()
-    } else if kind.is_some() || verb == Verb::ResumeJob && may_guess_job(&run.line) {
+    } else if is_resume {
         why_not_continued(run, &jobs)?
     } else {
         "missing argument: <ID>".to_owned()
     };
     lines.iter().for_each(|it| run.screen.note(it));
-    let hint = match (&offered[..], kind) {
+
+    let mut hint = match (&offered[..], kind) {
         ([(Verb::ResumeJob, id)], _) => {
             format!("to continue it, run `{}`", printed::jobs_resume(id))
         }
@@ -296,7 +304,24 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
         ([], Some(JobKind::Backup)) => "name the collections to back up, or pass --all".to_owned(),
         ([], Some(kind)) => format!("to start a {kind}, name its collections"),
     };
+    if is_resume && may_server_have_moved(run, &resumable, &runs)? {
+        hint += "; if that server now has this address, also pass --url, --grpc-url and --moved";
+    }
     Err(Error::new(Kind::Usage, error).with_hint(hint))
+}
+
+/// True if there are `jobs` or `runs` whose only server may have moved, and none of them is at the command's address.
+fn may_server_have_moved(
+    command: &CommandContext,
+    jobs: &[RecordedJob<'_>],
+    runs: &[RunState],
+) -> Result<bool> {
+    if runs.is_empty() && jobs.iter().all(|job| job.kind().has_source_server()) {
+        return Ok(false);
+    }
+    let here = configured_server_address(&command.line, &command.environment)?;
+    Ok(!jobs.iter().any(|job| job.is_at_host_and_port(&here))
+        && !runs.iter().any(|run| run.is_at_host_and_port(&here)))
 }
 
 fn why_not_continued(run: &CommandContext, jobs: &StateDir) -> Result<String> {

@@ -94,9 +94,7 @@ pub(crate) fn without_arguments(
             .run_id()
             .is_none_or(|run| seen.insert(run))
     });
-    let is_here = |run: &&RunState| {
-        Address::parse(&run.address).is_ok_and(|address| address.is_same_server(server))
-    };
+    let is_here = |run: &&RunState| run.is_at_host_and_port(server);
     let count = found.len() + runs.iter().filter(is_here).count();
     Ok(match (found.pop(), count) {
         (_, 0) if has_others => Err(NotContinued::OnlyAtOtherServers),

@@ -11,6 +11,7 @@ use super::notes::{RUN, time_since};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Verdict};
 use crate::journal::{Listed, Reached, RunFolder, State, StateDir};
+use crate::model::address::Address;
 use crate::storage::small_file::rfc3339;
 
 const FILE: &str = "run.json";
@@ -97,6 +98,11 @@ impl RunState {
         let text = serde_json::to_vec_pretty(self)
             .map_err(|cause| Error::new(Kind::Failed, "cannot record the run").with_cause(cause))?;
         folder.save(FILE, &text)
+    }
+
+    /// True if the run's server has the host and the port of `server`.
+    pub fn is_at_host_and_port(&self, server: &Address) -> bool {
+        Address::parse(&self.address).is_ok_and(|address| address.is_same_server(server))
     }
 
     /// True if the job belongs to this run.
