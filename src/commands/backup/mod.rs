@@ -68,7 +68,7 @@ pub(super) use job::complete_killed_backup_records;
 pub use job_settings::put_beside_archive;
 pub(super) use job_settings::{apply_recorded_options, backup_job_identity};
 pub(super) use later_restores::LaterRestores;
-pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse};
+pub(super) use next_backup::{FollowUpBackup, OldBackup, TurnEnd, is_recent_enough_to_reuse};
 pub(super) use only_copy::unfinished_archive_path;
 use point_start::PointStart;
 
@@ -142,6 +142,27 @@ pub(super) fn back_up<'a>(
     storage: Arc<dyn Storage>,
     follow: FollowUpBackup,
 ) -> OperationFuture<'a, Outcome> {
+    Box::pin(async move {
+        match take_turn(driver, server, request, storage.clone(), follow).await? {
+            TurnEnd::Done(outcome) => Ok(outcome),
+            TurnEnd::FollowUpDue(old) => {
+                let driver = old.begin_follow_up(driver);
+                let new =
+                    take_turn(&driver, server, request, storage, FollowUpBackup::Never).await?;
+                Ok(old.followed_by(new))
+            }
+        }
+    })
+}
+
+/// Like [`back_up`], but leaves the backup that follows an old job to the caller, which may save other collections first.
+pub(super) fn take_turn<'a>(
+    driver: &'a Driver<'a>,
+    server: &'a Server,
+    request: &'a BackupOptions,
+    storage: Arc<dyn Storage>,
+    follow: FollowUpBackup,
+) -> OperationFuture<'a, TurnEnd> {
     let is_before_clear = follow == FollowUpBackup::Always;
     let destination = storage.clone();
     let operation = move |follow| {
@@ -184,6 +205,10 @@ pub(super) fn back_up<'a>(
                 None => break outcome?,
                 Some(RepeatReason::ReadAgain(archive)) => replaced = archive,
                 Some(RepeatReason::NewBackup) => earlier = Some(outcome?),
+                Some(RepeatReason::TooOld(note)) => {
+                    let outcome = outcome?;
+                    return Ok(TurnEnd::FollowUpDue(OldBackup { outcome, note }));
+                }
             }
             job = operation(FollowUpBackup::Never)?;
             driver.unfinished = Unfinished::Resume;
@@ -196,10 +221,10 @@ pub(super) fn back_up<'a>(
             second_attempt::delete_superseded_archive(driver.session, &*destination, &archive);
         }
         // Before a clear, only the archive of the current state counts.
-        Ok(match earlier {
+        Ok(TurnEnd::Done(match earlier {
             Some(earlier) if !is_before_clear => outcome.combined_with(earlier),
             _ => outcome,
-        })
+        }))
     })
 }
 
@@ -208,8 +233,11 @@ enum RepeatReason {
     /// The next job reads all objects again. The value is the name of the archive that it replaces, if that was
     /// finished.
     ReadAgain(Option<String>),
-    /// The job has only finished the archive of an earlier command, or began before a restore, so a new backup is due.
+    /// The job began before a restore, or has only finished an earlier archive before a clear, so a new backup is due at
+    /// once.
     NewBackup,
+    /// The job began too long ago, so a new backup is due, which may wait. The value is the note that announces it.
+    TooOld(String),
 }
 
 struct BackupOperation<'a> {

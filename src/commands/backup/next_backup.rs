@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::commands::driver::Driver;
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::recorded::notes::time_since;
-use crate::commands::session::{Outcome, Session, has_published_archive};
+use crate::commands::session::{Outcome, Session, Unfinished, has_published_archive};
 use crate::error::Result;
 use crate::journal::State;
 
@@ -60,17 +60,16 @@ pub(in crate::commands) fn is_recent_enough_to_reuse(session: &Session, age: Dur
     age <= MAX_AGE.min(session.resume_within / 2)
 }
 
-/// Tells the user that an earlier job was only completed, and whether a new backup follows.
-pub(super) fn announce_earlier_job_completed(session: &Session, state: &State, is_followed: bool) {
+/// The note which tells the user that an earlier job was only completed, and whether a new backup follows. `None` if the
+/// job stands for this backup as any other would.
+pub(super) fn note_on_earlier_job(state: &State, is_followed: bool) -> Option<String> {
     if !has_published_archive(state) {
-        if is_followed {
-            let note = format!(
+        return is_followed.then(|| {
+            format!(
                 "job {} began too long ago to stand for this backup; now a new backup starts",
                 state.job
-            );
-            session.emit_note(&note);
-        }
-        return;
+            )
+        });
     }
     let archive = state.archives.first().map_or("", String::as_str);
     let next = if is_followed {
@@ -78,9 +77,45 @@ pub(super) fn announce_earlier_job_completed(session: &Session, state: &State, i
     } else {
         "no new backup was made"
     };
-    session.emit_note(&format!(
+    Some(format!(
         "an earlier attempt finished the archive `{archive}`, and only its verification was left for this attempt; {next}"
-    ));
+    ))
+}
+
+/// How the turn of a collection has ended.
+pub(in crate::commands) enum TurnEnd {
+    Done(Outcome),
+    /// An old job was finished, and the caller must make the backup that follows it.
+    FollowUpDue(OldBackup),
+}
+
+/// A finished job that began too long ago to stand for the backup that is asked for. Its outcome counts only together with
+/// that of the new backup.
+pub(in crate::commands) struct OldBackup {
+    pub(super) outcome: Outcome,
+    /// What the user is told when the new backup starts.
+    pub(super) note: String,
+}
+
+impl OldBackup {
+    pub fn has_succeeded(&self) -> bool {
+        self.outcome.exit_code == 0
+    }
+
+    /// Announces the new backup, and returns the driver for it.
+    pub fn begin_follow_up<'a>(&self, driver: &Driver<'a>) -> Driver<'a> {
+        driver.session.emit_note(&self.note);
+        Driver {
+            unfinished: Unfinished::Resume,
+            ..driver.clone()
+        }
+    }
+
+    /// The result of the collection, once the new backup has ended as `new`.
+    pub fn followed_by(self, new: TurnEnd) -> Outcome {
+        let (TurnEnd::Done(outcome) | TurnEnd::FollowUpDue(OldBackup { outcome, .. })) = new;
+        outcome.combined_with(self.outcome)
+    }
 }
 
 /// Warns that no new backup follows the `archive`, although the phrase `why` names a later restore, and keeps the command

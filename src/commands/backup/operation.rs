@@ -1,6 +1,7 @@
 //! The life cycle of one backup job: how it is planned, created or resumed, run, and recorded when it has ended.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
@@ -179,6 +180,33 @@ impl BackupOperation<'_> {
             is_catalogued_by_run: self.is_catalogued_by_run,
         };
         finished.write_report_and_catalogue(summary)
+    }
+
+    /// Decides which backup follows the job that has finished `archive`, and tells the user. `before` is the job's state
+    /// at the start of this attempt, and the phrase `restore` names a restore since the job began.
+    fn decide_sequel(
+        &self,
+        before: &State,
+        archive: &Path,
+        restore: Option<String>,
+        is_followed: bool,
+    ) -> Option<RepeatReason> {
+        let session = self.session;
+        if let Some(why) = restore {
+            if !is_followed && !self.may_follow_restore() {
+                next_backup::warn_of_outdated_archive(session, self.new_archives, archive, &why);
+                return None;
+            }
+            session.emit_note(&format!("{why}; now a new backup starts"));
+            return Some(RepeatReason::NewBackup);
+        }
+
+        let note = next_backup::note_on_earlier_job(before, is_followed)?;
+        if is_followed && !self.is_before_clear {
+            return Some(RepeatReason::TooOld(note));
+        }
+        session.emit_note(&note);
+        is_followed.then_some(RepeatReason::NewBackup)
     }
 
     /// Removes the records that a finished job no longer needs, from its folder and from the destination. A failure
@@ -475,7 +503,7 @@ impl Operation for BackupOperation<'_> {
         let request = self.request;
         let storage = &self.storage;
         let before = claimed.state.clone();
-        let mut is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
+        let is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
         let guard = self.new_identity_guard(&claimed)?;
         let base = plan.lineage.base.iter().map(|base| base.name.as_str());
@@ -553,22 +581,14 @@ impl Operation for BackupOperation<'_> {
         ended?;
         self.remove_obsolete_records(&folder, &summary, had_marks);
         let archive = storage.path(&recorded_archive_name(&folder)?);
-        match self.restore_since_start(&folder, seen_marks.as_deref())? {
-            Some(why) if is_followed || self.may_follow_restore() => {
-                session.emit_note(&format!("{why}; now a new backup starts"));
-                is_followed = true;
-            }
-            Some(why) => {
-                next_backup::warn_of_outdated_archive(session, self.new_archives, &archive, &why)
-            }
-            None => next_backup::announce_earlier_job_completed(session, &before, is_followed),
-        }
+        let restore = self.restore_since_start(&folder, seen_marks.as_deref())?;
+        let sequel = self.decide_sequel(&before, &archive, restore, is_followed);
         let outcome = Outcome {
             archive: Some(archive),
             unarchived: stage::count_objects_newer_than_archive(&folder)?,
             ..Outcome::from(summary)
         };
-        self.sequel = is_followed.then_some(RepeatReason::NewBackup);
+        self.sequel = sequel;
         Ok(outcome)
     }
 }

@@ -44,6 +44,9 @@ pub(crate) struct RunState {
     /// restart loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeats_after: Option<Duration>,
+    /// The collection from which the run goes round its list; `None` for the first of the list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub begins_with: Option<String>,
 }
 
 impl RunState {

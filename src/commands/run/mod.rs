@@ -6,6 +6,7 @@ pub(super) mod jobs;
 pub(super) mod missing_archives;
 pub(super) mod missing_collections;
 mod open;
+mod order;
 mod outcomes;
 mod partition_task;
 pub(super) mod recorded_request;
@@ -23,7 +24,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::access::{self, Transfer};
-use super::backup::{self, FollowUpBackup};
+use super::backup::{self, FollowUpBackup, OldBackup, TurnEnd};
 use super::check::repair_collection;
 use super::driver::Driver;
 use super::driver::checkpoint;
@@ -67,6 +68,25 @@ pub(crate) enum NamedBy<'a> {
     Job,
     /// The user has given the id of a run or of one of its jobs.
     Run(&'a RunState),
+}
+
+/// A collection that waits for a job.
+struct Turn {
+    /// The number of the collection in the request.
+    number: usize,
+    /// The old backup that this command has finished for the collection, if the new one is still due.
+    follows: Option<OldBackup>,
+}
+
+/// What a [`Turn`] means for the command.
+enum TurnResult {
+    FollowUpDue(OldBackup),
+    Ended {
+        outcome: Result<Outcome>,
+        /// True if every further job would fail, too.
+        is_last: bool,
+        has_vanished: bool,
+    },
 }
 
 impl Caller {
@@ -221,8 +241,8 @@ impl Caller {
             _ => None,
         };
         let new = &NewArchives::default();
-        let mut waiting: VecDeque<usize> = match &run {
-            Some(run) => run.remaining_collections(driver, new, outcomes)?.into(),
+        let mut waiting = match &run {
+            Some(run) => run.remaining_collections(driver, new, outcomes)?,
             None => (0..request.work.collections_with_own_job().len()).collect(),
         };
         let mut recorders = Vec::new();
@@ -273,26 +293,29 @@ impl Caller {
         run.map_or(Ok(()), |run| run.record_result(outcomes))
     }
 
-    /// Runs the jobs of the collections with the numbers in `waiting`, as many at once as the request allows, and adds
-    /// their results to `outcomes`. `open` is the run that the jobs belong to.
+    /// Runs the jobs of the collections with these `numbers`, as many at once as the request allows, and adds their
+    /// results to `outcomes`. `open` is the run that the jobs belong to.
+    ///
+    /// The backup that follows an old job waits for the other collections. Until then, its collection has no result.
     async fn run_jobs_concurrently(
         &self,
         driver: &Driver<'_>,
         server: &Server,
         open: Option<&Run<'_>>,
-        mut waiting: VecDeque<usize>,
+        numbers: Vec<usize>,
         new: &NewArchives,
         outcomes: &mut Outcomes,
     ) {
         let session = driver.session;
         let request = driver.request;
         let names = &request.work.collections_with_own_job();
-        let slots = waiting
+        let slots = numbers
             .len()
             .min(request.limits.parallel_collections.get() as usize);
         let servers =
             &Vec::from_iter((0..slots).map(|_| server.with_clients_reusing_connections()));
-        let start = |slot: usize, number: usize| async move {
+
+        let start = |slot: usize, Turn { number, follows }: Turn| async move {
             let session = &self.session_for_concurrent_job(session, slot, slots);
             let driver = Driver {
                 session,
@@ -306,9 +329,23 @@ impl Caller {
                     check_destinations(&driver, Some(&run.state))?;
                     run.check_collection_was_confirmed(names[number]).await?;
                 }
-                run_collection_job(&driver, &servers[slot], number, &new.places).await
+                let server = &servers[slot];
+                let Some(old) = follows else {
+                    let follow = FollowUpBackup::of_command(&driver);
+                    return run_collection_job(&driver, server, number, &new.places, follow).await;
+                };
+                let driver = old.begin_follow_up(&driver);
+                let follow = FollowUpBackup::Never;
+                let end = run_collection_job(&driver, server, number, &new.places, follow).await?;
+                Ok(TurnEnd::Done(old.followed_by(end)))
             };
-            let outcome = job.await;
+            let outcome = match job.await {
+                Ok(TurnEnd::FollowUpDue(old)) => {
+                    return (slot, number, TurnResult::FollowUpDue(old));
+                }
+                Ok(TurnEnd::Done(outcome)) => Ok(outcome),
+                Err(error) => Err(error),
+            };
             let is_exhausted = outcome
                 .as_ref()
                 .is_err_and(|error| error.kind() == Kind::Exhausted);
@@ -326,25 +363,64 @@ impl Caller {
                 &outcome,
             )
             .await;
-            (slot, number, outcome, is_last, has_vanished)
+            let result = TurnResult::Ended {
+                outcome,
+                is_last,
+                has_vanished,
+            };
+            (slot, number, result)
         };
+
+        let mut waiting = VecDeque::from_iter(numbers.into_iter().map(|number| Turn {
+            number,
+            follows: None,
+        }));
         let mut vanished = Vec::new();
         let first = waiting.drain(..slots).enumerate();
         let mut running: FuturesUnordered<_> =
-            first.map(|(slot, number)| start(slot, number)).collect();
-        while let Some((slot, number, outcome, is_last, has_vanished)) = running.next().await {
-            if has_vanished {
-                vanished.push((number, outcome));
-            } else {
-                outcomes.add_job_result(&*session.reporter, names[number].as_str(), outcome);
+            first.map(|(slot, turn)| start(slot, turn)).collect();
+        while let Some((slot, number, result)) = running.next().await {
+            match result {
+                TurnResult::FollowUpDue(old) => {
+                    // With `--fail-fast`, no other collection may begin after a job that has not succeeded.
+                    let must_follow_now = request.limits.fail_fast && !old.has_succeeded();
+                    let turn = Turn {
+                        number,
+                        follows: Some(old),
+                    };
+                    if must_follow_now || waiting.is_empty() {
+                        running.push(start(slot, turn));
+                        continue;
+                    }
+                    let name = names[number];
+                    session.emit_note(&format!(
+                        "a new backup of `{name}` follows after the other collections"
+                    ));
+                    waiting.push_back(turn);
+                }
+                TurnResult::Ended {
+                    outcome,
+                    is_last,
+                    has_vanished,
+                } => {
+                    if has_vanished {
+                        vanished.push((number, outcome));
+                    } else {
+                        outcomes.add_job_result(
+                            &*session.reporter,
+                            names[number].as_str(),
+                            outcome,
+                        );
+                    }
+                    if is_last
+                        || outcomes.is_interrupted()
+                        || request.limits.fail_fast && outcomes.exit_code() != 0
+                    {
+                        waiting.clear();
+                    }
+                }
             }
-            if is_last
-                || outcomes.is_interrupted()
-                || request.limits.fail_fast && outcomes.exit_code() != 0
-            {
-                waiting.clear();
-            }
-            running.extend(waiting.pop_front().map(|number| start(slot, number)));
+            running.extend(waiting.pop_front().map(|turn| start(slot, turn)));
         }
         drop(running);
         deleted_collections::leave_out_deleted_collections(driver, server, vanished, outcomes)
@@ -393,7 +469,8 @@ async fn run_collection_job(
     server: &Server,
     number: usize,
     places: &OpenStorageCache,
-) -> Result<Outcome> {
+    follow: FollowUpBackup,
+) -> Result<TurnEnd> {
     let work = &driver.request.work;
     match work {
         Work::Backup(all) => {
@@ -410,22 +487,27 @@ async fn run_collection_job(
                 group,
                 ..all[number].clone()
             };
-            let follow = FollowUpBackup::of_command(driver);
             let storage = options.open_destination_reusing_connections(driver.session, places)?;
             let error =
-                match backup::back_up(driver, server, &options, storage.clone(), follow).await {
-                    Ok(outcome) => return Ok(outcome),
+                match backup::take_turn(driver, server, &options, storage.clone(), follow).await {
+                    Ok(end) => return Ok(end),
                     Err(error) => error,
                 };
             let options = Box::pin(backup::alias::options_for_alias_target(
                 driver, server, options, error,
             ))
             .await?;
-            backup::back_up(driver, server, &options, storage, follow).await
+            backup::take_turn(driver, server, &options, storage, follow).await
         }
-        Work::Clear(all) => clear::clear(driver, server, &all[number], None).await,
-        Work::Drill(all) => restore::drill::run_drill(driver, server, &all[number]).await,
-        Work::Repair(all) => repair_collection(driver, server, &all[number]).await,
+        Work::Clear(all) => clear::clear(driver, server, &all[number], None)
+            .await
+            .map(TurnEnd::Done),
+        Work::Drill(all) => restore::drill::run_drill(driver, server, &all[number])
+            .await
+            .map(TurnEnd::Done),
+        Work::Repair(all) => repair_collection(driver, server, &all[number])
+            .await
+            .map(TurnEnd::Done),
         Work::Restore(_) | Work::Copy(_) => {
             Err(Error::new(Kind::Failed, "the work is a single job"))
         }

@@ -24,10 +24,12 @@ use crate::commands::inventory::record;
 use crate::commands::live::lookup;
 use crate::commands::recorded::notes::time_since;
 use crate::commands::recorded::{
-    JobList, RunState, RunStatus, continued, is_resumable_exit_code, is_verdict_exit_code,
+    JobList, RecordedJob, RunState, RunStatus, continued, is_resumable_exit_code,
+    is_verdict_exit_code,
 };
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
 use crate::commands::run::confirmed_collections::ConfirmedCollections;
+use crate::commands::run::order::{self, Due};
 use crate::commands::run::outcomes::Outcomes;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
@@ -92,6 +94,12 @@ impl<'a> Run<'a> {
                 ConfirmedCollections::read_identities_from_server(session, &client, &names).await?,
             ),
         };
+
+        let collections = Vec::from_iter(names.iter().map(ToString::to_string));
+        let begins_with = match &continued {
+            Some((_, run)) => order::start_of_continued_run(run, &collections),
+            None => start_of_new_run(session, &key, &options, &collections)?,
+        };
         let (repeats_after, started, folder) = match continued {
             Some((folder, run)) => (run.repeats_after, run.started, folder),
             None => (
@@ -106,12 +114,13 @@ impl<'a> Run<'a> {
             started,
             key,
             options,
-            collections: names.iter().map(ToString::to_string).collect(),
+            collections,
             address,
             reached: session.reached.clone(),
             exit_code: None,
             lasted: None,
             repeats_after,
+            begins_with,
         };
         confirmed.iter().try_for_each(|it| it.save(&folder))?;
         request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))?;
@@ -173,8 +182,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Returns the numbers of the run's collections that are left to do: interrupted ones first, and last those that
-    /// must be done again. The results of the finished collections are added to `outcomes`.
+    /// Returns the numbers of the run's collections that are left to do, in the order of [`Due`]. The results of the
+    /// finished collections are added to `outcomes`.
     pub fn remaining_collections(
         &self,
         driver: &Driver<'_>,
@@ -202,8 +211,12 @@ impl<'a> Run<'a> {
         for (number, name) in self.state.collections.iter().enumerate() {
             let job = match self.state.job_for_collection(&jobs, name) {
                 Some(job) if job.is_done => job,
-                job => {
-                    due.push((u8::from(job.is_none()), number));
+                Some(_) => {
+                    due.push((Due::Interrupted, number));
+                    continue;
+                }
+                None => {
+                    due.push((Due::Untouched, number));
                     continue;
                 }
             };
@@ -226,7 +239,8 @@ impl<'a> Run<'a> {
             let exit_code = match job.exit_code {
                 Some(exit_code) if still_holds => exit_code,
                 _ => {
-                    due.push((2, number));
+                    let started_millis = RecordedJob::of(job).local_start_millis();
+                    due.push((Due::Again { started_millis }, number));
                     continue;
                 }
             };
@@ -248,8 +262,7 @@ impl<'a> Run<'a> {
             };
             outcomes.add_job_result(&*session.reporter, name, Ok(outcome));
         }
-        due.sort_unstable();
-        Ok(due.into_iter().map(|(_, number)| number).collect())
+        Ok(order::sort_due_collections(&self.state, due))
     }
 
     /// Records the result of the run. The last error gets the command that continues the run, unless its job has added
@@ -365,6 +378,22 @@ fn run_to_continue(
         }
     }
     Ok(None)
+}
+
+/// The collection among `names` that a new run begins with, if it replaces an unfinished run of the same command.
+fn start_of_new_run(
+    session: &Session,
+    key: &str,
+    options: &str,
+    names: &[String],
+) -> Result<Option<String>> {
+    let mut runs = recent_runs_with_key(session, key)?.into_iter();
+    let last = runs.rfind(|run| run.options == options);
+    let Some(earlier) = last.filter(|run| run.exit_code != Some(0)) else {
+        return Ok(None);
+    };
+    let jobs = JobList::for_run(&session.state, &earlier.id)?;
+    Ok(order::start_after_replaced_run(&earlier, &jobs, names))
 }
 
 /// The time since the start of the restart loop that a new run belongs to, if any. A restart loop is a series of runs

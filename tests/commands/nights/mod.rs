@@ -3,6 +3,7 @@
 
 mod imports;
 mod restarts;
+mod short;
 mod slow_writes;
 mod tenants;
 mod vanished;
