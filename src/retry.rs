@@ -9,7 +9,9 @@ mod silence;
 mod suspend;
 mod watch;
 
-pub(crate) use silence::{NOTABLE_SILENCE, Route, UnderWay, silence, silence_before_failure};
+pub(crate) use silence::{
+    NOTABLE_SILENCE, Route, UnderWay, ended_silences, silence, silence_before_failure,
+};
 pub(crate) use suspend::watch_for_suspends;
 pub(crate) use watch::Turn;
 

@@ -3,6 +3,7 @@
 //! No time-out depends on it. Each kind of link is measured alone, so that the answers of one do not hide the silence
 //! of another.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::sync::Mutex;
@@ -29,6 +30,8 @@ struct Traffic {
     moved: Option<Instant>,
     /// When the last transfer ended.
     ended: Option<Instant>,
+    /// The last notable silence that a byte has ended.
+    last_silence: Option<Range<Instant>>,
 }
 
 impl Traffic {
@@ -36,6 +39,7 @@ impl Traffic {
         open: 0,
         moved: None,
         ended: None,
+        last_silence: None,
     };
 
     fn has_just_ended(&self, now: Instant) -> bool {
@@ -59,6 +63,14 @@ impl Traffic {
         self.open += 1;
     }
 
+    fn note_data(&mut self, now: Instant) {
+        if let Some(moved) = self.moved.replace(now)
+            && now - moved >= NOTABLE_SILENCE
+        {
+            self.last_silence = Some(moved..now);
+        }
+    }
+
     fn end(&mut self, now: Instant) {
         self.open -= 1;
         self.ended = Some(now);
@@ -77,7 +89,7 @@ impl Route {
 
     /// Records that a byte was sent or received.
     pub fn note_data(self) {
-        ROUTES.lock()[self as usize].moved = Some(Instant::now());
+        ROUTES.lock()[self as usize].note_data(Instant::now());
     }
 }
 
@@ -99,6 +111,15 @@ pub(crate) fn silence_before_failure() -> Duration {
         return Duration::ZERO;
     }
     silence
+}
+
+/// The last notable silence of each link that a byte has ended.
+pub(crate) fn ended_silences() -> Vec<Range<Instant>> {
+    let routes = ROUTES.lock();
+    routes
+        .iter()
+        .filter_map(|it| it.last_silence.clone())
+        .collect()
 }
 
 fn longest_silence(counts: impl Fn(&Traffic, Instant) -> bool) -> Duration {
@@ -128,5 +149,18 @@ mod tests {
         assert_eq!(silence(&traffic, 70), None);
         traffic.begin(at(80), Duration::ZERO);
         assert_eq!(silence(&traffic, 82), Some(2));
+    }
+
+    #[test]
+    fn only_a_notable_silence_is_remembered_after_its_end() {
+        let mut traffic = Traffic::NONE;
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        traffic.begin(at(0), Duration::ZERO);
+        traffic.note_data(at(9));
+        assert_eq!(traffic.last_silence, None);
+        traffic.note_data(at(54));
+        traffic.note_data(at(55));
+        assert_eq!(traffic.last_silence, Some(at(9)..at(54)));
     }
 }

@@ -11,13 +11,16 @@ use crate::error::{Error, Kind, Remedy};
 use crate::event::{Event, Notice};
 use crate::job::{JobId, JobKind};
 use crate::journal::StateDir;
-use crate::journal::history::{AttemptEnd, AttemptRecord, CLOSE, History, MOVING, ShownPlan};
-use crate::retry::silence_before_failure;
+use crate::journal::history::{
+    AttemptEnd, AttemptRecord, CLOSE, History, MOVING, Outage, ShownPlan,
+};
+use crate::retry::{ended_silences, silence_before_failure};
 
 /// The maximum number of samples of an attempt at a checkpoint, where each record carries the whole history.
 const MAX_SAMPLES_IN_CHECKPOINT: usize = 60;
 
-/// A first retry within this time is not announced: one lost connection is routine, and the result counts it.
+/// A first retry within this time is not announced, unless a silence has led to it: one lost connection is routine, and
+/// the result counts it.
 const SILENT_RETRY_WINDOW: Duration = Duration::from_secs(1);
 
 /// How long the cleanup retries after a job has given up, in milliseconds. So short a wait is not announced as a
@@ -120,6 +123,18 @@ impl Attempt {
             millis: last.to - last.from,
             retries: last.retries,
         })
+    }
+
+    /// Adds to an outage that has just ended the silence in which its last retry has waited.
+    fn count_last_silence(&mut self, now: i64) {
+        let is_just_over = |outage: &Outage| outage.is_over && now - outage.noticed < CLOSE;
+        if self.run.outages.last().is_some_and(is_just_over) {
+            for silence in ended_silences() {
+                let from = now - millis(silence.start.elapsed());
+                let to = now - millis(silence.end.elapsed());
+                self.run.extend_outage_through_silence(from, to);
+            }
+        }
     }
 
     fn record_progress_count(&mut self, now: i64, done: u64, total: Option<u64>) {
@@ -299,7 +314,7 @@ impl JobHistoryRecorder {
                 let silence = millis(silence_before_failure());
                 attempt.run.date_new_outage(silence, jump);
                 attempt.sample_and_write_history(jobs, now);
-                let is_lasting = *tries > 1 || *delay >= SILENT_RETRY_WINDOW;
+                let is_lasting = *tries > 1 || silence > 0 || *delay >= SILENT_RETRY_WINDOW;
                 let present = AnnouncedOutage {
                     gives_up: attempt.gives_up,
                     is_only_grpc: error.remedy() == Some(&Remedy::ResumeOverRest),
@@ -323,6 +338,7 @@ impl JobHistoryRecorder {
             Event::Warning(text) => slot.current_or_new_attempt(now).earlier.add_warning(text),
             _ => {}
         }
+        slot.current_or_new_attempt(now).count_last_silence(now);
     }
 
     pub fn record_notice(&mut self, notice: Notice<'_>) {
@@ -353,7 +369,10 @@ impl JobHistoryRecorder {
             Notice::GivesUpIn(left) => {
                 attempt.gives_up = left.map(|it| now.saturating_add(millis(it)))
             }
-            Notice::Recovered(ago) => attempt.run.record_retry_success(now, millis(ago)),
+            Notice::Recovered(ago) => {
+                attempt.run.record_retry_success(now, millis(ago));
+                attempt.count_last_silence(now);
+            }
             Notice::Verified(verdict) => {
                 attempt.earlier.verification = attempt.earlier.verification.max(Some(verdict));
                 attempt.sample_and_write_history(jobs, now);
@@ -416,6 +435,7 @@ impl JobHistoryRecorder {
                 .into_iter()
                 .for_each(|it| it.is_over = false);
         }
+        attempt.count_last_silence(now);
         self.news
             .extend(attempt.take_outage_recovery_news(now + CLOSE));
         attempt.sample_and_write_history(self.jobs.as_ref(), now);
@@ -425,6 +445,7 @@ impl JobHistoryRecorder {
     pub fn save_open_attempts(&mut self) {
         let now = self.now();
         for attempt in self.slots.all().iter_mut().flat_map(|it| &mut it.open) {
+            attempt.count_last_silence(now);
             self.news.extend(attempt.take_outage_recovery_news(now));
             attempt.sample_and_write_history(self.jobs.as_ref(), now);
         }

@@ -282,6 +282,18 @@ impl AttemptRecord {
         }
     }
 
+    /// Lets the last outage, which is over, last to the end of a silence in which its last retry has waited for the answer.
+    /// The silence lasted from `from` to `to`, in Unix milliseconds.
+    pub(crate) fn extend_outage_through_silence(&mut self, from: i64, to: i64) {
+        if let Some(last) = self.outages.last_mut()
+            && last.is_over
+            && from < last.to + CLOSE
+            && from < last.noticed
+        {
+            last.to = last.to.max(to.min(last.noticed));
+        }
+    }
+
     /// Ends the current outage because the job has made progress. Progress before the last retry has begun does not
     /// count, because it may come from pages that were read ahead.
     pub fn end_outage_on_progress(&mut self, now: i64) {

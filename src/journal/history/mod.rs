@@ -345,6 +345,17 @@ mod tests {
     }
 
     #[test]
+    fn an_outage_lasts_until_its_last_retry_is_answered() {
+        for (silence_from, end) in [(0, 45_000), (30_500, 45_000), (34_000, 30_200)] {
+            let mut run = AttemptRecord::starting_at(0);
+            run.record_retry(30_000, 200, "read", "silent");
+            run.record_retry_success(46_000, 15_800);
+            run.extend_outage_through_silence(silence_from, 45_000);
+            assert_eq!(run.outages[0].to, end, "{silence_from}");
+        }
+    }
+
+    #[test]
     fn neither_earlier_work_nor_a_repeated_stage_ends_an_outage() {
         let mut run = AttemptRecord::starting_at(0);
         run.record_stage_start(0, "verify");
