@@ -17,17 +17,18 @@ import time
 from rich.console import Console
 from rich.text import Text
 
-WIDTH = 120
+WIDE = 120
+NARROW = 80
 HERE = pathlib.Path(__file__).resolve().parent
 
 
-def shoot(program, command, env, ready):
+def shoot(program, command, env, ready, width):
     """Runs the program in a terminal and returns its screen as soon as it matches the pattern `ready`."""
 
     def tmux(*words):
         return subprocess.check_output(["tmux", "-u", "-S", f"tmux-{abs(hash(command))}", *words], env=env, text=True)
 
-    tmux("new-session", "-d", "-x", str(WIDTH), "-y", "40", f"{shlex.quote(program)} {command}; sleep 60")
+    tmux("new-session", "-d", "-x", str(width), "-y", "40", f"{shlex.quote(program)} {command}; sleep 60")
     try:
         for _ in range(600):
             screen = Text.from_ansi(tmux("capture-pane", "-p", "-e").rstrip())
@@ -39,8 +40,8 @@ def shoot(program, command, env, ready):
         tmux("kill-server")
 
 
-def save(name, command, screen, replace):
-    console = Console(record=True, width=WIDTH, file=io.StringIO(), force_terminal=True)
+def save(name, command, screen, replace, width):
+    console = Console(record=True, width=width, file=io.StringIO(), force_terminal=True)
     console.print(Text.assemble(("$ ", "bold green"), f"elysiactl {command}\n", screen), soft_wrap=True)
     svg = console.export_svg(title="", unique_id=name)
     # No fonts from the network.
@@ -61,8 +62,8 @@ def save_report(page, replace):
 
 
 def take_all(program, env, shown):
-    def take(name, command, ready):
-        save(name, command, shoot(program, command, env, ready), shown)
+    def take(name, command, ready, width=WIDE):
+        save(name, command, shoot(program, command, env, ready, width), shown, width)
 
     half = r" [4-6]\d%"
     backup = [program, *"col backup Article -o nightly --rate 200/s --batch-size 100 --report html --resume --verify -q".split()]
@@ -74,7 +75,7 @@ def take_all(program, env, shown):
     save_report(next(pathlib.Path.cwd().glob("nightly/.*report.html")), shown)
     subprocess.run([program, *"col copy Article ArticleCopy -q".split()], env=env, check=True)
     take("prompt", "col rm ArticleCopy", r"\):$")
-    take("progress", "col backup Article -o backups --rate 400/s --batch-size 100", half)
+    take("progress", "col backup Article -o backups --rate 400/s --batch-size 100", half, NARROW)
 
 
 def main():

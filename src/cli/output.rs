@@ -116,6 +116,15 @@ impl Out {
         }
     }
 
+    /// Writes to `writer` as to a terminal of `width` columns.
+    #[cfg(test)]
+    pub(super) fn of_terminal(writer: Arc<Mutex<dyn Write + Send>>, width: usize) -> Self {
+        Out {
+            width: Some(width),
+            ..Out::new(writer, Paint::OFF)
+        }
+    }
+
     /// The process's standard output.
     pub fn stdout(paint: Paint) -> Self {
         Out::from_standard_stream(std::io::stdout(), paint, true)

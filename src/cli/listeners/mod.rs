@@ -4,6 +4,7 @@
 //! backup takes seconds to fill. A run ends with exactly one [`Ending`], even if it fails before a job starts.
 
 mod activity;
+mod bar_layout;
 mod json;
 mod lines;
 mod log;

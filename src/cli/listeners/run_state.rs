@@ -25,12 +25,23 @@ const MAX_SLOWDOWN_FACTOR: f64 = 1.4;
 const MIN_SPEED_WINDOW: Duration = Duration::from_millis(500);
 /// The minimum time between two speed samples. Closer samples replace each other.
 const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest standstill with a retry that counts as a wait. Without a retry, it is [`NOTABLE_SILENCE`].
+const MIN_WAIT_WITH_RETRY: Duration = Duration::from_secs(1);
+/// How long the count must have moved after a wait before a standstill without a retry counts as another one. Otherwise
+/// a job whose batches are all slow would never get a speed.
+const MIN_WORK_BETWEEN_WAITS: Duration = Duration::from_secs(2);
 
 /// The speed of a counter over the last half minute.
 #[derive(Clone, Debug, Default)]
 pub struct Speed {
     samples: VecDeque<(Duration, u64)>,
     first: Option<(Duration, u64)>,
+    /// True if the samples begin at the end of a wait.
+    follows_wait: bool,
+    /// True if a request has failed since the counter has last grown.
+    has_retried: bool,
+    /// True if a wait has ended since the counter has last grown, so that the samples no longer count.
+    is_outdated: bool,
 }
 
 impl Speed {
@@ -58,6 +69,44 @@ impl Speed {
         }
     }
 
+    /// Like [`Self::record`], but starts over if the growth to `value` ends a wait, because the samples before a wait say
+    /// nothing about the speed after it.
+    fn record_progress(&mut self, now: Duration, value: u64) {
+        if self.samples.back().is_some_and(|(_, last)| *last < value) {
+            if self.is_outdated || self.has_waited(now) {
+                *self = Speed {
+                    follows_wait: true,
+                    ..Speed::default()
+                };
+            }
+            self.has_retried = false;
+        }
+        self.record(now, value);
+    }
+
+    /// True if the counter has stood still until `now` for long, and for much longer than between any two samples.
+    fn has_waited(&self, now: Duration) -> bool {
+        let (Some((began, _)), Some((_, last))) = (self.samples.front(), self.samples.back())
+        else {
+            return false;
+        };
+        let reached = self.samples.iter().find(|(_, value)| value == last);
+        let moved = reached.map_or(*began, |(time, _)| *time);
+        let standstill = now.saturating_sub(moved);
+        let worked = moved.saturating_sub(*began);
+        let is_long = if self.has_retried {
+            standstill >= MIN_WAIT_WITH_RETRY
+        } else if self.follows_wait {
+            standstill >= NOTABLE_SILENCE && worked >= MIN_WORK_BETWEEN_WAITS
+        } else {
+            standstill >= NOTABLE_SILENCE && !worked.is_zero()
+        };
+
+        let mut pairs = self.samples.iter().zip(self.samples.iter().skip(1));
+        is_long
+            && pairs.all(|((before, _), (after, _))| after.saturating_sub(*before) < standstill / 2)
+    }
+
     pub(super) fn last_time(&self) -> Option<Duration> {
         self.samples.back().map(|(time, _)| *time)
     }
@@ -83,7 +132,7 @@ impl Speed {
         let (began, first) = self.samples.front()?;
         let (_, last) = self.samples.back()?;
         let span = now.saturating_sub(*began);
-        (self.samples.len() > 1 && span >= MIN_SPEED_WINDOW)
+        (self.samples.len() > 1 && span >= MIN_SPEED_WINDOW && !self.is_outdated)
             .then(|| (last.saturating_sub(*first)) as f64 / span.as_secs_f64())
     }
 }
@@ -144,6 +193,8 @@ pub struct RunState {
     pub(super) stage_began: Duration,
     /// When the current outage began.
     waits_since: Option<Duration>,
+    /// True if the last retry has succeeded. The end of the outage is announced only some seconds later.
+    has_recovered: bool,
     /// When a transfer that is under way has last moved a byte, if that is long ago.
     silent_since: Option<Duration>,
     /// The running time of all attempts and the remarks about them, once the job is done.
@@ -196,7 +247,7 @@ impl RunState {
                 self.tally.accepted = self.tally.accepted.max(*objects);
                 self.total = *total;
                 self.stage = None;
-                self.speed.record(now, self.done());
+                self.speed.record_progress(now, self.done());
             }
             Event::Compared { .. } => self.stage.get_or_insert_default().update(event, now),
             Event::Reject { key, reason } => {
@@ -208,6 +259,8 @@ impl RunState {
             }
             Event::Retry { error, .. } => {
                 self.retries += 1;
+                self.has_recovered = false;
+                self.stage_or_job_state_mut().speed.has_retried = true;
                 self.last_error = Some(error.message().to_owned());
             }
             Event::Load(load) => self.load = Some(*load),
@@ -241,10 +294,18 @@ impl RunState {
             }
             Notice::Gathered(objects) => {
                 self.gathered = objects;
-                self.speed.record(now, self.done());
+                self.speed.record_progress(now, self.done());
             }
             Notice::Silence(time) => {
-                self.silent_since = (time >= NOTABLE_SILENCE).then(|| now.saturating_sub(time))
+                let was_silent = self.silent_since.is_some();
+                self.silent_since = (time >= NOTABLE_SILENCE).then(|| now.saturating_sub(time));
+                if was_silent && self.silent_since.is_none() && self.waits_since.is_none() {
+                    self.end_wait(now);
+                }
+            }
+            Notice::Recovered(_) if self.waits_since.is_some() => {
+                self.has_recovered = true;
+                self.end_wait(now);
             }
             Notice::SchemaOnly => self.is_schema_only = true,
             Notice::UncountedTenants(count) => self.uncounted_tenants = count,
@@ -270,19 +331,21 @@ impl RunState {
         }
     }
 
-    /// Records that the job has started or stopped waiting for the server because requests fail. After a long wait, the
-    /// measurement of the speed restarts.
+    /// Records that the job has started or stopped waiting for the server because requests fail.
     pub(crate) fn set_waiting_for_server(&mut self, is_waiting: bool, now: Duration) {
         if is_waiting {
             self.waits_since
                 .get_or_insert(self.silent_since.unwrap_or(now));
-        } else if let Some(since) = self.waits_since.take()
-            && now.saturating_sub(since) > INITIAL_SPEED_WINDOW
-            && self.doing.is_none()
-        {
-            // The time of a long outage says nothing about the speed after it.
-            self.restart_speed(now);
+            self.stage_or_job_state_mut().speed.has_retried = true;
+        } else if self.waits_since.take().is_some() {
+            self.end_wait(now);
         }
+    }
+
+    /// Forgets the speed from before a wait, unless progress has already ended that wait.
+    fn end_wait(&mut self, now: Duration) {
+        let speed = &mut self.stage_or_job_state_mut().speed;
+        speed.is_outdated |= speed.has_waited(now);
     }
 
     fn restart_speed(&mut self, now: Duration) {
@@ -306,7 +369,7 @@ impl RunState {
             self.tally = tally;
             self.doing = None;
             self.stage = None;
-            self.speed.record(now, self.done());
+            self.speed.record_progress(now, self.done());
         }
     }
 
@@ -319,7 +382,11 @@ impl RunState {
             .last_time()
             .unwrap_or_default();
         let waited = |since: Duration| now.saturating_sub(since.max(moved));
-        let outage = self.waits_since.map(waited).filter(|it| it.as_secs() > 0);
+        let outage = if self.has_recovered {
+            None
+        } else {
+            self.waits_since.map(waited).filter(|it| it.as_secs() > 0)
+        };
         let silence = self.silent_since.map(waited);
         outage.max(silence.filter(|it| *it >= NOTABLE_SILENCE))
     }
@@ -327,6 +394,21 @@ impl RunState {
     /// The numbers that belong to the heading: those of the current stage if it has any, otherwise those of the job.
     pub(super) fn stage_or_job_state(&self) -> &RunState {
         self.stage.as_deref().unwrap_or(self)
+    }
+
+    /// The number of objects at which the current step is complete, if it counts objects and that number is known.
+    pub(super) fn total_of_step(&self) -> Option<u64> {
+        if self.is_in_stage_without_counts() {
+            return None;
+        }
+        self.stage_or_job_state().total
+    }
+
+    fn stage_or_job_state_mut(&mut self) -> &mut RunState {
+        match self.stage {
+            Some(ref mut stage) => stage,
+            None => self,
+        }
     }
 
     /// The number of finished objects: accepted or rejected. While a backup fills a file, its objects count too.
@@ -511,6 +593,67 @@ mod tests {
             commit_at(&mut run, second, 600_000 + (second - 90) * 100);
         }
         assert_eq!(run.rate(Duration::from_secs(130)), Some(100.0));
+    }
+
+    #[test]
+    fn after_a_wait_the_estimate_forgets_the_old_speed() {
+        let error = &crate::error::Error::transient("refused");
+        let retry = Event::Retry {
+            doing: "read",
+            error,
+            tries: 1,
+            delay: Duration::ZERO,
+        };
+        for (wait, has_retry) in [(4, true), (75, true), (12, false)] {
+            let mut run = run(Some(2_000), 0);
+            for second in 1..=3 {
+                commit_at(&mut run, second, second * 100);
+            }
+            if has_retry {
+                run.update(&retry, Duration::from_secs(4));
+            }
+            commit_at(&mut run, 3 + wait, 400);
+            assert_eq!(run.left(Duration::from_secs(3 + wait)), None, "{wait}");
+            commit_at(&mut run, 4 + wait, 600);
+            let left = run.left(Duration::from_secs(4 + wait));
+            assert_eq!(left, Some(Duration::from_secs(7)), "{wait}");
+        }
+    }
+
+    #[test]
+    fn a_stage_forgets_its_speed_when_the_wait_ends_before_the_next_count() {
+        let mut run = run(Some(2_000), 0);
+        run.apply_notice(Notice::Activity("verify"), Duration::ZERO);
+        for second in 0..3 {
+            let counted = Notice::Counted(second * 100, Some(2_000));
+            run.apply_notice(counted, Duration::from_secs(second));
+        }
+        run.set_waiting_for_server(true, Duration::from_secs(3));
+        let now = Duration::from_secs(9);
+        run.set_waiting_for_server(false, now);
+        assert_eq!(run.stage_or_job_state().left(now), None);
+    }
+
+    #[test]
+    fn the_wait_ends_with_the_successful_retry_and_not_with_its_announcement() {
+        let mut run = run(Some(2_000), 0);
+        commit_at(&mut run, 1, 100);
+        run.set_waiting_for_server(true, Duration::from_secs(2));
+        let now = Duration::from_secs(9);
+        assert_eq!(run.outage_wait_time(now), Some(Duration::from_secs(7)));
+        run.apply_notice(Notice::Recovered(Duration::ZERO), now);
+        assert_eq!((run.outage_wait_time(now), run.left(now)), (None, None));
+    }
+
+    #[test]
+    fn batches_that_are_all_slow_have_a_speed() {
+        let mut run = run(Some(100_000), 0);
+        commit_at(&mut run, 1, 100);
+        for batch in 1..=6 {
+            commit_at(&mut run, 1 + batch * 20, 100 + batch * 100);
+            let rate = run.rate(Duration::from_secs(1 + batch * 20));
+            assert_eq!(rate, (batch > 1).then_some(5.0), "{batch}");
+        }
     }
 
     #[test]

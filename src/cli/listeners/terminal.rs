@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
+use crate::cli::listeners::bar_layout::{BarLabels, BarLine};
 use crate::cli::listeners::total::FinishedJobTotals;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState};
 use crate::cli::output::{Clock, Out};
 use crate::cli::report::News;
-use crate::cli::wrap::first_words_that_fit;
 use crate::error::Result;
 use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
@@ -17,11 +17,8 @@ use crate::sync::Mutex;
 /// The interval of the spinner.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The columns of the spinner and the shortest bar, with their spaces.
-const SPINNER_AND_BAR_COLUMNS: usize = 8;
-
-/// The name of a step gets up to this many columns before the rate and the counts get theirs.
-const RESERVED_STEP_LABEL_COLUMNS: usize = 28;
+/// The width of a terminal that does not tell its own.
+const DEFAULT_WIDTH: usize = 80;
 
 /// A listener that draws a progress bar.
 pub struct Terminal {
@@ -98,13 +95,7 @@ impl Terminal {
     fn update_bar(&self, is_work: bool) {
         let (done, total) = {
             let run = self.run.lock();
-            let shown = run.stage_or_job_state();
-            let total = if run.is_in_stage_without_counts() {
-                None
-            } else {
-                shown.total
-            };
-            (shown.done(), total)
+            (run.stage_or_job_state().done(), run.total_of_step())
         };
         let drawn = self.bar.lock().as_ref().map(ProgressBar::length);
         if drawn.map_or(is_work, |length| length != total) {
@@ -127,7 +118,6 @@ impl Terminal {
     }
 
     fn style(&self, has_total: bool) -> ProgressStyle {
-        let detail = self.detail;
         let paint = self.detail.paint;
         let (bar, spinner) = if self.drawing.is_unicode {
             ("━╸─", "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏ ")
@@ -146,9 +136,18 @@ impl Terminal {
         };
         let run = self.run.clone();
         let clock = self.clock.clone();
-        let width = self.out.width().unwrap_or(usize::MAX);
-        let labels = move || BarLabels::fitted(width, detail, &run.lock(), clock.elapsed());
+        let line = BarLine {
+            width: self.out.width().unwrap_or(DEFAULT_WIDTH),
+            brackets: if self.drawing.is_unicode {
+                0
+            } else {
+                "[]".len()
+            },
+            wants_load: self.detail.verbosity > 0,
+        };
+        let labels = Arc::new(Mutex::new(BarLabels::default()));
         let same_labels = labels.clone();
+
         ProgressStyle::with_template(&template)
             .unwrap_or_else(|_| ProgressStyle::default_bar())
             .progress_chars(bar)
@@ -156,35 +155,21 @@ impl Terminal {
             .with_key(
                 "heading",
                 move |_: &ProgressState, text: &mut dyn std::fmt::Write| {
-                    let _ = text.write_str(&paint.description(&labels().step));
+                    let run = run.lock();
+                    let mut labels = labels.lock();
+                    // A step of the other form is about to get its own bar. Until then, the last picture stays.
+                    if run.total_of_step().is_some() == has_total {
+                        *labels = line.labels(&run, clock.elapsed());
+                    }
+                    let _ = text.write_str(&paint.description(&labels.step));
                 },
             )
             .with_key(
                 "standing",
                 move |_: &ProgressState, text: &mut dyn std::fmt::Write| {
-                    let _ = text.write_str(&same_labels().progress);
+                    let _ = text.write_str(&same_labels.lock().progress);
                 },
             )
-    }
-}
-
-/// The texts before and after the bar.
-struct BarLabels {
-    step: String,
-    progress: String,
-}
-
-impl BarLabels {
-    /// Shortens both texts for a terminal of `width` columns.
-    fn fitted(width: usize, detail: Detail, run: &RunState, now: Duration) -> Self {
-        let room = width.saturating_sub(SPINNER_AND_BAR_COLUMNS);
-        let step = run.current_step_label();
-        let reserved = step.chars().count().min(RESERVED_STEP_LABEL_COLUMNS);
-        let progress = detail.progress_text_fitting_width(room.saturating_sub(reserved), run, now);
-        BarLabels {
-            step: first_words_that_fit(&step, room.saturating_sub(progress.len())),
-            progress,
-        }
     }
 }
 
@@ -239,7 +224,6 @@ mod tests {
     use super::*;
     use crate::cli::exit::ExitCode;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::Paint;
     use crate::cli::output::testing::ManualClock;
     use crate::error::{Error, Kind};
 
@@ -262,7 +246,7 @@ mod tests {
         let screen = InMemoryTerm::new(20, width);
         let hands = ManualClock::default();
         let target = ProgressDrawTarget::term_like(Box::new(screen.clone()));
-        let out = Out::new(Arc::new(Mutex::new(Plain(screen.clone()))), Paint::OFF);
+        let out = Out::of_terminal(Arc::new(Mutex::new(Plain(screen.clone()))), width.into());
         (
             Terminal::new(target, out, hands.clock(), 0, Drawing::default()),
             screen,
@@ -286,17 +270,16 @@ mod tests {
             objects: 1_000,
         });
         let line = drawn(&terminal, &screen);
-        let expected = format!(" backup of `Article` [{}] 0%  0/120,000", " ".repeat(62));
+        let expected = format!(" backup of `Article` [{}] 0%  0/120,000", " ".repeat(11));
         assert_eq!(line.trim_start_matches(['|', '/', '-', '\\']), expected);
         hands.forward(Duration::from_secs(10));
         commit(&terminal, 60_000);
         let line = drawn(&terminal, &screen);
-        assert!(line.contains("backup of `Article` [=========>"), "{line}");
+        assert!(line.contains("backup of `Article` [=====>     ]"), "{line}");
         assert!(
             line.ends_with("] 50%  60,000/120,000  6,000/s  about 10s left in this step"),
             "{line}"
         );
-        assert_eq!(line.chars().count(), 100);
     }
 
     #[test]
@@ -340,7 +323,10 @@ mod tests {
         outage(&terminal);
         assert!(after(5, 15).ends_with("100/1,000  waiting for 15s"));
         commit(&terminal, 200);
-        assert!(after(0, 15).ends_with(" left in this step"));
+        assert!(after(0, 15).ends_with("200/1,000"));
+        hands.forward(Duration::from_secs(1));
+        commit(&terminal, 300);
+        assert!(after(0, 0).ends_with("100/s  about 7s left in this step"));
     }
 
     #[test]
@@ -382,22 +368,6 @@ mod tests {
             "done: backup of `Article`: 100 objects, 1.0 MB, 3s\n\
              error: cannot reach Weaviate\n  hint: start the server"
         );
-    }
-
-    #[test]
-    fn the_step_and_its_estimate_fit_into_80_columns_at_any_size() {
-        for total in [4_000, 400_000, 4_000_000_000] {
-            let mut run = RunState::default();
-            let now = Duration::from_secs(600);
-            run.apply_notice(Notice::Activity("write the references"), Duration::ZERO);
-            run.apply_notice(Notice::Counted(0, Some(total)), Duration::ZERO);
-            run.apply_notice(Notice::Counted(total / 4, Some(total)), now);
-            let BarLabels { step, progress } = BarLabels::fitted(80, Detail::default(), &run, now);
-            assert_eq!(step, "writing the references");
-            assert!(progress.starts_with("25%"), "{progress}");
-            assert!(progress.ends_with(" left in this step"), "{progress}");
-            assert!(SPINNER_AND_BAR_COLUMNS + step.len() + progress.len() <= 80);
-        }
     }
 
     #[test]

@@ -109,28 +109,6 @@ impl Detail {
         }
     }
 
-    /// The progress text, shortened to `room` columns as far as dropping the load, the rate and the counts allows.
-    pub(super) fn progress_text_fitting_width(
-        self,
-        room: usize,
-        run: &RunState,
-        now: Duration,
-    ) -> String {
-        let shorter: [&[OptionalProgressPart]; 4] = [
-            &OptionalProgressPart::ALL,
-            &[OptionalProgressPart::Counts],
-            &[OptionalProgressPart::Rate],
-            &[],
-        ];
-        let mut text = self.progress(run, now);
-        for figures in shorter {
-            if text.len() > room {
-                text = progress_text_with_parts(figures, run, now);
-            }
-        }
-        text
-    }
-
     fn batch_event_line(self, event: &Event<'_>) -> Option<String> {
         let is_shown = match event {
             Event::Split { .. } => self.verbosity > 0,
@@ -243,58 +221,76 @@ pub fn load_of(run: &RunState) -> String {
     parts.join("  ")
 }
 
-/// A part of the progress for which a narrow terminal may have no room.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum OptionalProgressPart {
-    Counts,
-    Rate,
-}
-
-impl OptionalProgressPart {
-    const ALL: [OptionalProgressPart; 2] =
-        [OptionalProgressPart::Counts, OptionalProgressPart::Rate];
-}
-
 /// The progress of the current step: `34%  41,300/120,000  8,123/s  about 10s left in this step`.
 pub fn progress_of(run: &RunState, now: Duration) -> String {
-    progress_text_with_parts(&OptionalProgressPart::ALL, run, now)
+    ProgressForm::WHOLE.text(run, now, Some(numbers::duration))
 }
 
-fn progress_text_with_parts(
-    figures: &[OptionalProgressPart],
-    run: &RunState,
-    now: Duration,
-) -> String {
-    let mut parts = Vec::new();
-    let shown = run.stage_or_job_state();
-    if !run.is_in_stage_without_counts() {
-        parts.extend(shown.percent().map(|percent| format!("{percent}%")));
-        if parts.is_empty() || figures.contains(&OptionalProgressPart::Counts) {
-            parts.push(match shown.total {
-                Some(total) => format!("{}/{}", grouped(shown.done()), grouped(total)),
-                None => counted(shown.done(), "object"),
-            });
+/// Which parts a text about the progress has. A narrow terminal has no room for all.
+#[derive(Clone, Copy)]
+pub(super) struct ProgressForm {
+    pub has_counts: bool,
+    pub has_rate: bool,
+    /// True for `about 10s left in this step`, false for `step: 10s left`.
+    pub has_long_estimate: bool,
+}
+
+impl ProgressForm {
+    pub const WHOLE: ProgressForm = ProgressForm {
+        has_counts: true,
+        has_rate: true,
+        has_long_estimate: true,
+    };
+
+    /// The progress in this form. `format_time` formats the estimate or the wait; without it, they are left out.
+    pub fn text(
+        self,
+        run: &RunState,
+        now: Duration,
+        format_time: Option<fn(Duration) -> String>,
+    ) -> String {
+        let mut parts = Vec::new();
+        let shown = run.stage_or_job_state();
+        if !run.is_in_stage_without_counts() {
+            parts.extend(shown.percent().map(|percent| format!("{percent}%")));
+            if parts.is_empty() || self.has_counts {
+                parts.push(match shown.total {
+                    Some(total) => format!("{}/{}", grouped(shown.done()), grouped(total)),
+                    None => counted(shown.done(), "object"),
+                });
+            }
+            if self.has_rate && run.outage_wait_time(now).is_none() {
+                parts.extend(shown.rate(now).map(numbers::rate));
+            }
         }
-    }
-    if let Some(waited) = run.outage_wait_time(now) {
-        parts.push(format!("waiting for {}", numbers::duration(waited)));
-    } else if run.is_in_stage_without_counts() {
-        parts.push(format!(
-            "for {}",
-            numbers::duration(now.saturating_sub(run.stage_began))
-        ));
-    } else {
-        if figures.contains(&OptionalProgressPart::Rate) {
-            parts.extend(shown.rate(now).map(numbers::rate));
+        parts.extend(format_time.and_then(|format| self.time_text(run, now, format)));
+        if run.is_stopping {
+            parts.push("stopping".to_owned());
         }
-        parts.extend(
-            shown
-                .left(now)
-                .map(|left| format!("about {} left in this step", numbers::duration(left))),
-        );
+        parts.join("  ")
     }
-    if run.is_stopping {
-        parts.push("stopping".to_owned());
+
+    /// How long the job has waited, how long a stage without counts has taken, or else the estimate.
+    fn time_text(
+        self,
+        run: &RunState,
+        now: Duration,
+        format: fn(Duration) -> String,
+    ) -> Option<String> {
+        if let Some(waited) = run.outage_wait_time(now) {
+            return Some(format!("waiting for {}", format(waited)));
+        }
+        if run.is_in_stage_without_counts() {
+            return Some(format!(
+                "for {}",
+                format(now.saturating_sub(run.stage_began))
+            ));
+        }
+        let left = format(run.stage_or_job_state().left(now)?);
+        Some(if self.has_long_estimate {
+            format!("about {left} left in this step")
+        } else {
+            format!("step: {left} left")
+        })
     }
-    parts.join("  ")
 }
