@@ -1,7 +1,9 @@
 //! Jobs that could succeed with a result that nobody wants: erased or outdated vectors, expired objects, lost settings of
 //! an index, and a merge that is not repeated.
 
+use elysiactl::model::Definition;
 use elysiactl::sandbox::Settings;
+use elysiactl::weaviate::definitions_match;
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 use uuid::Uuid;
@@ -216,4 +218,16 @@ fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences(
         );
     }
     merge().assert_has("3 equal");
+}
+
+#[test]
+fn a_server_without_centred_rq_takes_a_schema_in_which_it_is_off() {
+    let schema = |rq: Value| json!({"class": "Plant", "vectorIndexConfig": {"rq": rq}});
+    let off = schema(json!({"enabled": false, "centering": false, "trainingLimit": 10_000}));
+    let world = restored(&plants(off, &unnamed()));
+    assert_eq!(world.store().count("Plant"), 3);
+
+    let [centred, plain] = [json!({"centering": true, "bits": 8}), json!({"bits": 8})]
+        .map(|rq| Definition::parse(schema(rq).to_string()).unwrap());
+    assert_eq!(definitions_match(&centred, &plain).unwrap().len(), 1);
 }

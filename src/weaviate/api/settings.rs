@@ -41,7 +41,7 @@ enum SettingLocation {
 use SettingLocation::{At, Named, WithTenants};
 use SettingTreatment::{ComparedBefore, Internal, NotCompared, ZeroIfAbsent};
 
-const SPECIAL_SETTINGS: [(SettingLocation, SettingTreatment); 15] = [
+const SPECIAL_SETTINGS: [(SettingLocation, SettingTreatment); 16] = [
     // From 1.38 on. It counts how often the server has built the indexes of a property again, and names their files.
     (Named("bucketGeneration"), Internal),
     // From 1.39 on. It records the layout of a keyword index on disk, and the server discards it in a request.
@@ -76,6 +76,8 @@ const SPECIAL_SETTINGS: [(SettingLocation, SettingTreatment); 15] = [
     (Named("indexTimestamps"), ZeroIfAbsent),
     // From 1.37 on.
     (Named("asciiFold"), ZeroIfAbsent),
+    // Only a server that has centred RQ shows it, also where it is off.
+    (Named("centering"), ZeroIfAbsent),
     // Up to 1.37, and from 1.39 on.
     (At("/invertedIndexConfig/bm25/b"), ZeroIfAbsent),
     (At("/invertedIndexConfig/bm25/k1"), ZeroIfAbsent),
