@@ -332,7 +332,12 @@ impl Operation for CopyOperation<'_> {
         for (member, planned) in (0..).zip(&mut group) {
             let recorded =
                 continued.map(|it| job_settings::recorded_skipped_vectors(&it.state, member));
-            let lacking = planned.choose_omitted_vectors(recorded.transpose()?)?;
+            let mut lacking = planned.choose_omitted_vectors(recorded.transpose()?)?;
+            if continued.is_none() {
+                lacking.extend(
+                    Box::pin(planned.find_vectors_absent_from_objects(self.session)).await?,
+                );
+            }
             planned
                 .target
                 .add_overwrite_cautions(self.session, lacking)

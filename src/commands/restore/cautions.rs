@@ -1,23 +1,12 @@
 //! Finds the cautions, which are the warnings in the plan of a restore. They tell what the user may not expect: that
 //! the restore has no vectors or erases them, keeps those of another model, or writes expired objects.
 
-use crate::commands::receiver::{AbsentColumns, Caution, TimeToLiveRule, vector_names};
+use crate::commands::receiver::{AbsentColumns, Caution, TimeToLiveRule};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::drill::is_scratch_collection;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Kind, Result};
-use crate::model::Definition;
-use crate::weaviate::{dropped_vectors, unindexed_vectors};
-
-/// True if the collection has a vector index, and no module computes any of its vectors.
-fn needs_given_vectors(target: &Definition) -> Result<bool> {
-    let without_index = [dropped_vectors(target)?, unindexed_vectors(target)?].concat();
-    Ok(target.computed_vectors()?.is_empty()
-        && vector_names(target)?
-            .iter()
-            .any(|it| !without_index.contains(it)))
-}
 
 impl ArchivePlan {
     /// Adds the cautions, which warn of effects that the user may not expect, to the plan of the target. Reads the
@@ -89,16 +78,10 @@ impl ArchivePlan {
             all.extend(timestamps_warning);
         }
         if !is_scratch_collection(&self.target.name)
-            && needs_given_vectors(target)?
             && !request.skip_vectors
             && precheck.lacks_all_vectors()
         {
-            let text = format!(
-                "no object has a vector in the archive, and the schema of `{}` names no vectorizer, \
-                 so vector searches will not find the written objects",
-                self.target.name
-            );
-            all.push(Caution::new("no vectors", text));
+            all.extend(self.target.no_vectors_warning(target, rules.words.origin)?);
         }
         let computed = precheck.vector_names_to_recompute(there)?;
         let models = precheck.vectors_with_changed_model(there)?;

@@ -1,5 +1,6 @@
 //! The plan of a copy, as the user sees it.
 
+mod absent_vectors;
 pub(super) mod blocked_writes;
 mod cautions;
 pub(super) mod dry_run;

@@ -13,6 +13,7 @@ use crate::commands::receiver::schema::vectorizer::{
 use crate::commands::receiver::{Caution, TargetPlan, TargetRules, incompatible_error};
 use crate::error::{AdvisedOption, Error, Result};
 use crate::model::Definition;
+use crate::weaviate::{dropped_vectors, unindexed_vectors};
 
 /// All names under which an object of the source may carry this vector of the `target` schema. A collection's only
 /// vector, and the vector `default`, may come with or without a name; the empty name stands for none.
@@ -241,6 +242,24 @@ pub(in crate::commands) struct VectorComputation<'a> {
 }
 
 impl TargetPlan {
+    /// The warning that vector searches will not find the written objects, because none has a vector in the `place` that
+    /// they come from. `None` if the `target` schema has no vector index, or a module computes a vector.
+    pub fn no_vectors_warning(&self, target: &Definition, place: &str) -> Result<Option<Caution>> {
+        let without_index = [dropped_vectors(target)?, unindexed_vectors(target)?].concat();
+        let has_index = vector_names(target)?
+            .iter()
+            .any(|it| !without_index.contains(it));
+        if !has_index || !target.computed_vectors()?.is_empty() {
+            return Ok(None);
+        }
+        let text = format!(
+            "no object has a vector in {place}, and the schema of `{}` names no vectorizer, so \
+             vector searches will not find the written objects",
+            self.name
+        );
+        Ok(Some(Caution::new("no vectors", text)))
+    }
+
     /// Collects the schemas that decide which vectors the target's server will compute. The properties of the `source`
     /// schema must already have the names that the patch gives them.
     pub fn schemas_for_vector_computation<'a>(
