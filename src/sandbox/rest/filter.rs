@@ -202,7 +202,8 @@ fn fits_property(operator: &str, object: &Object, name: &str, values: &[Value]) 
     };
     let first = values.first().unwrap_or(&Value::Null);
     if operator == "IsNull" {
-        return value.is_null() == (*first == true);
+        let is_null = value.is_null() || object.indexed_as_null.iter().any(|it| **it == *name);
+        return is_null == (*first == true);
     }
     let items = value
         .as_array()

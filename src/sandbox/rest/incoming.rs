@@ -217,11 +217,12 @@ impl<'v, 'a> Incoming<'v, 'a> {
             indexed: old.as_ref().and_then(|old| old.indexed.clone()),
             unreadable: prepared.unreadable.map(Into::into),
             holes: old.as_ref().map(|old| old.holes).unwrap_or_default(),
+            indexed_as_null: Vec::new(),
         };
-        let is_changed = old.is_none_or(|old| {
+        let is_changed = old.as_ref().is_none_or(|old| {
             old.vector != object.vector
                 || old.vectors != object.vectors
-                || class.coordinates(&old) != class.coordinates(&object)
+                || class.coordinates(old) != class.coordinates(&object)
         });
         let nodes = NodeSet::ALL.without(NodeSet::of(lagging.iter().flatten().copied()));
         let version = fastrand::u64(..);
@@ -235,6 +236,10 @@ impl<'v, 'a> Incoming<'v, 'a> {
                 version,
                 ..Holes::default()
             };
+        } else if let Some(old) = old {
+            // With the same vectors, the server updates its indexes only where a value has changed.
+            let stale = old.indexed_as_null.iter().cloned();
+            object.indexed_as_null = stale.filter(|it| !object.property(it).is_null()).collect();
         }
         class
             .awake(&self.tenant)?

@@ -294,6 +294,7 @@ fn one_of_batch(data: &mut Data, item: &Json<'_>) -> Value {
 }
 
 /// Adds a reference. An invalid property is reported as an error and written nevertheless, like in the real server.
+/// That does not update its index of null states either.
 fn apply(data: &mut Data, link: &Link, target: &Target, tenant: &str) -> Result<(), String> {
     check_batch_target(data, link, target, tenant)?;
     let time = data.now();
@@ -306,6 +307,7 @@ fn apply(data: &mut Data, link: &Link, target: &Target, tenant: &str) -> Result<
         .get(tenant)
         .and_then(|partition| partition.objects.get(&link.id));
     let plain = stored.and_then(|object| plain_value(object, &link.property));
+    let was_null = stored.is_some_and(|object| object.property(&link.property).is_null());
     let beacon = target.beacon();
     let unique = property.as_ref().is_some_and(|property| property.unique);
     edit(class, tenant, link.id, &link.property, time, |list| {
@@ -313,6 +315,11 @@ fn apply(data: &mut Data, link: &Link, target: &Target, tenant: &str) -> Result<
             list.push(beacon);
         }
     })?;
+    if was_null && let Some(object) = class.awake(tenant)?.objects.get_mut(&link.id) {
+        let name = link.property.as_str().into();
+        Arc::make_mut(object).indexed_as_null.push(name);
+    }
+
     match (property, plain) {
         (None, _) => Err(format!(
             "ref batch: property '{}' not found in schema",

@@ -8,6 +8,7 @@ use crate::sandbox::server::call::{Call, Shape, path_id};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::class::Class;
 use crate::sandbox::store::memory::{Data, Store, capitalised};
+use crate::sandbox::store::object::Object;
 use crate::sandbox::store::replicas::Repair;
 use crate::sandbox::value::json::Json;
 use crate::sandbox::value::values;
@@ -326,8 +327,17 @@ pub(in crate::sandbox) fn patch(call: &Call<'_>, class: Option<&str>, id: &str) 
         .classes
         .get(&incoming.class)
         .and_then(|class| class.partitions.get(&*incoming.tenant));
+    let is_vectorized = !incoming.tenant.is_empty()
+        && body.get("vector").is_none()
+        && data.class(&incoming.class).is_some_and(|class| {
+            let module = class.definition["vectorizer"].as_str();
+            module.is_some_and(|it| it != "none")
+        });
     if let Some(old) = partition.and_then(|partition| partition.objects.get(&id)) {
-        prepared.merge(old, body.get("properties"));
+        let mut old = Object::clone(old);
+        // In a tenant, the real server asks its model again for a vector that is not sent. The sandbox has no model.
+        old.vector.take_if(|_| is_vectorized);
+        prepared.merge(&old, body.get("properties"));
     }
     put(call, &mut data, &incoming, prepared, Some(created))?;
     Ok(Reply::empty(204))

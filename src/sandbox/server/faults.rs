@@ -165,6 +165,8 @@ struct ConfiguredFaults {
     releases: u64,
     /// The number of requests that were too large.
     overloads: u64,
+    /// The time that each reference takes in an append whose connection was cut.
+    append_pace: Option<Duration>,
 }
 
 /// The faults of a server; clones share them.
@@ -172,6 +174,8 @@ struct ConfiguredFaults {
 pub struct Faults {
     state: Arc<Mutex<ConfiguredFaults>>,
     released: Arc<Notify>,
+    /// Each slow append holds a clone of the inner value until it is finished.
+    slow_appends: Arc<Arc<()>>,
 }
 
 impl Faults {
@@ -237,6 +241,24 @@ impl Faults {
             state.releases + 1
         };
         self.stall(None, release).await;
+    }
+
+    /// Makes an append of references continue after [`Fault::ResetAfter`] has cut its connection. It stores its first
+    /// reference before the cut, and then one at this pace.
+    #[doc(hidden)]
+    pub fn slow_down_cut_appends(&self, pace: Duration) {
+        self.state().append_pace = Some(pace);
+    }
+
+    /// True while an append that was slowed down still stores references.
+    #[doc(hidden)]
+    pub fn is_appending(&self) -> bool {
+        Arc::strong_count(&*self.slow_appends) > 1
+    }
+
+    /// The pace of an append whose connection is cut, and a value to hold while it runs. `None` if it is not slowed down.
+    pub(in crate::sandbox) fn begin_slow_append(&self) -> Option<(Duration, Arc<()>)> {
+        Some((self.state().append_pace?, Arc::clone(&*self.slow_appends)))
     }
 
     /// Makes every batch report this object as FAILED.

@@ -15,14 +15,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::sandbox::grpc;
 use crate::sandbox::server::call::Exchange;
-use crate::sandbox::server::delivery;
+use crate::sandbox::server::delivery::{self, Delivery};
 use crate::sandbox::server::fault_plan::{FaultPlan, Instead};
 use crate::sandbox::server::faults::{Faults, is_named};
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::routes::{Request, Service, is_write};
 use crate::sandbox::server::settings::Settings;
-use crate::sandbox::server::weight;
 use crate::sandbox::server::wire::{ConnectionCutter, PortListener, PortState};
+use crate::sandbox::server::{slow_append, weight};
 use crate::sandbox::store::memory::Store;
 use crate::sync::{Mutex, RwLock};
 use crate::weaviate::Connection;
@@ -285,10 +285,14 @@ async fn handle(
     let request = read(&info.method, &parts.uri, &parts.headers, body);
     let plan = shared.meet(&info).await;
     let exchange = Exchange::new(plan.short_page);
-    let reply = if plan.takes_effect {
-        shared.effect(&request, &exchange).await
-    } else {
+    let reply = if !plan.takes_effect {
         Reply::empty(503)
+    } else if plan.delivery == Delivery::Cut
+        && let Some(reply) = slow_append::begin(&shared, &request).await
+    {
+        reply
+    } else {
+        shared.effect(&request, &exchange).await
     };
     let reply = match plan.instead.clone() {
         Some(instead) => Reply::from(instead),
@@ -396,7 +400,7 @@ impl Shared {
         self.ports.iter().for_each(|state| state.cut_all());
     }
 
-    async fn effect(&self, request: &Request, exchange: &Exchange) -> Reply {
+    pub(super) async fn effect(&self, request: &Request, exchange: &Exchange) -> Reply {
         if !is_write(&request.method, &request.path) {
             return self.service.respond(request, exchange);
         }

@@ -8,6 +8,7 @@ pub(super) mod listener;
 pub(super) mod reply;
 pub(super) mod routes;
 pub(super) mod settings;
+mod slow_append;
 mod unloaded;
 pub(super) mod weight;
 pub(super) mod wire;

@@ -97,6 +97,7 @@ impl Store {
         {
             let object = object.map(|object| Object {
                 holes: Holes::default(),
+                indexed_as_null: Vec::new(),
                 ..object
             });
             partition.write(id, object.map(Arc::new), missing.as_ref());

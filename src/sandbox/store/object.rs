@@ -35,6 +35,8 @@ pub struct Object {
     /// Why no page with this object can be read: the server mistakes a property for coordinates.
     pub(in crate::sandbox) unreadable: Option<Box<str>>,
     pub(in crate::sandbox) holes: Holes,
+    /// The properties that the index of null states still lists as null, because a batch has appended their references.
+    pub(in crate::sandbox) indexed_as_null: Vec<Box<str>>,
 }
 
 /// The indexes that lack a stored object.

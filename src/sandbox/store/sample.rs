@@ -179,6 +179,7 @@ fn sample_object(
         vectors: Vec::new(),
         indexed: None,
         holes: Default::default(),
+        indexed_as_null: Vec::new(),
         unreadable: None,
     }
 }
